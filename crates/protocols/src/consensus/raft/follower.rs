@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, NodeId};
 
-use super::{Entry, EntryId, Event, Fx, Index, Message, Payload, Raft};
+use super::{Contradiction, Entry, EntryId, Event, Fx, Index, Message, Payload, Raft};
 
 impl Raft {
     pub(super) fn on_append(
@@ -24,6 +24,9 @@ impl Raft {
             // The state machine is being replaced by the snapshot. Entries committed meanwhile
             // would be applied twice.
             fx.note("raft.append_during_install", 1);
+            return;
+        }
+        if self.contradicts_committed(from, previous, &entries, fx) {
             return;
         }
         if previous.index < self.commit {
@@ -111,7 +114,7 @@ impl Raft {
         quiesce: bool,
         fx: &mut Fx,
     ) {
-        self.learn_commit(commit, fx);
+        self.learn_commit(from, commit, fx);
         if quiesce && self.quiesce_follower(commit, fx) {
             return;
         }
@@ -119,14 +122,15 @@ impl Raft {
         self.send(from, message, fx);
     }
 
-    /// Commits up to the leader's commit index. If that is beyond this log, the end of the log may
-    /// conflict with the leader's, and the message is ignored.
-    pub(super) fn learn_commit(&mut self, commit: Index, fx: &mut Fx) {
+    /// Commits up to the leader's commit index. A leader names none beyond the entries that this
+    /// node has acknowledged, so one beyond this log is ignored.
+    pub(super) fn learn_commit(&mut self, leader: NodeId, commit: Index, fx: &mut Fx) {
         if self.is_installing_last() {
             return;
         }
-        if commit > self.log.last().index {
-            fx.note("raft.nonsense", 1);
+        let last = self.log.last().index;
+        if commit > last {
+            self.contradict(Contradiction::Acknowledged { leader, acknowledged: commit, last }, fx);
             return;
         }
         self.advance_commit(commit, fx);

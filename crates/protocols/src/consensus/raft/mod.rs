@@ -28,7 +28,8 @@
 //!   can stop its heartbeats**: `quiescence.rs`.
 //!
 //! `log.rs` is the log in memory, `progress.rs` what a leader knows of each follower, `wire.rs` the
-//! binary format, and `invariants.rs` the guarantees below as functions.
+//! binary format, `invariants.rs` the guarantees below as functions, and `checks.rs` the part of
+//! them that a running node checks.
 //!
 //! # What is guaranteed
 //!
@@ -129,6 +130,7 @@
 //! assert_eq!(committed_at, [1, 2, 3]);
 //! ```
 
+mod checks;
 mod config;
 mod debug;
 mod election;
@@ -154,6 +156,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, NodeId, RequestId, Ticket, View};
 
+pub use checks::Contradiction;
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Flaws;
@@ -196,6 +199,7 @@ pub struct Raft {
     /// The write that holds the log's base.
     base_ticket: Ticket,
     pending_forget: Option<PendingForget>,
+    contradiction: Option<Contradiction>,
 }
 
 /// Writes before `before` may be forgotten once the write `after` is durable.
@@ -246,6 +250,7 @@ impl Raft {
             quiescent: false,
             base_ticket: Ticket(0),
             pending_forget: None,
+            contradiction: None,
         }
     }
 
@@ -330,6 +335,12 @@ impl Raft {
         self.as_leader().is_some_and(|leader| leader.established)
     }
 
+    /// The newest round of heartbeats that this leader has begun; 0 if this node does not lead.
+    /// [`Progress::round`] says which one a follower has answered.
+    pub fn round(&self) -> u64 {
+        self.as_leader().map_or(0, |leader| leader.round)
+    }
+
     /// Whether this node has stopped its timers because the group is idle.
     pub fn is_quiescent(&self) -> bool {
         self.quiescent
@@ -410,7 +421,7 @@ impl Raft {
                 self.on_heartbeat(from, commit, round, quiesce, fx);
             }
             Message::Alive { round, .. } => self.on_alive(cx, from, round, fx),
-            Message::Committed { commit, .. } => self.learn_commit(commit, fx),
+            Message::Committed { commit, .. } => self.learn_commit(from, commit, fx),
             Message::ReadRequest { token, .. } => self.on_read_request(cx, from, token, fx),
             Message::ReadAnswer { token, index, .. } => self.on_read_answer(token, index, fx),
             Message::Snapshot { point, chunk, .. } => self.on_snapshot(from, point, chunk, fx),
@@ -499,6 +510,7 @@ impl Machine for Raft {
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
+        let before = self.marks();
         match input {
             Input::Start { saved } => self.start(cx, saved, fx),
             Input::Receive { from, message } => self.receive(cx, from, message, fx),
@@ -511,6 +523,7 @@ impl Machine for Raft {
         // Writes a new term even if this step sent no message.
         self.write_hard_state(fx);
         self.log.free_compacted();
+        self.assert_step(before);
     }
 
     fn inspect(&self, view: &mut View) {

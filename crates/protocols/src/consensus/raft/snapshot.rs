@@ -151,6 +151,9 @@ impl Raft {
             fx.note("raft.nonsense", 1);
             return;
         }
+        if self.contradicts_committed(from, point.last_included(), &[], fx) {
+            return;
+        }
         if point.index <= self.commit {
             // This node has these entries already. They may not be durable yet, so the answer
             // waits.
