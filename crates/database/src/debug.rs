@@ -163,6 +163,8 @@ fn member_change(change: MemberChange) -> impl Display {
 /// Without passwords and tokens.
 fn auth_change(change: &AuthChange) -> impl Display + '_ {
     fmt::from_fn(move |f| match change {
+        AuthChange::Membership(change) => write!(f, "{:?}", change.action),
+        AuthChange::Alarm(change) => write!(f, "{change:?}"),
         AuthChange::Enable => f.write_str("enable auth"),
         AuthChange::Disable => f.write_str("disable auth"),
         AuthChange::Login { user, .. } => write!(f, "log in {user}"),

@@ -49,8 +49,10 @@ impl Level {
     pub const MEMBERS: Level = Level(4);
     /// The remaining time of leases.
     pub const LEASE_CHECKPOINTS: Level = Level(5);
+    /// Changes of members and alarms that name their callers.
+    pub const CALLERS: Level = Level(6);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::LEASE_CHECKPOINTS;
+    pub const NEWEST: Level = Level::CALLERS;
 }
 
 impl Default for Level {
@@ -107,6 +109,11 @@ impl PeerLevels {
     /// Records the level that a peer reads.
     pub fn set(&mut self, peer: NodeId, level: Level) {
         self.levels.insert(peer, level);
+    }
+
+    /// Whether a peer has said that it reads only lower levels.
+    pub fn reads_less(&self, peer: NodeId, level: Level) -> bool {
+        self.levels.get(&peer).is_some_and(|read| *read < level)
     }
 
     /// Whether a peer has said that it reads this level.

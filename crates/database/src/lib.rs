@@ -39,6 +39,10 @@
 //! # Users
 //! Users and roles are replicated with the store, and each change is checked when it is applied
 //! (see [`auth`]).
+//!
+//! # Before there is a leader
+//! A driver brings a replica up to its log with [`Replica::replay`], keeps links to the members
+//! that [`peers`] names, and admits only those that pass the checks of [`lives`].
 
 pub mod auth;
 mod cluster;
@@ -46,8 +50,10 @@ mod debug;
 mod flaws;
 pub mod lessor;
 pub mod level;
+pub mod lives;
 mod membership;
 mod node;
+pub mod peers;
 mod pending_proposals;
 mod pending_reads;
 pub mod proposal;
@@ -69,7 +75,7 @@ pub use membership::{
 };
 pub use node::{Node, NodeConfig};
 pub use replica::{
-    Importing, Remembered, Replica, ReplicaConfig, Restored, Restoring, member_list_of, members_of,
+    Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring, member_list_of, members_of,
 };
 pub use replicas::Replicas;
 pub use shard::{Shard, ShardBoot, ShardConfig};

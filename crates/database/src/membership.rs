@@ -126,6 +126,13 @@ impl MemberList {
         self.removed.contains(&id) || self.lost.contains(&id)
     }
 
+    /// Takes back the removal of a member that is to be the only one. The removal may have been
+    /// in its log without ever being committed.
+    pub(crate) fn readmit(&mut self, id: NodeId, member: ListedMember) {
+        self.removed.remove(&id);
+        self.members.entry(id).or_insert(member);
+    }
+
     fn founded(founders: BTreeMap<NodeId, ListedMember>) -> MemberList {
         MemberList { members: founders, ..MemberList::default() }
     }
@@ -316,14 +323,14 @@ fn get_member(bytes: &mut Bytes) -> Option<ListedMember> {
     Some(ListedMember { peer_urls, is_learner })
 }
 
-fn put_urls(urls: &[String], out: &mut impl BufMut) {
+pub(crate) fn put_urls(urls: &[String], out: &mut impl BufMut) {
     out.put_u16_le(urls.len().min(PEER_URLS_MAX) as u16);
     for url in urls.iter().take(PEER_URLS_MAX) {
         put_text(out, url);
     }
 }
 
-fn get_urls(bytes: &mut Bytes) -> Option<Vec<String>> {
+pub(crate) fn get_urls(bytes: &mut Bytes) -> Option<Vec<String>> {
     let count = usize::from(bytes.try_get_u16_le().ok()?);
     if count > PEER_URLS_MAX {
         return None;
@@ -331,12 +338,12 @@ fn get_urls(bytes: &mut Bytes) -> Option<Vec<String>> {
     (0..count).map(|_| get_text(bytes)).collect()
 }
 
-fn put_ids(ids: &BTreeSet<NodeId>, out: &mut impl BufMut) {
+pub(crate) fn put_ids(ids: &BTreeSet<NodeId>, out: &mut impl BufMut) {
     out.put_u32_le(ids.len() as u32);
     ids.iter().for_each(|id| out.put_u64_le(id.0));
 }
 
-fn get_ids(bytes: &mut Bytes) -> Option<BTreeSet<NodeId>> {
+pub(crate) fn get_ids(bytes: &mut Bytes) -> Option<BTreeSet<NodeId>> {
     let count = bytes.try_get_u32_le().ok()?;
     (0..count).map(|_| bytes.try_get_u64_le().ok().map(NodeId)).collect()
 }

@@ -48,7 +48,7 @@ pub enum Change {
     /// Of keys or leases, by somebody who must be permitted it. While users count, the others that
     /// come from a node are taken for [`Caller::Nobody`]'s.
     Guarded(Caller, Operation),
-    /// Of users and roles.
+    /// Of users and roles, or of something else that needs the role root.
     Auth(Caller, AuthChange),
     /// Of who is a member.
     Membership(MembershipChange),
@@ -63,6 +63,7 @@ impl Change {
         match self {
             Change::Store(_) | Change::Publish(_) => Level::FIRST,
             Change::Member(_) => Level::ALARMS,
+            Change::Auth(_, AuthChange::Membership(_) | AuthChange::Alarm(_)) => Level::CALLERS,
             Change::Guarded(..) | Change::Auth(..) => Level::AUTH,
             Change::Membership(_) => Level::MEMBERS,
             Change::LeaseCheckpoint(_) => Level::LEASE_CHECKPOINTS,
@@ -74,6 +75,30 @@ impl Change {
         match self {
             Change::Store(operation) | Change::Guarded(_, operation) => Some(operation),
             _ => None,
+        }
+    }
+
+    /// The change of the members, if it is one.
+    pub fn membership(&self) -> Option<&MembershipChange> {
+        match self {
+            Change::Membership(change) | Change::Auth(_, AuthChange::Membership(change)) => Some(change),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn membership_mut(&mut self) -> Option<&mut MembershipChange> {
+        match self {
+            Change::Membership(change) | Change::Auth(_, AuthChange::Membership(change)) => Some(change),
+            _ => None,
+        }
+    }
+
+    /// The form of a change of members or alarms before [`Level::CALLERS`].
+    pub(crate) fn without_caller(self) -> Change {
+        match self {
+            Change::Auth(_, AuthChange::Membership(change)) => Change::Membership(change),
+            Change::Auth(_, AuthChange::Alarm(change)) => Change::Member(change),
+            change => change,
         }
     }
 }
@@ -127,6 +152,11 @@ impl Envelope {
     /// The format level of an encoded envelope, which may be too new for this program.
     pub fn peek_level(bytes: &[u8]) -> Level {
         Level(bytes.first().copied().unwrap_or_default())
+    }
+
+    /// Whether an encoded envelope has an operation on keys or leases.
+    pub(crate) fn is_operation(bytes: &[u8]) -> bool {
+        matches!(bytes.get(1), Some(&(0 | GUARDED)))
     }
 
     /// The identity in an encoded envelope, without decoding the change.

@@ -131,7 +131,8 @@ pub enum ShardTimer {
     Lease,
 }
 
-/// A request of this node's clients. The ids of commands grow.
+/// A request of this node's clients. The ids of commands grow, and stay below 2^62. A driver should
+/// begin them at random: a node on an older copy of its disk then notices its former changes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Command {
     /// Several commands. The first has the id of the batch, the others the ids that follow.
@@ -140,8 +141,8 @@ pub enum Command {
     Propose(Operation),
     /// A change by somebody who must be permitted it. Answered by [`Reply::Denied`] if he is not.
     ProposeFor(Caller, Operation),
-    /// A change of users and roles. Answered by [`Reply::Completed`] or [`Reply::Denied`], or by
-    /// [`Refusal::BadTarget`] as long as some member cannot read the new entry.
+    /// A change that needs the role root. Answered by [`Reply::Completed`] or [`Reply::Denied`], or
+    /// by [`Refusal::BadTarget`] as long as some member cannot read the new entry.
     Auth(Caller, AuthChange),
     /// Publish a member's name and client URLs.
     Publish(Attributes),
@@ -180,7 +181,8 @@ pub enum Command {
     /// Change the cluster's own state. Answered by [`Reply::Completed`], or by
     /// [`Refusal::BadTarget`] as long as some member cannot read the new entry.
     Member(MemberChange),
-    /// Change who is a member. Answered by [`Reply::Membership`], or by [`Refusal::Outdated`].
+    /// Change who is a member, without a caller; clients' changes are an [`AuthChange`]. Answered
+    /// by [`Reply::Membership`], or by [`Refusal::Outdated`].
     Membership(MembershipChange),
     /// Transfer leadership to another member.
     Transfer(NodeId),

@@ -6,12 +6,17 @@ use bytes::Bytes;
 use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};
+use crate::{MemberChange, MembershipChange};
 
 /// What all users and roles may take. The state is one record of the store, which snapshots send in
 /// one message.
 const STATE_BYTES_MAX: usize = 8 << 20;
+/// More changes of users than a cluster makes after a snapshot.
+const RESTORE_REVISION_GAP: u64 = 1_000_000_000;
+/// Tokens have their revision as a number of JSON, which is exact up to 2^53.
+const IMPORTED_REVISION_MAX: u64 = 1 << 52;
 
-/// A change of the users and roles.
+/// A change of the users and roles, or another one that needs the role [`ROOT`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum AuthChange {
@@ -78,6 +83,11 @@ pub enum AuthChange {
         /// As it was granted.
         range: KeyRange,
     },
+    /// Change the cluster's members. Answered like
+    /// [`Command::Membership`](crate::Command::Membership), if the caller may.
+    Membership(MembershipChange),
+    /// Raise or lower an alarm.
+    Alarm(MemberChange),
 }
 
 impl AuthState {
@@ -91,7 +101,7 @@ impl AuthState {
             return Err(AuthError::TooLarge);
         }
         match change {
-            AuthChange::Login { .. } => {}
+            AuthChange::Login { .. } | AuthChange::Membership(_) | AuthChange::Alarm(_) => return Ok(None),
             AuthChange::Enable => return self.enable().map(|()| None),
             AuthChange::Disable if !self.version.enabled => return Ok(None),
             AuthChange::Disable => {
@@ -154,6 +164,20 @@ impl AuthState {
         }
         self.version.revision += 1;
         Ok(None)
+    }
+
+    /// Ends all logins for a cluster that is made from a copy. The original may have gone on, and
+    /// signed tokens with later revisions than the copy has. So the revision jumps beyond them.
+    pub(crate) fn end_logins_of_original(&mut self) {
+        self.version.revision = self.version.revision.saturating_add(RESTORE_REVISION_GAP);
+        self.logins_since = self.version.revision;
+    }
+
+    /// The state without users of another database that had come to this revision.
+    pub(crate) fn at(revision: u64) -> AuthState {
+        let mut state = AuthState::default();
+        state.version.revision = revision.clamp(1, IMPORTED_REVISION_MAX);
+        state
     }
 
     /// The password may have changed while it was checked.

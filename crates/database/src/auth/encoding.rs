@@ -6,6 +6,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthChange, AuthState, AuthVersion, Caller, Role, User};
+use crate::{MemberChange, MembershipChange};
 
 impl AuthVersion {
     pub(crate) fn encode(self) -> Bytes {
@@ -131,6 +132,14 @@ impl AuthChange {
             AuthChange::RevokePermission { role, range } => {
                 texts(12, &[role.as_bytes(), &range.key, &range.end]);
             }
+            AuthChange::Membership(change) => {
+                texts(13, &[]);
+                change.encode(out);
+            }
+            AuthChange::Alarm(change) => {
+                texts(14, &[]);
+                change.encode(out);
+            }
         }
     }
 
@@ -159,6 +168,8 @@ impl AuthChange {
                 access: Access::of(bytes.try_get_u8().ok()?)?,
             },
             12 => AuthChange::RevokePermission { role: get_text(bytes)?, range: get_range(bytes)? },
+            13 => AuthChange::Membership(MembershipChange::decode(std::mem::take(bytes))?),
+            14 => AuthChange::Alarm(MemberChange::decode(std::mem::take(bytes))?),
             _ => return None,
         };
         bytes.is_empty().then_some(change)

@@ -8,7 +8,10 @@ use synod_storage::kv::Kv;
 
 use super::Replica;
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};
-use crate::{Attributes, Done, MemberList, MembershipChange, MembershipRefusal, Node};
+use crate::{
+    Attributes, Comparison, Done, Level, MemberChange, MemberList, MembershipAction, MembershipChange,
+    MembershipRefusal, Node,
+};
 
 impl<K: Kv> Replica<K> {
     /// The list of members; `None` if it never changed since the group was founded.
@@ -41,6 +44,13 @@ impl<K: Kv> Replica<K> {
         index: Index,
         change: MembershipChange,
     ) -> Result<(), MembershipRefusal> {
+        // Older programs must come to the same list, so this begins with their end.
+        if let (MembershipAction::Retain(id), Some(list)) = (&change.action, &mut self.list)
+            && let Some(member) = change.founders.get(id)
+            && self.cluster.level >= Level::CALLERS
+        {
+            list.readmit(*id, member.clone());
+        }
         let has_started = |id| self.members.contains_key(&id);
         let list = MemberList::changed(self.list.as_ref(), index, change, has_started)?;
         // Nobody would lower the alarms of a removed member.
@@ -54,6 +64,19 @@ impl<K: Kv> Replica<K> {
         self.store.set_meta(META_MEMBERSHIP, Some(list.encode()));
         self.list = Some(list);
         Ok(())
+    }
+
+    /// Raises or lowers an alarm, or goes on with a comparison.
+    pub(super) fn change_cluster(&mut self, index: Index, origin: NodeId, change: MemberChange) {
+        let (revision, compacted) = (self.store.revision(), self.store.compacted());
+        let now = || Comparison { at: index, revision, compacted, hashes: BTreeMap::new() };
+        self.cluster.change(change, origin, &self.point.configuration.voters, now);
+        // A removed member may raise its alarm again before it ends. Older programs keep that
+        // alarm, and all replicas must have the same.
+        if let Some(list) = self.list.as_ref().filter(|_| self.cluster.level >= Level::CALLERS) {
+            self.cluster.alarms.retain(|alarm| !list.is_former(alarm.member));
+        }
+        self.store.set_meta(META_CLUSTER, Some(self.cluster.encode()));
     }
 
     fn store_attributes(&mut self) {

@@ -11,6 +11,7 @@ mod guard;
 mod leases;
 mod members;
 pub(crate) mod metadata;
+mod recovery;
 mod restore;
 mod snapshots;
 
@@ -24,20 +25,21 @@ use synod_storage::mvcc::{
     StoreError, Sweep, View,
 };
 
-use crate::auth::{AuthState, Caller};
+use crate::auth::{AuthChange, AuthState, Caller};
 use crate::level::{exit_with, too_new};
 use crate::proposal::{Change, Envelope};
 use crate::session::{INTERNAL, Sessions};
 use crate::watch::{Hub, HubOutput, WatchControl};
 use crate::{
-    Applied, Attributes, ClusterState, Comparison, Done, Flaws, GroupId, Job, Level, MemberList, Node, Reply,
-    ShardBoot, query,
+    Applied, Attributes, ClusterState, Done, Flaws, GroupId, Job, Level, MemberList, Node, Reply, ShardBoot,
+    query,
 };
 
 use self::leases::seconds;
 use self::metadata::{META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
 
 pub use self::metadata::{member_list_of, members_of};
+pub use self::recovery::Replayed;
 pub use self::restore::{Importing, Restored, Restoring};
 
 /// The most watch outputs that are read from history before other jobs have their turn.
@@ -477,11 +479,14 @@ impl<K: Kv> Replica<K> {
             }
             Change::Membership(change) => Reply::Membership(self.change_list(index, change)),
             Change::Member(change) => {
-                let (revision, compacted) = (self.store.revision(), self.store.compacted());
-                let now = || Comparison { at: index, revision, compacted, hashes: BTreeMap::new() };
-                self.cluster.change(change, origin, &self.point.configuration.voters, now);
-                self.store.set_meta(META_CLUSTER, Some(self.cluster.encode()));
+                self.change_cluster(index, origin, change);
                 Reply::Completed
+            }
+            Change::Auth(caller, change @ (AuthChange::Membership(_) | AuthChange::Alarm(_))) => {
+                if let Err(error) = self.auth.rights(&caller).and_then(|rights| rights.all()) {
+                    return Reply::Denied(error);
+                }
+                self.change(index, origin, Change::Auth(caller, change).without_caller(), applied, None)
             }
             Change::Auth(caller, change) => self.change_auth(&caller, change, applied),
             Change::LeaseCheckpoint(leases) => {
@@ -515,7 +520,13 @@ impl<K: Kv> Replica<K> {
             true => index.0.max(self.store.applied_index() + 1),
             false => index.0,
         };
+        let before = self.store.revision();
         let done = expect_engine(self.store.apply(index, operation, collect));
+        let after = self.store.revision();
+        assert!(
+            after == before || after == before + 1,
+            "expected revision {before} or the next one after entry {index}, found {after}"
+        );
         match (operation, &done.outcome) {
             (Operation::LeaseRevoke { id }, Ok(_)) => applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {

@@ -2,7 +2,7 @@
 //!
 //! The copy has the position and the members of its group. Keys, leases and revisions stay. The new
 //! group continues from the same index and term, with its own members. The attributes and sessions
-//! of the former members are removed. Every member of the new group must be made from the same
+//! of the former members are removed, and all logins end. Every member of the new group must be made from the same
 //! copy, or their logs would begin at different entries. The former members must not run at the
 //! same time under the same cluster identity.
 //!
@@ -16,7 +16,7 @@ use synod_storage::mvcc::{Importer, Installer, KeyChange, LeaseId, Revision, Sto
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
 
 use crate::Level;
-use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION};
+use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION, auth_of};
 use crate::level::too_new;
 
 /// Receives the copy.
@@ -76,7 +76,11 @@ impl<K: Kv> Restoring<K> {
         // The entries that needed a higher level are not part of the new group. Users, roles and
         // checkpoints of leases stay, and a program that does not know them must not open the
         // store.
-        let has_users = store.meta(META_STATE)?.is_some();
+        let mut auth = auth_of(&store.view())?;
+        let has_users = auth.users().chain(auth.roles()).next().is_some();
+        auth.end_logins_of_original();
+        store.set_meta(META_VERSION, Some(auth.version().encode()));
+        store.set_meta(META_STATE, Some(auth.encode()));
         let has_checkpoints = !store.view().lease_checkpoints()?.is_empty();
         let level = match (has_checkpoints, has_users) {
             (true, _) => Level::LEASE_CHECKPOINTS,
@@ -124,10 +128,16 @@ impl<K: Kv> Importing<K> {
     /// # Errors
     /// That of the first change which does not fit those before.
     pub fn change_users(&mut self, changes: Vec<AuthChange>) -> Result<(), AuthError> {
-        if changes.is_empty() {
-            return Ok(());
-        }
-        let mut auth = AuthState::default();
+        self.change_users_after(0, changes)
+    }
+
+    /// As [`Importing::change_users`], for a database whose users had come to this `revision`.
+    /// Tokens that it has signed do not count in the new group.
+    ///
+    /// # Errors
+    /// As [`Importing::change_users`].
+    pub fn change_users_after(&mut self, revision: u64, changes: Vec<AuthChange>) -> Result<(), AuthError> {
+        let mut auth = AuthState::at(revision);
         for change in changes {
             auth.change(&Caller::Member, change)?;
         }
@@ -200,7 +210,7 @@ mod tests {
             assert!(restoring.accept(&chunk.bytes).unwrap(), "it fits into one piece");
             let (_, store) = restoring.complete(raft::Configuration::of([ME])).unwrap();
             let restored = replica(store.into_engine());
-            assert_eq!(restored.auth(), copied.auth());
+            assert_eq!(restored.auth().user("ann"), copied.auth().user("ann"));
             assert_eq!(restored.remembered().level, expected);
         }
     }

@@ -15,6 +15,7 @@ use synod_storage::mvcc::{SnapshotCursor, StoreError};
 use super::metadata::META_SESSIONS;
 use super::{Replica, Unpersisted, expect_engine};
 use crate::level::exit_with;
+use crate::lives::REPLACE;
 use crate::session::Sessions;
 use crate::{Alarm, AlarmKind, Applied, Done, Node, Refusal, Reply};
 
@@ -135,6 +136,14 @@ impl<K: Kv> Replica<K> {
             exit_with(error.to_string());
         }
         assert!(self.point == point, "expected the snapshot of {point:?}, found that of {:?}", self.point);
+        let boot = self.sessions.boot(self.config.me);
+        if boot > self.boot {
+            exit_with(format!(
+                "expected a snapshot with changes of this member's start number {} or earlier ones, found one of \
+                 start {boot}. Its data directory is an older copy: {REPLACE}",
+                self.boot
+            ));
+        }
         if !self.config.flaws.watch_skips_snapshot {
             self.hub.replaced(seen);
         }

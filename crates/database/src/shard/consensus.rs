@@ -28,10 +28,14 @@ impl Shard {
                     RaftOutput::Reply(id, reply) => self.handle_raft_reply(cx, id, reply, fx),
                 }
             }
+            if self.raft_inputs.is_empty() {
+                self.resume_member_changes(cx, fx);
+            }
             let Some(input) = self.raft_inputs.pop_front() else { return };
             let Shard { group, raft, raft_outputs, .. } = self;
             let mut scope = RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log };
             fx.effects.scope(&mut scope, |fx| raft.step(cx, input, fx));
+            self.check_leader();
         }
     }
 
@@ -51,12 +55,14 @@ impl Shard {
                 fx.work(Job::Apply { group, boot, entries });
             }
             raft::Event::Role { role, term, leader } => {
+                assert!(term >= self.term, "expected at least {}, found {term}", self.term);
                 let led = self.role == Role::Leader;
                 let changed = (leader, term) != (self.leader, self.term);
                 (self.role, self.term, self.leader) = (role, term, leader);
                 if led && (role != Role::Leader || changed) {
                     self.established = None;
                     self.forwarded.clear();
+                    self.inquiries.clear();
                     if !self.config.flaws.lessor_outlives_leadership {
                         self.lessor.demote();
                     }
@@ -73,7 +79,7 @@ impl Shard {
             raft::Event::Established { index, .. } => {
                 self.established = Some(index);
                 self.promote_lessor(cx, fx);
-                self.configure();
+                self.configure(cx, fx);
             }
             raft::Event::Restored(point) => {
                 self.committed = point.index;
@@ -131,7 +137,7 @@ impl Shard {
                 self.is_configuring = false;
                 match reply {
                     // The list may have changed meanwhile.
-                    raft::Reply::Completed => self.configure(),
+                    raft::Reply::Completed => self.configure(cx, fx),
                     _ => self.arm_resend_timer(fx),
                 }
             }

@@ -11,6 +11,7 @@
 //! Each is answered within its time limit. Messages may get lost: one that reaches the wrong node
 //! is dropped, and its sender sends it again.
 
+mod checks;
 mod consensus;
 mod forwarded;
 mod leases;
@@ -27,6 +28,7 @@ use synod_machine::{Context, Input, Machine, Mono, NodeId, RequestId, View};
 use synod_protocols::consensus::raft::{self, Index, Raft, Role, Term};
 use synod_storage::mvcc::LeaseId;
 
+use crate::auth::AuthChange;
 use crate::lessor::Lessor;
 use crate::pending_proposals::PendingProposals;
 use crate::pending_reads::{LeaseRequest, PendingRead, PendingReads};
@@ -34,6 +36,7 @@ use crate::proposal::{Change, ChangeName};
 use crate::{Command, Consistency, Done, Flaws, GroupId, Job, Level, Message, Refusal, Reply, ShardTimer};
 
 use self::forwarded::ForwardedProposals;
+use self::members::Inquiry;
 use self::scope::RaftOutput;
 
 pub use self::scope::{Fx, LogUsage};
@@ -115,6 +118,11 @@ pub struct Shard {
     listed: Option<raft::Configuration>,
     /// Raft was asked to change its configuration, and has not answered yet.
     is_configuring: bool,
+    /// The list drops a voter, and too few of the others are in touch for that.
+    awaits_majority: bool,
+    inquiries: Vec<Inquiry>,
+    /// The sequence number of this boot's first proposal.
+    first_sequence: Option<u64>,
     /// All requests so far have lower sequence numbers.
     next_sequence: u64,
     proposals: PendingProposals,
@@ -181,6 +189,9 @@ impl Shard {
             level: Level::FIRST,
             listed: None,
             is_configuring: false,
+            awaits_majority: false,
+            inquiries: Vec::new(),
+            first_sequence: None,
             next_sequence: 0,
             proposals: PendingProposals::default(),
             forwarded: ForwardedProposals::default(),
@@ -269,14 +280,11 @@ impl Shard {
             Command::ProposeFor(caller, operation) => {
                 self.propose_if_read(cx, id, Change::Guarded(caller, operation), fx);
             }
-            Command::Auth(caller, change) => self.propose_if_read(cx, id, Change::Auth(caller, change), fx),
-            Command::Membership(change) => {
-                let change = Change::Membership(change);
-                match self.outdated_member(change.level(), fx) {
-                    None => self.propose(cx, id, change, fx),
-                    Some(member) => fx.reply(id, Reply::Refused(Refusal::Outdated(member))),
-                }
+            Command::Auth(caller, change @ AuthChange::Membership(_)) => {
+                self.propose_members(cx, id, Change::Auth(caller, change), fx);
             }
+            Command::Auth(caller, change) => self.propose_if_read(cx, id, Change::Auth(caller, change), fx),
+            Command::Membership(change) => self.propose_members(cx, id, Change::Membership(change), fx),
             Command::Transfer(to) => {
                 self.request_raft(RaftRequest::Transfer(id), raft::Command::Transfer(to))
             }
@@ -348,7 +356,7 @@ impl Shard {
             }
             Done::Listed { configuration, .. } => {
                 self.listed = Some(configuration);
-                self.configure();
+                self.configure(cx, fx);
             }
             Done::Snapshot { done, .. } => self.raft_inputs.push_back(Input::Done(done)),
         }
@@ -365,7 +373,8 @@ impl Shard {
                 self.send_proposals(cx, Some(self.config.resend_after), fx);
                 self.request_read_index(fx);
                 self.ask_leader_again(cx, fx);
-                self.configure();
+                self.configure(cx, fx);
+                self.repeat_inquiries(fx);
             }
             ShardTimer::Lease => {
                 self.lease_timer = None;

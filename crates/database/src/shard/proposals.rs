@@ -16,7 +16,7 @@ use super::{Fx, RaftRequest, Shard};
 use crate::lessor::LEASE_SECONDS_MAX;
 use crate::proposal::{Change, Envelope};
 use crate::session::INTERNAL;
-use crate::{Applied, Message, Refusal, Reply};
+use crate::{Applied, Level, Message, Refusal, Reply};
 
 /// No node starts more often.
 const BOOTS_MAX: u64 = 1 << 32;
@@ -26,6 +26,7 @@ const SEQUENCES_MAX: u64 = 1 << 62;
 impl Shard {
     pub(super) fn propose(&mut self, cx: &Context<'_>, id: RequestId, change: Change, fx: &mut Fx<'_, '_>) {
         assert!(id.0 >= self.next_sequence, "command ids must grow: {} after {}", id.0, self.next_sequence);
+        self.first_sequence.get_or_insert(id.0);
         self.next_sequence = id.0 + 1;
         if self.proposals.len() >= self.config.proposals_max {
             fx.reply(id, Reply::Refused(Refusal::Overloaded));
@@ -44,10 +45,26 @@ impl Shard {
         change: Change,
         fx: &mut Fx<'_, '_>,
     ) {
-        if self.may_write(change.level(), fx) {
+        // An alarm with a caller has an older form.
+        let level = Some(change.level()).filter(|level| *level != Level::CALLERS).unwrap_or(Level::ALARMS);
+        if self.may_write(level, fx) {
             self.propose(cx, id, change, fx);
         } else {
             fx.reply(id, Reply::Refused(Refusal::BadTarget));
+        }
+    }
+
+    /// Proposes a change of the members, unless a connected member cannot read it yet.
+    pub(super) fn propose_members(
+        &mut self,
+        cx: &Context<'_>,
+        id: RequestId,
+        change: Change,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        match self.outdated_member(Level::MEMBERS, fx) {
+            None => self.propose(cx, id, change, fx),
+            Some(member) => fx.reply(id, Reply::Refused(Refusal::Outdated(member))),
         }
     }
 
@@ -67,14 +84,20 @@ impl Shard {
         // A proposal in this node's own log stays there for as long as the node leads.
         let resend_after = resend_after.filter(|_| leader != self.me);
         let mut due = self.proposals.due(leader, self.term, cx.now, resend_after);
-        // A member with an older program may have joined since they were accepted.
-        due.retain(|(_, envelope)| self.may_write(Envelope::peek_level(envelope), fx));
+        due.retain_mut(|(sequence, envelope)| {
+            // A member with an older program may have joined since it was accepted.
+            let Some(readable) = self.readable_form(std::mem::take(envelope), fx) else {
+                self.proposals.refused(*sequence, false);
+                return false;
+            };
+            *envelope = readable;
+            leader != self.me || !self.inquire(cx, envelope, fx)
+        });
         if due.is_empty() {
             return;
         }
         if leader == self.me {
-            let due = due.into_iter().map(|(sequence, envelope)| (sequence, self.observe(cx, envelope)));
-            let (sequences, envelopes) = due.unzip();
+            let (sequences, envelopes) = due.into_iter().unzip();
             self.request_raft(RaftRequest::Proposals(sequences), raft::Command::ProposeBatch(envelopes));
             return;
         }
@@ -110,13 +133,19 @@ impl Shard {
             };
             if !self.can_be_from(from, &envelope) {
                 fx.note("forwarded change that its sender cannot have made", 1);
-            } else if !self.may_write(envelope.change.level(), fx) {
+                continue;
+            }
+            let Some(bytes) = self.readable_form(bytes, fx) else {
                 fx.note("forwarded change that not every member reads", 1);
-            } else if envelope.origin == INTERNAL {
+                continue;
+            };
+            if envelope.origin == INTERNAL {
                 taken.push(bytes);
             } else if self.forwarded.add(envelope.name()) {
-                names.push(envelope.name());
-                taken.push(self.observe(cx, bytes));
+                if !self.inquire(cx, &bytes, fx) {
+                    names.push(envelope.name());
+                    taken.push(bytes);
+                }
             } else {
                 fx.note("forwarded copy of what is under way", 1);
             }
@@ -154,8 +183,12 @@ impl Shard {
             self.committed = expected;
             if let raft::Payload::Command(bytes) = &entry.payload {
                 self.raise_level(Envelope::peek_level(bytes));
-                if !self.forwarded.is_empty() {
-                    self.forwarded.remove(Envelope::peek_name(bytes));
+                match Envelope::peek_name(bytes) {
+                    Some((origin, boot, sequence)) if origin == self.me => {
+                        self.check_own_change(boot, sequence)
+                    }
+                    name if !self.forwarded.is_empty() => self.forwarded.remove(name),
+                    _ => {}
                 }
             }
         }
@@ -164,11 +197,8 @@ impl Shard {
     pub(super) fn handle_applied(&mut self, cx: &Context<'_>, applied: Applied, fx: &mut Fx<'_, '_>) {
         self.set_applied(applied.index);
         for sequence in applied.sequences {
-            assert!(
-                sequence < self.next_sequence,
-                "expected an answer to one of the first {} requests, found one to {sequence}",
-                self.next_sequence
-            );
+            // A snapshot may have brought it.
+            self.check_own_change(self.boot, sequence);
             self.proposals.remove(sequence);
         }
         for (lease, ttl) in applied.leases {
@@ -181,7 +211,7 @@ impl Shard {
             self.lessor.record(lease, remaining);
         }
         self.promote_lessor(cx, fx);
-        self.configure();
+        self.configure(cx, fx);
         self.release_reads(cx, fx);
         self.answer_awaiting_lease_entry(cx, fx);
         self.arm_lease_timer(cx, fx);

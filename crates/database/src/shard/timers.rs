@@ -55,6 +55,7 @@ impl Shard {
         let waits = !self.proposals.is_empty()
             || !self.lease_requests.is_empty()
             || self.reads.gathering()
+            || !self.inquiries.is_empty()
             || self.must_configure();
         if waits && !self.resend_timer {
             let after = self.config.resend_after;

@@ -1,0 +1,368 @@
+//! The lives of members: how peers recognize one that comes back on an empty disk, or on an older
+//! copy of its data directory.
+//!
+//! # Problem
+//! Raft assumes that a member keeps its votes and the entries that it has acknowledged. One that
+//! has lost some helps to elect a leader that lacks acknowledged writes. The member cannot notice
+//! this by itself: a copy looks like the original.
+//!
+//! # How it works
+//! A *life* lasts from a start of a member to its end. It has a number and a random tag, and a data
+//! directory lists its last lives, each with the number of records that the log had at its end.
+//! A member also keeps the last [`Sighting`] of each peer. Before two members exchange messages,
+//! each shows the other its [`Credentials`], and both check in both directions that the sighting
+//! lies in the list:
+//!
+//! - An empty disk has another directory id.
+//! - A copy of a stopped member lacks the lives that the original had since. Its own next lives
+//!   have their numbers and other tags, so restarts do not make up for them.
+//! - A copy of a running member ends its life with fewer records than the peer has seen.
+//!
+//! # What is assumed
+//! A peer can only tell what it has seen: a member is admitted by one that has been away since the
+//! copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{Buf, BufMut, Bytes};
+use synod_machine::NodeId;
+
+use crate::MEMBERS_MAX;
+
+/// The most lives in the list of a directory.
+pub const LIVES_MAX: usize = 256;
+
+/// The advice for a member that has lost data.
+pub const REPLACE: &str =
+    "replace the member with `synod member remove`, `synod member add`, and a start on an empty directory";
+
+/// The time from one start of a member to its end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Life {
+    /// Counts the starts on a directory and its originals, from 1.
+    pub number: u64,
+    /// Drawn at the start.
+    pub tag: u64,
+}
+
+/// How far a member was seen to come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Sighting {
+    /// The id of its data directory.
+    pub directory: u64,
+    /// Its life at that time.
+    pub life: Life,
+    /// The number of durable records that its log had been given, in all lives.
+    pub records: u64,
+}
+
+/// How a data directory differs from the one that a peer knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mismatch {
+    /// It is another directory.
+    OtherDirectory,
+    /// It is a copy that lacks this sighting.
+    OlderCopy(Sighting),
+}
+
+/// Why two members must not exchange messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Estrangement {
+    /// The peer knows that this member has lost data.
+    Own(Mismatch),
+    /// This member knows that the peer has lost data.
+    Peer(Mismatch),
+}
+
+/// A member's own lives, and its last sightings of its peers. The driver keeps it on disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lives {
+    directory: u64,
+    /// Oldest first, each with the records at its end. The present one has `u64::MAX`.
+    own: Vec<(Life, u64)>,
+    /// The numbers of lives for which this member was refused. They stay in the list, or a
+    /// supervisor that restarts the member again and again would make it forget them.
+    disputed: BTreeSet<u64>,
+    sightings: BTreeMap<NodeId, Sighting>,
+}
+
+/// The facts that a member shows to one peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Credentials {
+    present: Sighting,
+    own: Vec<(Life, u64)>,
+    /// The id that the peer's directory must have.
+    peer_directory: Option<u64>,
+    peer: Option<Sighting>,
+}
+
+impl Lives {
+    /// The lives of a directory in which no member has started yet.
+    pub fn new(directory: u64) -> Lives {
+        Lives { directory, ..Lives::default() }
+    }
+
+    /// Begins a life with a random `tag`, on a log that has been given this many `records`. It must
+    /// be durable before any peer hears of it.
+    pub fn begin(&mut self, tag: u64, records: u64) {
+        let number = self.life().number + 1;
+        if let Some((_, ended)) = self.own.last_mut() {
+            *ended = records;
+        }
+        if self.own.len() >= LIVES_MAX
+            && let Some(oldest) = self.own.iter().position(|(life, _)| !self.disputed.contains(&life.number))
+        {
+            self.own.remove(oldest);
+        }
+        self.own.push((Life { number, tag }, u64::MAX));
+    }
+
+    /// The present life; number 0 before the first.
+    pub fn life(&self) -> Life {
+        self.own.last().map(|(life, _)| *life).unwrap_or_default()
+    }
+
+    /// This member as its peers should see it, with this many durable `records`.
+    pub fn present(&self, records: u64) -> Sighting {
+        Sighting { directory: self.directory, life: self.life(), records }
+    }
+
+    /// The last sighting of each peer.
+    pub fn sightings(&self) -> &BTreeMap<NodeId, Sighting> {
+        &self.sightings
+    }
+
+    /// The credentials for a peer. `published` is the directory that the log names for it.
+    pub fn credentials(&self, peer: NodeId, published: Option<u64>, records: u64) -> Credentials {
+        let peer = self.sightings.get(&peer).copied();
+        let peer_directory = peer.map(|peer| peer.directory).or(published);
+        Credentials { present: self.present(records), own: self.own.clone(), peer_directory, peer }
+    }
+
+    /// Checks a peer's credentials in both directions, and records the sighting. If
+    /// [`Lives::sightings`] has a new life afterwards, that must be durable before the peer is
+    /// admitted.
+    ///
+    /// # Errors
+    /// When one of the two has lost data that the other has seen.
+    pub fn meet(
+        &mut self,
+        peer: NodeId,
+        published: Option<u64>,
+        theirs: &Credentials,
+    ) -> Result<(), Estrangement> {
+        let ours = self.credentials(peer, published, 0);
+        if let Err(mismatch) = ours.check(theirs) {
+            if let Mismatch::OlderCopy(sighting) = mismatch
+                && self.disputed.len() < MEMBERS_MAX
+            {
+                self.disputed.insert(sighting.life.number);
+            }
+            return Err(Estrangement::Own(mismatch));
+        }
+        theirs.check(&ours).map_err(Estrangement::Peer)?;
+        let known = self.sightings.entry(peer).or_insert(theirs.present);
+        if known.life != theirs.present.life {
+            *known = theirs.present;
+        }
+        self.advance(peer, theirs.present);
+        Ok(())
+    }
+
+    /// Records that an admitted peer has come further in its life.
+    pub fn advance(&mut self, peer: NodeId, sighting: Sighting) {
+        if let Some(known) = self.sightings.get_mut(&peer).filter(|known| known.life == sighting.life) {
+            known.records = known.records.max(sighting.records);
+        }
+    }
+
+    /// Forgets the sightings of former members.
+    pub fn forget(&mut self, is_former: impl Fn(NodeId) -> bool) {
+        self.sightings.retain(|peer, _| !is_former(*peer));
+    }
+
+    /// Appends the binary form.
+    pub fn encode(&self, out: &mut impl BufMut) {
+        out.put_u64_le(self.directory);
+        put_lives(&self.own, out);
+        out.put_u32_le(self.disputed.len() as u32);
+        self.disputed.iter().for_each(|number| out.put_u64_le(*number));
+        out.put_u32_le(self.sightings.len() as u32);
+        for (peer, sighting) in &self.sightings {
+            out.put_u64_le(peer.0);
+            sighting.encode(out);
+        }
+    }
+
+    /// Decodes one from the front of `bytes`.
+    pub fn decode(bytes: &mut Bytes) -> Option<Lives> {
+        let (directory, own) = (bytes.try_get_u64_le().ok()?, get_lives(bytes)?);
+        let count = bytes.try_get_u32_le().ok()?;
+        let disputed = (0..count).map(|_| bytes.try_get_u64_le().ok()).collect::<Option<_>>()?;
+        let count = bytes.try_get_u32_le().ok()?;
+        let sighting = |_| Some((NodeId(bytes.try_get_u64_le().ok()?), Sighting::decode(bytes)?));
+        Some(Lives { directory, own, disputed, sightings: (0..count).map(sighting).collect::<Option<_>>()? })
+    }
+}
+
+impl Credentials {
+    /// Checks that this member has all that the `witness` has seen of it.
+    fn check(&self, witness: &Credentials) -> Result<(), Mismatch> {
+        if witness.peer_directory.is_some_and(|directory| directory != self.present.directory) {
+            return Err(Mismatch::OtherDirectory);
+        }
+        let Some(seen) = witness.peer else { return Ok(()) };
+        let is_included = match self.own.iter().find(|(life, _)| life.number == seen.life.number) {
+            Some((life, ended)) => *life == seen.life && seen.records <= *ended,
+            None => seen.life.number < self.present.life.number,
+        };
+        if is_included { Ok(()) } else { Err(Mismatch::OlderCopy(seen)) }
+    }
+
+    /// Appends the binary form.
+    pub fn encode(&self, out: &mut impl BufMut) {
+        self.present.encode(out);
+        put_lives(&self.own, out);
+        out.put_u8(u8::from(self.peer_directory.is_some()) | u8::from(self.peer.is_some()) << 1);
+        out.put_u64_le(self.peer_directory.unwrap_or_default());
+        self.peer.unwrap_or_default().encode(out);
+    }
+
+    /// Decodes one from the front of `bytes`.
+    pub fn decode(bytes: &mut Bytes) -> Option<Credentials> {
+        let (present, own) = (Sighting::decode(bytes)?, get_lives(bytes)?);
+        let given = bytes.try_get_u8().ok()?;
+        let peer_directory = Some(bytes.try_get_u64_le().ok()?).filter(|_| given & 1 != 0);
+        let peer = Some(Sighting::decode(bytes)?).filter(|_| given & 2 != 0);
+        Some(Credentials { present, own, peer_directory, peer })
+    }
+}
+
+impl Sighting {
+    /// Appends the binary form.
+    pub fn encode(&self, out: &mut impl BufMut) {
+        for number in [self.directory, self.life.number, self.life.tag, self.records] {
+            out.put_u64_le(number);
+        }
+    }
+
+    /// Decodes one from the front of `bytes`.
+    pub fn decode(bytes: &mut Bytes) -> Option<Sighting> {
+        let mut next = || bytes.try_get_u64_le().ok();
+        Some(Sighting { directory: next()?, life: Life { number: next()?, tag: next()? }, records: next()? })
+    }
+}
+
+fn put_lives(lives: &[(Life, u64)], out: &mut impl BufMut) {
+    out.put_u32_le(lives.len() as u32);
+    for (life, ended) in lives {
+        [life.number, life.tag, *ended].into_iter().for_each(|number| out.put_u64_le(number));
+    }
+}
+
+fn get_lives(bytes: &mut Bytes) -> Option<Vec<(Life, u64)>> {
+    let count = bytes.try_get_u32_le().ok()?;
+    let mut next = || bytes.try_get_u64_le().ok();
+    (0..count).map(|_| Some((Life { number: next()?, tag: next()? }, next()?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const MEMBER: NodeId = NodeId(1);
+    const WITNESS: NodeId = NodeId(2);
+
+    fn started(directory: u64) -> Lives {
+        let mut lives = Lives::new(directory);
+        lives.begin(directory * 1_000, 0);
+        lives
+    }
+
+    /// A handshake of a member with so many `records`. Both sides must come to the same verdict.
+    fn meet(member: &mut Lives, records: u64, witness: &mut Lives) -> Result<(), Mismatch> {
+        let mut bytes = Vec::new();
+        member.credentials(WITNESS, None, records).encode(&mut bytes);
+        let shown = Credentials::decode(&mut bytes.into()).unwrap();
+        let answer = witness.credentials(MEMBER, None, 0);
+        match (member.meet(WITNESS, None, &answer), witness.meet(MEMBER, None, &shown)) {
+            (Ok(()), Ok(())) => Ok(()),
+            (Err(Estrangement::Own(own)), Err(Estrangement::Peer(seen))) if own == seen => Err(own),
+            verdicts => panic!("expected one verdict, found {verdicts:?}"),
+        }
+    }
+
+    #[test]
+    fn a_member_is_admitted_however_often_it_has_started_since_it_was_seen() {
+        let (mut member, mut witness) = (started(1), started(2));
+        for starts in [0, 1, 5, LIVES_MAX as u64 + 1] {
+            (0..starts).for_each(|tag| member.begin(tag, 10));
+            assert_eq!(meet(&mut member, 10, &mut witness), Ok(()));
+            assert_eq!(witness.sightings()[&MEMBER], member.present(10));
+        }
+        assert_eq!(member.own.len(), LIVES_MAX);
+    }
+
+    #[test]
+    fn an_empty_disk_is_refused_by_a_sighting_or_by_the_log() {
+        let mut witness = started(2);
+        let wiped = started(3).credentials(WITNESS, None, 0);
+        let refused = Err(Estrangement::Peer(Mismatch::OtherDirectory));
+        assert_eq!(witness.meet(MEMBER, Some(1), &wiped), refused);
+        meet(&mut started(1), 0, &mut witness).unwrap();
+        assert_eq!(meet(&mut started(3), 0, &mut witness), Err(Mismatch::OtherDirectory));
+    }
+
+    #[test]
+    fn a_copy_of_a_stopped_member_is_refused_however_often_it_is_restarted() {
+        let (mut member, mut witness) = (started(1), started(2));
+        let mut copy = member.clone();
+        member.begin(7, 10);
+        member.begin(8, 20);
+        meet(&mut member, 30, &mut witness).unwrap();
+        for start in 0..2 * LIVES_MAX as u64 {
+            copy.begin(100 + start, 10 + start);
+            let refused = Err(Mismatch::OlderCopy(member.present(30)));
+            assert_eq!(meet(&mut copy, 10 + start, &mut witness), refused, "start {start}");
+        }
+        member.begin(9, 30);
+        assert_eq!(meet(&mut member, 30, &mut witness), Ok(()), "the original is still welcome");
+    }
+
+    #[test]
+    fn a_copy_of_a_running_member_is_refused_if_the_member_was_seen_to_go_on() {
+        let (mut member, mut witness) = (started(1), started(2));
+        meet(&mut member, 10, &mut witness).unwrap();
+        let mut copy = member.clone();
+        copy.begin(7, 20);
+        assert_eq!(meet(&mut copy.clone(), 20, &mut witness.clone()), Ok(()));
+        witness.advance(MEMBER, member.present(21));
+        assert_eq!(meet(&mut copy, 20, &mut witness), Err(Mismatch::OlderCopy(member.present(21))));
+    }
+
+    proptest! {
+        #[test]
+        fn lives_survive_their_binary_form(tags: Vec<u64>, records: u64) {
+            let (mut member, mut witness) = (started(1), started(2));
+            tags.iter().for_each(|tag| member.begin(*tag, records));
+            meet(&mut member, records, &mut witness).unwrap();
+            let mut bytes = Vec::new();
+            member.encode(&mut bytes);
+            prop_assert_eq!(Lives::decode(&mut bytes.into()), Some(member));
+        }
+
+        #[test]
+        fn arbitrary_bytes_are_refused_or_judged(bytes: Vec<u8>) {
+            if let Some(credentials) = Credentials::decode(&mut bytes.into()) {
+                let mut witness = started(2);
+                let is_admitted = witness.meet(MEMBER, None, &credentials).is_ok();
+                prop_assert_eq!(witness.sightings().contains_key(&MEMBER), is_admitted);
+            }
+        }
+    }
+}

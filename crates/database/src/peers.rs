@@ -1,0 +1,278 @@
+//! The peers of a member, and their addresses.
+//!
+//! The applied list of members can be long out of date: a member that joins replays every list
+//! that there ever was, a crash costs the store its last changes, and a member may have been down
+//! while the others moved. To get the newer entries, it needs the very links that they describe. So
+//! its peers are those of the newest [`Roster`] that it has applied, saved or been told, together
+//! with the members that consensus may still need and those that the end of its log adds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{Buf, BufMut, Bytes};
+use synod_machine::NodeId;
+use synod_protocols::consensus::raft::{self, Index};
+
+use crate::membership::{get_ids, get_urls, put_ids, put_urls};
+use crate::proposal::{Change, Envelope};
+use crate::{Attributes, MemberList, MembershipAction, Write};
+
+/// The members of a cluster at one entry of its log, as members tell each other.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Roster {
+    version: Index,
+    members: BTreeMap<NodeId, Vec<String>>,
+    /// See [`MemberList::lost`].
+    lost: BTreeSet<NodeId>,
+}
+
+/// All that a member knows of the others.
+#[derive(Clone, Debug)]
+pub struct Peers {
+    me: NodeId,
+    newest: Roster,
+    /// The applied configuration of consensus.
+    configuration: raft::Configuration,
+    /// The members that the applied list has removed.
+    removed: BTreeSet<NodeId>,
+    /// The last known peer URLs, also of members that have left the list.
+    urls: BTreeMap<NodeId, Vec<String>>,
+    /// The newest peer URLs in the log at the start, each with its entry.
+    logged: BTreeMap<NodeId, (Index, Vec<String>)>,
+    /// The ids of the data directories that members have published.
+    directories: BTreeMap<NodeId, u64>,
+}
+
+impl Roster {
+    /// The members with their peer URLs after the entry `version`; 0 for the founders.
+    pub fn new(version: Index, members: BTreeMap<NodeId, Vec<String>>) -> Roster {
+        Roster { version, members, lost: BTreeSet::new() }
+    }
+
+    /// Appends the binary form.
+    pub fn encode(&self, out: &mut impl BufMut) {
+        out.put_u64_le(self.version.0);
+        out.put_u32_le(self.members.len() as u32);
+        for (id, urls) in &self.members {
+            out.put_u64_le(id.0);
+            put_urls(urls, out);
+        }
+        put_ids(&self.lost, out);
+    }
+
+    /// Decodes one from the front of `bytes`.
+    pub fn decode(bytes: &mut Bytes) -> Option<Roster> {
+        let version = Index(bytes.try_get_u64_le().ok()?);
+        let count = bytes.try_get_u32_le().ok()?;
+        let member = |_| Some((NodeId(bytes.try_get_u64_le().ok()?), get_urls(bytes)?));
+        let members = (0..count).map(member).collect::<Option<_>>()?;
+        Some(Roster { version, members, lost: get_ids(bytes)? })
+    }
+}
+
+impl Peers {
+    /// The peers at a start, by the roster of the data directory and the content of the log.
+    pub fn new(me: NodeId, roster: Roster, saved: &[Write]) -> Peers {
+        let mut peers = Peers {
+            me,
+            urls: roster.members.clone(),
+            newest: roster,
+            configuration: raft::Configuration::default(),
+            removed: BTreeSet::new(),
+            logged: BTreeMap::new(),
+            directories: BTreeMap::new(),
+        };
+        peers.read_log(saved);
+        peers
+    }
+
+    fn read_log(&mut self, saved: &[Write]) {
+        let entries = saved.iter().filter_map(|write| match write {
+            Write::Raft { write: raft::Write::Append(entries), .. } => Some(entries),
+            _ => None,
+        });
+        let (mut added, mut configured) = (BTreeSet::new(), BTreeSet::new());
+        for entry in entries.flatten() {
+            let change = match &entry.payload {
+                raft::Payload::Configuration(configuration) => {
+                    configured.extend(configuration.members());
+                    continue;
+                }
+                raft::Payload::Command(bytes) if !Envelope::is_operation(bytes) => {
+                    Envelope::decode(bytes.clone())
+                }
+                _ => continue,
+            };
+            let Some(Envelope { change, .. }) = change else { continue };
+            if let Change::Publish(attributes) = &change {
+                self.directories.insert(attributes.member, attributes.home);
+            }
+            let (id, urls) = match change.membership().map(|change| &change.action) {
+                Some(MembershipAction::Add(id, member)) => {
+                    added.insert(*id);
+                    (*id, &member.peer_urls)
+                }
+                Some(MembershipAction::Update(id, peer_urls)) => (*id, peer_urls),
+                _ => continue,
+            };
+            self.logged.insert(id, (entry.index, urls.clone()));
+        }
+        // An addition that was refused is in the log, too, but led to no configuration.
+        self.logged.retain(|id, _| !added.contains(id) || configured.contains(id));
+    }
+
+    /// Takes over the state that the replica has applied.
+    pub fn apply(
+        &mut self,
+        list: Option<&MemberList>,
+        configuration: &raft::Configuration,
+        attributes: &BTreeMap<NodeId, Attributes>,
+    ) {
+        self.configuration.clone_from(configuration);
+        self.directories.extend(attributes.iter().map(|(id, attributes)| (*id, attributes.home)));
+        let Some(list) = list else { return };
+        self.removed.clone_from(&list.removed);
+        let members = list.members.iter().map(|(id, member)| (*id, member.peer_urls.clone()));
+        if list.version >= self.newest.version {
+            self.adopt(Roster { version: list.version, members: members.collect(), lost: list.lost.clone() });
+        } else {
+            for (id, urls) in members {
+                self.urls.entry(id).or_insert(urls);
+            }
+        }
+    }
+
+    /// Takes over a peer's roster if it is newer. Returns whether it was.
+    ///
+    /// The members that a forced start has given up may run on as a cluster of their own, with the
+    /// same id. Their rosters do not know of that start, and are ignored.
+    pub fn learn(&mut self, roster: Roster) -> bool {
+        let is_newer = roster.version > self.newest.version
+            && roster.members.contains_key(&self.me)
+            && roster.lost.is_superset(&self.newest.lost);
+        if is_newer {
+            self.adopt(roster);
+        }
+        is_newer
+    }
+
+    fn adopt(&mut self, roster: Roster) {
+        self.urls.extend(roster.members.clone());
+        self.newest = roster;
+    }
+
+    /// The roster to tell peers. It includes removed members until consensus has let go of them.
+    pub fn roster(&self) -> Roster {
+        let mut roster = self.newest.clone();
+        // A member that joins has no use for the configurations before its own.
+        if self.configuration.members().any(|id| id == self.me) {
+            for id in self.configuration.members().filter(|id| !self.newest.lost.contains(id)) {
+                roster.members.entry(id).or_insert_with(|| self.urls.get(&id).cloned().unwrap_or_default());
+            }
+        }
+        roster
+    }
+
+    /// All members to keep links to, this one included, with the peer URLs to try in turn.
+    pub fn members(&self) -> BTreeMap<NodeId, Vec<String>> {
+        let mut members = self.roster().members;
+        for (id, (index, urls)) in &self.logged {
+            if *index > self.newest.version && !self.is_former(*id) {
+                // The old URLs stay: the change may be refused.
+                let known = members.entry(*id).or_default();
+                known.retain(|url| !urls.contains(url));
+                known.splice(0..0, urls.iter().cloned());
+            }
+        }
+        members
+    }
+
+    /// Whether a member was removed or given up, and consensus has let go of it.
+    pub fn is_former(&self, id: NodeId) -> bool {
+        self.newest.lost.contains(&id) || self.removed().any(|removed| removed == id)
+    }
+
+    /// The members that are to be told of their removal. Until consensus has let go of one, a
+    /// majority may need it.
+    pub fn removed(&self) -> impl Iterator<Item = NodeId> {
+        self.removed.iter().copied().filter(|id| self.configuration.members().all(|member| member != *id))
+    }
+
+    /// The id of the data directory that a member has published, in the store or in the log.
+    pub fn directory(&self, id: NodeId) -> Option<u64> {
+        self.directories.get(&id).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{GroupId, ListedMember};
+
+    fn urls(id: u64) -> Vec<String> {
+        vec![format!("http://n{id}:2380")]
+    }
+
+    fn roster(version: u64, ids: &[u64]) -> Roster {
+        Roster::new(Index(version), ids.iter().map(|id| (NodeId(*id), urls(*id))).collect())
+    }
+
+    fn list(version: u64, ids: &[u64]) -> MemberList {
+        let member = |id: &u64| (NodeId(*id), ListedMember { peer_urls: urls(*id), is_learner: false });
+        MemberList {
+            version: Index(version),
+            members: ids.iter().map(member).collect(),
+            ..Default::default()
+        }
+    }
+
+    fn apply(peers: &mut Peers, list: &MemberList, voters: &[u64]) {
+        let configuration = raft::Configuration::of(voters.iter().copied().map(NodeId));
+        peers.apply(Some(list), &configuration, &BTreeMap::new());
+    }
+
+    #[test]
+    fn a_member_that_joins_keeps_the_peers_it_was_told_while_it_replays_old_lists() {
+        let mut peers = Peers::new(NodeId(6), roster(900, &[4, 5, 6]), &[]);
+        apply(&mut peers, &list(10, &[1, 2, 3]), &[1, 2, 3]);
+        assert_eq!(peers.members(), roster(0, &[4, 5, 6]).members);
+        apply(&mut peers, &list(950, &[5, 6, 7]), &[5, 6, 7]);
+        assert_eq!(peers.members(), roster(0, &[5, 6, 7]).members);
+    }
+
+    #[test]
+    fn a_removed_member_stays_a_peer_at_its_address_while_consensus_needs_it() {
+        let mut peers = Peers::new(NodeId(1), roster(0, &[1]), &[]);
+        apply(&mut peers, &list(10, &[1, 2]), &[1, 2]);
+        let without = MemberList { removed: [NodeId(2)].into(), ..list(20, &[1]) };
+        apply(&mut peers, &without, &[1, 2]);
+        assert_eq!((peers.members(), peers.removed().count()), (roster(0, &[1, 2]).members, 0));
+        apply(&mut peers, &without, &[1]);
+        assert_eq!((peers.members(), peers.removed().count()), (roster(0, &[1]).members, 1));
+    }
+
+    #[test]
+    fn a_newer_roster_is_learned_unless_it_is_of_members_that_were_given_up() {
+        let mut peers = Peers::new(NodeId(1), roster(5, &[1, 2, 3]), &[]);
+        let mut moved = roster(9, &[1, 2, 3]);
+        moved.members.insert(NodeId(2), urls(20));
+        let mut bytes = Vec::new();
+        moved.encode(&mut bytes);
+        assert!(peers.learn(Roster::decode(&mut bytes.into()).unwrap()));
+        assert!(!peers.learn(roster(8, &[1, 2, 3])) && !peers.learn(roster(10, &[2, 3])));
+        assert_eq!(peers.members(), moved.members);
+        apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1]) }, &[1]);
+        assert!(!peers.learn(roster(99, &[1, 2, 3, 4])));
+        assert_eq!(peers.members(), roster(0, &[1]).members);
+    }
+
+    #[test]
+    fn directories_are_known_from_the_log_before_they_are_applied() {
+        let change = Change::Publish(Attributes { member: NodeId(3), home: 77, ..Attributes::default() });
+        let bytes = Envelope { origin: NodeId(3), boot: 1, sequence: 1, floor: 1, change }.encode();
+        let entry =
+            raft::Entry { term: raft::Term(1), index: Index(2), payload: raft::Payload::Command(bytes) };
+        let saved = [Write::Raft { group: GroupId::default(), write: raft::Write::Append(vec![entry]) }];
+        let peers = Peers::new(NodeId(1), roster(0, &[1, 2, 3]), &saved);
+        assert_eq!((peers.directory(NodeId(3)), peers.directory(NodeId(2))), (Some(77), None));
+    }
+}
