@@ -181,7 +181,7 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
 
 /// Makes a member the only one of its cluster if its flag says so. Returns a note for the user.
 pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, Failure> {
-    use synod_server::engine::{force_new_cluster, forget_forced};
+    use synod_server::engine::{can_be_forced, force_new_cluster, forget_forced, serving_member};
     let failed = |error: StartError| Failure::internal(format!("{}: {error}", config.name));
     if !config.force_new_cluster {
         forget_forced(&config.data_dir).map_err(failed)?;
@@ -193,12 +193,21 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
             config.data_dir.display()
         )));
     }
-    Ok(Some(match force_new_cluster(&member(config)?).map_err(failed)? {
+    let member = member(config)?;
+    if can_be_forced(&config.data_dir)
+        && let Some(url) = runtime_to_ask()?.block_on(serving_member(&member, &peer_options(config)?))
+    {
+        return Err(Failure::usage(format!(
+            "--force-new-cluster: the member at {url} has a leader, so there would be two clusters. Remove the flag; or, to go \
+             on with this member's data alone, stop all other members first"
+        )));
+    }
+    Ok(Some(match force_new_cluster(&member).map_err(failed)? {
         true => {
             "--force-new-cluster: this member is the only one of its cluster now. Remove the flag, delete the directories of the others, and add them again"
         }
         false => {
-            "--force-new-cluster was carried out at an earlier start, and does nothing until the flag was removed once"
+            "--force-new-cluster was carried out at an earlier start, or the directory was just restored: it does nothing until the member has started once without it"
         }
     }))
 }
@@ -258,7 +267,10 @@ pub fn restore(
     file: &Path,
     options: RestoreOptions,
 ) -> Result<(Restored, Vec<String>), Failure> {
-    let restored = synod_server::engine::restore_with(&member(config)?, file, options);
+    let mut member = member(config)?;
+    let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
+    member.cluster_id = crate::config::restored_cluster_id(member.cluster_id, file).map_err(unreadable)?;
+    let restored = synod_server::engine::restore_with(&member, file, options);
     restored.map_err(|error| Failure::usage(error.to_string()))
 }
 

@@ -12,7 +12,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, Refusal, Versions};
+use crate::greeting::{self, read_greeting, write_message};
+use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, Refusal};
 use crate::introduction;
 use crate::log_throttle::LogThrottle;
 use crate::peer::{Admission, Peer};
@@ -37,6 +38,8 @@ enum HandshakeError {
     Timeout(Duration),
     #[error("refused member {from:x} of cluster {cluster:x}, which wanted member {to:x}: {refusal:?}")]
     Refused { from: u64, cluster: u64, to: u64, refusal: Refusal },
+    #[error("refused member {from:x}: {reason}")]
+    Greeting { from: u64, reason: String },
 }
 
 /// The pending handshakes of all listeners.
@@ -142,7 +145,9 @@ async fn serve(
         }
         Err(error) => {
             let counter = match error {
-                HandshakeError::Refused { .. } => &shared.accept_counters.refusals_sent,
+                HandshakeError::Refused { .. } | HandshakeError::Greeting { .. } => {
+                    &shared.accept_counters.refusals_sent
+                }
                 _ => &shared.accept_counters.handshakes_failed,
             };
             counter.add(1);
@@ -170,17 +175,22 @@ async fn shake_hands(
         introduction::answer(&mut stream, &shared.config.introduction).await?;
         return Ok(None);
     };
-    let verdict = judge(shared, &hello);
-    let answer = Answer {
-        versions: Versions::SPOKEN,
-        from: shared.config.member,
-        instance: shared.config.instance,
-        hello_instance: hello.instance,
-        hello_attempt: hello.attempt,
-        verdict: verdict.as_ref().map(|(version, ..)| *version).map_err(|refusal| *refusal),
-    };
-    stream.write_all(&answer.encode()).await?;
-    stream.flush().await?;
+    let version = judge(shared, &hello);
+    if let Some(greeter) = version.ok().and_then(|version| shared.greeter_for(version)) {
+        answer(shared, &hello, version, &mut stream).await?;
+        let theirs = read_greeting(&mut stream).await?;
+        write_message(&mut stream, &greeter.greet(hello.from)).await?;
+        let judged = greeting::judge(greeter, hello.from, theirs).await;
+        judged.map_err(|reason| HandshakeError::Greeting { from: hello.from, reason })?;
+    }
+    let verdict = version.and_then(|version| admit(shared, &hello, version));
+    answer(
+        shared,
+        &hello,
+        verdict.as_ref().map(|(version, ..)| *version).map_err(|refusal| *refusal),
+        &mut stream,
+    )
+    .await?;
     match verdict {
         Ok((_, peer, admitted)) => Ok(Some((stream, peer, admitted))),
         Err(refusal) => {
@@ -189,6 +199,24 @@ async fn shake_hands(
             Err(HandshakeError::Refused { from, cluster, to, refusal })
         }
     }
+}
+
+async fn answer(
+    shared: &Shared,
+    hello: &Hello,
+    verdict: Result<u16, Refusal>,
+    stream: &mut Stream,
+) -> io::Result<()> {
+    let answer = Answer {
+        versions: shared.versions(),
+        from: shared.config.member,
+        instance: shared.config.instance,
+        hello_instance: hello.instance,
+        hello_attempt: hello.attempt,
+        verdict,
+    };
+    stream.write_all(&answer.encode()).await?;
+    stream.flush().await
 }
 
 /// `None` if it is a question instead. Fails as soon as the magic bytes are wrong: a stranger that
@@ -207,8 +235,9 @@ async fn read_hello(stream: &mut Stream) -> Result<Option<Hello>, HandshakeError
     Ok(Some(Hello::decode(&bytes)?))
 }
 
-fn judge(shared: &Shared, hello: &Hello) -> Result<(u16, Arc<Peer>, Admission), Refusal> {
-    let version = Versions::SPOKEN.common(hello.versions).ok_or(Refusal::UnsupportedVersion)?;
+/// The version to speak, unless the hello alone is a reason for a refusal.
+fn judge(shared: &Shared, hello: &Hello) -> Result<u16, Refusal> {
+    let version = shared.versions().common(hello.versions).ok_or(Refusal::UnsupportedVersion)?;
     if hello.cluster != shared.config.cluster {
         return Err(Refusal::WrongCluster);
     }
@@ -218,8 +247,13 @@ fn judge(shared: &Shared, hello: &Hello) -> Result<(u16, Arc<Peer>, Admission), 
     if shared.removed.read().unwrap_or_else(PoisonError::into_inner).contains(&hello.from) {
         return Err(Refusal::Removed);
     }
+    Ok(version)
+}
+
+fn admit(shared: &Shared, hello: &Hello, version: u16) -> Result<(u16, Arc<Peer>, Admission), Refusal> {
     let peer = shared.peer(hello.from).ok_or(Refusal::UnknownMember)?;
-    if shared.config.homes.of(hello.from).is_some_and(|home| home != hello.home) {
+    let is_greeted = shared.greeter_for(version).is_some();
+    if !is_greeted && shared.config.homes.of(hello.from).is_some_and(|home| home != hello.home) {
         return Err(Refusal::OtherHome);
     }
     let admitted = peer.admit(hello.instance, hello.attempt)?;

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use crate::backoff::Backoff;
 use crate::batch::Batch;
 use crate::direct_write::SharedSocket;
 use crate::frame::{Decoder, Kind, PING_BYTES};
+use crate::greeting::{self, read_greeting, write_message};
 use crate::hello::{ANSWER_BYTES, Answer, Hello, HelloError, Refusal, Versions};
 use crate::log_throttle::LogThrottle;
 use crate::peer::Peer;
@@ -50,6 +52,8 @@ pub(crate) enum LinkError {
     WrongAnswer,
     #[error("refused: {0}")]
     Refused(Refusal),
+    #[error("not admitted: {0}")]
+    Greeting(String),
     #[error("the peer was removed")]
     Removed,
     #[error("connection lost: {0}")]
@@ -166,7 +170,7 @@ async fn secure(tls: Option<&Tls>, tcp: TcpStream, address: &Address) -> Result<
 
 async fn shake_hands(shared: &Shared, peer: &Peer, stream: &mut Stream) -> Result<Answer, LinkError> {
     let hello = Hello {
-        versions: Versions::SPOKEN,
+        versions: shared.versions(),
         cluster: shared.config.cluster,
         from: shared.config.member,
         to: peer.id,
@@ -176,6 +180,25 @@ async fn shake_hands(shared: &Shared, peer: &Peer, stream: &mut Stream) -> Resul
     };
     stream.write_all(&hello.encode()).await.map_err(LinkError::Handshake)?;
     stream.flush().await.map_err(LinkError::Handshake)?;
+    let mut answer = read_answer(shared, peer, &hello, stream).await?;
+    let greeter = answer.verdict.ok().and_then(|version| shared.greeter_for(version));
+    if let Some(greeter) = greeter {
+        write_message(stream, &greeter.greet(peer.id)).await.map_err(LinkError::Handshake)?;
+        let theirs = read_greeting(stream).await.map_err(LinkError::Handshake)?;
+        greeting::judge(greeter, peer.id, theirs).await.map_err(LinkError::Greeting)?;
+        answer = read_answer(shared, peer, &hello, stream).await?;
+    }
+    peer.is_greeted.store(greeter.is_some(), Ordering::Relaxed);
+    Ok(answer)
+}
+
+/// Reads an answer that accepts the hello.
+async fn read_answer(
+    shared: &Shared,
+    peer: &Peer,
+    hello: &Hello,
+    stream: &mut Stream,
+) -> Result<Answer, LinkError> {
     let mut bytes = [0; ANSWER_BYTES];
     stream.read_exact(&mut bytes).await.map_err(LinkError::Handshake)?;
     let answer = Answer::decode(&bytes)?;
@@ -190,7 +213,7 @@ async fn shake_hands(shared: &Shared, peer: &Peer, stream: &mut Stream) -> Resul
         }
         Ok(version)
             if answer.from == peer.id
-                && Versions::SPOKEN.common(Versions { min: version, max: version }).is_some() =>
+                && hello.versions.common(Versions { min: version, max: version }).is_some() =>
         {
             Ok(answer)
         }

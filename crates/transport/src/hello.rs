@@ -28,7 +28,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The versions that this build speaks.
+    /// The versions that a transport without a [`Greeter`](crate::Greeter) speaks.
     pub const SPOKEN: Versions = Versions { min: 1, max: 1 };
 
     /// The newest version that both speak.
@@ -79,7 +79,9 @@ pub struct Answer {
 #[repr(u16)]
 pub enum Refusal {
     /// The acceptor belongs to another cluster.
-    #[error("it belongs to another cluster (were both started with the same initial cluster and token?)")]
+    #[error(
+        "it belongs to another cluster (were both started with the same initial cluster and token, or restored from the same file?)"
+    )]
     WrongCluster = 1,
     /// The acceptor is not the member that the dialer wants to reach.
     #[error("another member answers at this address (is its peer URL right?)")]

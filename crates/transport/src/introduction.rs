@@ -12,10 +12,11 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
 use crate::dial::{LinkError, connect_stream};
+use crate::greeting::{read_message, write_message};
 use crate::shared::Stream;
 use crate::tls::Tls;
 use crate::{Address, Timeouts, TlsFiles, TlsOptions};
@@ -58,13 +59,7 @@ pub(crate) fn is_question(magic: &[u8; 8]) -> bool {
 }
 
 pub(crate) async fn answer(stream: &mut Stream, introduction: &Introduction) -> io::Result<()> {
-    let text = (introduction.0)();
-    let mut message = Vec::with_capacity(8 + text.len());
-    message.extend_from_slice(&(text.len() as u32).to_le_bytes());
-    message.extend_from_slice(&crc32fast::hash(&text).to_le_bytes());
-    message.extend_from_slice(&text);
-    stream.write_all(&message).await?;
-    stream.flush().await?;
+    write_message(stream, &(introduction.0)()).await?;
     stream.shutdown().await
 }
 
@@ -92,19 +87,7 @@ pub async fn ask_introduction(
 }
 
 async fn exchange(stream: &mut Stream) -> io::Result<Bytes> {
-    let damaged = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
     stream.write_all(&MAGIC_QUESTION).await?;
     stream.flush().await?;
-    let length = stream.read_u32_le().await?;
-    let checksum = stream.read_u32_le().await?;
-    if length == 0 || length > ANSWER_BYTES_MAX {
-        return Err(damaged("no member answers there"));
-    }
-    // The buffer grows with what arrives, not by what the length claims.
-    let mut text = Vec::new();
-    stream.take(length.into()).read_to_end(&mut text).await?;
-    if text.len() != length as usize || crc32fast::hash(&text) != checksum {
-        return Err(damaged("the answer is damaged"));
-    }
-    Ok(text.into())
+    read_message(stream, ANSWER_BYTES_MAX).await
 }

@@ -12,8 +12,8 @@
 //! it accepted. So there are two connections between two nodes, one for each direction, and nobody
 //! has to decide which of two crossing connections to keep. A connection begins with TLS (if
 //! configured) and a [`Hello`] of fixed size. The acceptor admits it, or refuses it with a reason
-//! ([`Refusal`]). After that it carries frames ([`frame`]): payloads and pings one way, pongs the
-//! other way.
+//! ([`Refusal`]). If both ends have a [`Greeter`], these judge each other next. After that the
+//! connection carries frames ([`frame`]): payloads and pings one way, pongs the other way.
 //!
 //! A link is *up* while the outgoing connection is admitted and open. The dialer reports
 //! [`Delivery::Up`], and [`Delivery::Down`] as soon as the connection closes: often the process has
@@ -62,6 +62,7 @@ mod counters;
 mod dial;
 mod direct_write;
 pub mod frame;
+mod greeting;
 mod hello;
 mod introduction;
 mod log_throttle;
@@ -83,6 +84,7 @@ pub use authorities::{Authorities, client_identity, common_name};
 pub use cipher_suites::{CipherSuites, provider};
 pub use config::{Config, ConfigError, Homes, Limits, PeerAddresses, Timeouts};
 pub use counters::{AcceptCounts, Counts, PeerCounts};
+pub use greeting::Greeter;
 pub use hello::{ANSWER_BYTES, Answer, HELLO_BYTES, Hello, HelloError, Refusal, Versions, fuzz_hello};
 pub use introduction::{Introduction, NotIntroduced, ask_introduction};
 pub use queue::{Credit, NotSent, Payload};

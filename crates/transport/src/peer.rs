@@ -6,6 +6,7 @@
 //! delivers nothing once a newer one is admitted, and nothing is delivered once the peer is
 //! removed.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ pub(crate) struct Peer {
     pub(crate) dial_now: Notify,
     /// The newest incoming connection, which alone may deliver.
     pub(crate) admitted: watch::Sender<Admission>,
+    /// The last outgoing connection began with greetings.
+    pub(crate) is_greeted: AtomicBool,
     status: Mutex<LinkStatus>,
     diagnostics: Mutex<Diagnostics>,
 }
@@ -70,6 +73,7 @@ impl Peer {
             counters: PeerCounters::default(),
             dial_now: Notify::new(),
             admitted: watch::Sender::default(),
+            is_greeted: AtomicBool::new(false),
             status: Mutex::default(),
             diagnostics: Mutex::default(),
         })

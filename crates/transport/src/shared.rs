@@ -10,10 +10,11 @@ use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::counters::AcceptCounters;
+use crate::greeting::{GREETING_VERSION, Greeter};
 use crate::peer::{Deliver, Peer};
 use crate::reloadable::Reloadable;
 use crate::tls::Tls;
-use crate::{Address, Config, Delivery};
+use crate::{Address, Config, Delivery, Versions};
 
 /// A connection, with or without TLS.
 pub(crate) type Stream = Box<dyn Duplex>;
@@ -24,6 +25,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) deliver: Box<Deliver>,
+    pub(crate) greeter: Option<Arc<dyn Greeter>>,
     pub(crate) accept_counters: AcceptCounters,
     tls: Option<Reloadable<Tls>>,
     pub(crate) peers: RwLock<BTreeMap<u64, Link>>,
@@ -57,6 +59,7 @@ impl Shared {
     pub(crate) fn new(
         mut config: Config,
         tls: Option<Reloadable<Tls>>,
+        greeter: Option<Arc<dyn Greeter>>,
         deliver: impl Fn(Delivery) + Send + Sync + 'static,
         runtime: &Handle,
     ) -> Shared {
@@ -64,6 +67,7 @@ impl Shared {
         Shared {
             config,
             deliver: Box::new(deliver),
+            greeter,
             accept_counters: AcceptCounters::default(),
             tls,
             peers: RwLock::default(),
@@ -73,6 +77,19 @@ impl Shared {
             tasks: Mutex::new(Some(JoinSet::new())),
             runtime: runtime.clone(),
         }
+    }
+
+    /// The versions of the handshake that this transport speaks.
+    pub(crate) fn versions(&self) -> Versions {
+        match self.greeter {
+            Some(_) => Versions { max: GREETING_VERSION, ..Versions::SPOKEN },
+            None => Versions::SPOKEN,
+        }
+    }
+
+    /// The greeter, if this version of the handshake has greetings.
+    pub(crate) fn greeter_for(&self, version: u16) -> Option<&Arc<dyn Greeter>> {
+        self.greeter.as_ref().filter(|_| version >= GREETING_VERSION)
     }
 
     pub(crate) fn peer(&self, id: u64) -> Option<Arc<Peer>> {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
@@ -19,7 +20,7 @@ use crate::queue::{Credit, NotSent, Payload};
 use crate::shared::{Link, Shared};
 use crate::tls::{Tls, TlsError};
 use crate::window::Permit;
-use crate::{Address, Config, PeerAddresses};
+use crate::{Address, Config, Greeter, PeerAddresses};
 
 /// What the transport reports.
 #[derive(Debug)]
@@ -95,7 +96,30 @@ impl Transport {
     /// # Errors
     /// [`StartError`]: nothing was started.
     pub fn start(
+        config: Config,
+        deliver: impl Fn(Delivery) + Send + Sync + 'static,
+        runtime: &Handle,
+    ) -> Result<Transport, StartError> {
+        Transport::start_any(config, None, deliver, runtime)
+    }
+
+    /// As [`Transport::start`], with a greeter that judges each peer that has one, too. For these
+    /// peers it takes the place of [`Config::homes`].
+    ///
+    /// # Errors
+    /// As [`Transport::start`].
+    pub fn start_with_greeter(
+        config: Config,
+        greeter: Arc<dyn Greeter>,
+        deliver: impl Fn(Delivery) + Send + Sync + 'static,
+        runtime: &Handle,
+    ) -> Result<Transport, StartError> {
+        Transport::start_any(config, Some(greeter), deliver, runtime)
+    }
+
+    fn start_any(
         mut config: Config,
+        greeter: Option<Arc<dyn Greeter>>,
         deliver: impl Fn(Delivery) + Send + Sync + 'static,
         runtime: &Handle,
     ) -> Result<Transport, StartError> {
@@ -110,7 +134,7 @@ impl Transport {
         let local_addresses =
             listeners.iter().filter_map(|(listener, _)| listener.local_addr().ok()).collect();
         let peers = std::mem::take(&mut config.peers);
-        let shared = Arc::new(Shared::new(config, tls, deliver, runtime));
+        let shared = Arc::new(Shared::new(config, tls, greeter, deliver, runtime));
         let handshakes = Arc::new(Handshakes::new());
         for (listener, is_plain) in listeners {
             shared.spawn(accept_all(Arc::clone(&shared), Arc::clone(&handshakes), listener, is_plain));
@@ -154,6 +178,11 @@ impl Transport {
     /// Free room in the queue to a peer; none if the link is down or the peer unknown.
     pub fn credit(&self, peer: u64) -> Credit {
         self.shared.peer(peer).map(|peer| peer.queue.credit()).unwrap_or_default()
+    }
+
+    /// Whether the last link to a peer began with greetings.
+    pub fn is_greeted(&self, peer: u64) -> bool {
+        self.shared.peer(peer).is_some_and(|peer| peer.is_greeted.load(Ordering::Relaxed))
     }
 
     /// Replaces the peers. Links to removed peers are closed without a report, and their next hello

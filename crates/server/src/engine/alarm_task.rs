@@ -6,6 +6,9 @@
 //! shrinks by itself when history is compacted, so nothing would be gained by refusing writes.
 //! `alarm disarm` works as in etcd.
 //!
+//! Beside the regular comparisons there is one after each start of a member that finds keys, and
+//! after each change of the members: restores, forced starts and copies make replicas differ.
+//!
 //! A member with corrupt keys serves neither reads nor writes, and hands over leadership, since
 //! followers that lag get the leader's store. Its votes and its log are sound, so it stays in
 //! consensus.
@@ -27,6 +30,8 @@ pub const COMPARE_EVERY: Duration = Duration::from_secs(600);
 /// The first comparison raises the cluster's format level. After that no member can go back to an
 /// older version, so there is a day to do so after an upgrade.
 const FIRST_COMPARISON_AFTER: Duration = Duration::from_secs(24 * 3600);
+/// The wait before a comparison out of turn, so that members that start together share one.
+const COMPARE_SOON_AFTER: Duration = Duration::from_secs(2);
 /// Comparisons take at most one part in this many of a member's time.
 const COMPARING_SHARE: u32 = 200;
 /// How often a member checks whether its store is full, or has room again.
@@ -40,12 +45,17 @@ pub async fn run(backend: MemberBackend) {
     let me = NodeId(backend.config.member_id);
     let alarms = &backend.shared.alarms;
     let (mut changes, mut interval) = (alarms.state.subscribe(), alarms.compare_every.subscribe());
+    let mut wanted = alarms.comparison_wanted.subscribe();
     let mut failure = backend.shared.failure();
     let mut last_state: Arc<ClusterState> = Arc::default();
     let (mut hashed, mut hashing_time, mut compared_at) = (None, Duration::ZERO, Instant::now());
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
         log_changes(&backend, &last_state, &state);
+        let began_at = |state: &ClusterState| state.comparison.as_ref().map(|comparison| comparison.at);
+        if began_at(&state) != began_at(&last_state) {
+            alarms.comparison_wanted.send_if_modified(|wanted| wanted.take().is_some());
+        }
         let own = |kind| Alarm { member: me, kind };
         let is_raised = |kind| state.alarms.contains(&own(kind));
         if is_raised(AlarmKind::Corrupt) && !last_state.alarms.contains(&own(AlarmKind::Corrupt)) {
@@ -83,10 +93,18 @@ pub async fn run(backend: MemberBackend) {
             last_state = state;
             continue;
         }
+        let soon = wanted.borrow_and_update().filter(|_| compares).map(|since| since + COMPARE_SOON_AFTER);
+        if soon.is_some_and(|soon| soon <= Instant::now()) {
+            // It is asked for again until it begins: a member may not have said yet what it reads.
+            alarms.compare_soon();
+            backend.change(MemberChange::Compare).await;
+            last_state = state;
+            continue;
+        }
         let checks_often = backend.config.quota_bytes > 0 || is_raised(AlarmKind::Corrupt);
         last_state = state;
         let next = [compares.then_some(compare_at), checks_often.then(|| Instant::now() + CHECK_SPACE_EVERY)];
-        let next = next.into_iter().flatten().min();
+        let next = next.into_iter().flatten().chain(soon).min();
         let timer = async {
             match next {
                 Some(at) => sleep_until(at).await,
@@ -96,6 +114,7 @@ pub async fn run(backend: MemberBackend) {
         tokio::select! {
             _ = changes.changed() => {}
             _ = interval.changed() => {}
+            _ = wanted.changed() => {}
             _ = timer => {}
             _ = failure.changed() => return,
             () = backend.shared.clients.closed() => return,
@@ -122,8 +141,11 @@ impl MemberBackend {
         let backend = self.clone();
         tokio::spawn(async move {
             backend.measure_size().await;
-            if backend.is_full() {
-                let member = NodeId(backend.config.member_id);
+            let member = NodeId(backend.config.member_id);
+            // Nobody would lower the alarm of a removed member.
+            let is_former =
+                backend.shared.members.state().list.as_ref().is_some_and(|list| list.is_former(member));
+            if backend.is_full() && !is_former {
                 backend.change(MemberChange::Raise(Alarm { member, kind: AlarmKind::NoSpace })).await;
             }
             backend.shared.is_raising_alarm.store(false, Ordering::Release);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use synod_database::{Alarm, AlarmKind, ClusterState};
 use synod_machine::NodeId;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::backend::BackendError;
 
@@ -26,6 +27,8 @@ pub struct Alarms {
     pub state: watch::Sender<Arc<ClusterState>>,
     /// How often to compare replicas; `None` for the default.
     pub compare_every: watch::Sender<Option<Duration>>,
+    /// Since when this member has wanted a comparison out of turn.
+    pub comparison_wanted: watch::Sender<Option<Instant>>,
 }
 
 impl Alarms {
@@ -43,6 +46,11 @@ impl Alarms {
         let raised = state.alarms.iter().map(bit).fold(0, std::ops::BitOr::bitor);
         self.raised.store(raised, Ordering::Release);
         self.state.send_replace(Arc::new(state.clone()));
+    }
+
+    /// Has the replicas compared soon.
+    pub fn compare_soon(&self) {
+        self.comparison_wanted.send_replace(Some(Instant::now()));
     }
 
     pub fn state(&self) -> Arc<ClusterState> {

@@ -96,10 +96,14 @@ impl QueueWorker for Applier {
             self.shared.auth.expect(&job);
             self.replicas.work(self.now(), job, &mut self.out);
             if changes && let Some(replica) = self.replicas.get(GroupId::default()) {
-                self.shared.publish(replica.revision(), replica.compacted());
+                let (shown, revision) = (self.shared.revision(), replica.revision());
+                assert!(revision >= shown, "expected a store at revision {shown} or later, found {revision}");
+                self.shared.publish(revision, replica.compacted());
                 self.shared.alarms.publish(replica.node(), replica.cluster());
-                if self.shared.auth.is_guarded() {
-                    self.shared.auth.publish(replica.auth());
+                let has_changed = self.shared.auth.is_guarded() && self.shared.auth.publish(replica.auth());
+                if has_changed && self.shared.auth.is_guarded() && !self.shared.freshness.is_current() {
+                    // They may have been permitted by users that were out of date at that time.
+                    self.shared.clients.end_watches();
                 }
                 self.shared.members.publish(replica);
                 count_apply(before.elapsed(), &self.shared);
@@ -170,7 +174,9 @@ fn deliver(out: &mut Output<synod_database::Node>, shared: &Shared) {
         let granted = applied.leases.iter().filter(|(_, ttl)| ttl.is_some()).count();
         shared.metrics.leases_granted.inc_by(granted as u64);
         shared.metrics.leases_revoked.inc_by((applied.leases.len() - granted) as u64);
-        shared.auth.learn(applied);
+        if !applied.logins.is_empty() {
+            shared.auth.learn(applied, shared.freshness.entries_since());
+        }
     }
     if !out.replies.is_empty() {
         shared.clients.respond(out.replies.drain(..).map(|(id, reply)| (id, ClientResponse::Reply(reply))));

@@ -27,7 +27,8 @@ use synod_storage::wal::{Log, LogError, LogOptions};
 
 use super::config::{MemberConfig, StartError};
 use super::etcd_files::{EtcdFile, RestoreOptions, SnapshotStatus};
-use super::identity;
+use super::lives::LivesRecord;
+use super::{force, identity};
 
 /// The number is the version of the format.
 const HEADER: &[u8] = b"synod snapshot 1\n";
@@ -108,7 +109,8 @@ fn padding_bytes(bytes: u64) -> u64 {
     bytes.next_multiple_of(BLOCK_BYTES) - bytes
 }
 
-/// Restores the member that `config` describes from a snapshot file, or from a file of etcd.
+/// Restores the member that `config` describes from a snapshot file, or from a file of etcd. Its
+/// cluster should have another id than the file's had, as `synod snapshot restore` gives it.
 ///
 /// # Errors
 /// [`RestoreError`]; then no member was created.
@@ -161,7 +163,9 @@ pub(super) fn create(
             Source::Synod(snapshot) => snapshot.restore(engine, configuration)?,
         };
         create_log(&fresh.join("wal"), &restored)?;
-        identity::create(fresh, config)?;
+        let directory_id = identity::create(fresh, config)?;
+        LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
+        force::mark(fresh)?;
         Ok(restored)
     })();
     if restored.is_err() {

@@ -11,10 +11,15 @@ const CHECKSUM: &str = " checksum ";
 pub fn write(directory: &Path, name: &str, text: &str) -> Result<(), StartError> {
     let failed = |source| StartError::Directory { path: directory.to_owned(), source };
     let fresh = directory.join(format!("{name}.new"));
-    fs::write(&fresh, format!("{text}{CHECKSUM}{}\n", checksum(text))).map_err(failed)?;
+    fs::write(&fresh, with_checksum(text)).map_err(failed)?;
     fs::File::open(&fresh).and_then(|file| file.sync_all()).map_err(failed)?;
     fs::rename(&fresh, directory.join(name)).map_err(failed)?;
     fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)
+}
+
+/// The content of a file with this text.
+pub fn with_checksum(text: &str) -> String {
+    format!("{text}{CHECKSUM}{}\n", checksum(text))
 }
 
 /// The text in a file's content; `None` if it is damaged.

@@ -1,11 +1,11 @@
 //! Runs the node's state machine: feeds it inputs and carries out its effects.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
+use synod_database::raft::EntryId;
 use synod_database::{Command, Done, Event, Job, Message, Node, Timer, wire};
 use synod_machine::{
     Buffer, Choices, Context, Credit, Effect, Input, Machine, Mono, NodeId, RequestId, Ticket, Wall,
@@ -16,6 +16,7 @@ use super::apply;
 use super::clients::{ClientResponse, Waiter};
 use super::combiner::{Combiner, QueueWorker};
 use super::disk::{self, Disk, DiskWork};
+use super::identity::random;
 use super::outbox::Outbox;
 use super::shared::Shared;
 use super::timers::Timers;
@@ -62,6 +63,7 @@ pub struct Core {
     held: BTreeMap<Ticket, Vec<Effect<Node>>>,
     began: Instant,
     next_request: u64,
+    durable: Ticket,
     /// Writes that the disk does not have yet, and the ticket of the first.
     writes: Vec<Bytes>,
     first_write: Option<Ticket>,
@@ -86,7 +88,9 @@ impl Core {
             timers: Timers::default(),
             held: BTreeMap::new(),
             began: Instant::now(),
-            next_request: 1,
+            // A life on an older copy of the directory must not repeat the names of proposals.
+            next_request: (random() >> 3) + 1,
+            durable: Ticket(next.0.saturating_sub(1)),
             writes: Vec::new(),
             first_write: None,
             outbox: Outbox::default(),
@@ -114,6 +118,7 @@ impl Core {
             }
             CoreInput::Link { peer, up } => self.step(Input::Link { peer, up }),
             CoreInput::Durable(ticket) => {
+                self.durable = ticket;
                 let later = self.held.split_off(&Ticket(ticket.0 + 1));
                 for effect in std::mem::replace(&mut self.held, later).into_values().flatten() {
                     self.execute(effect);
@@ -199,6 +204,9 @@ impl Core {
                 if leader.is_some() && leader != previous {
                     self.shared.metrics.leader_changes.inc();
                 }
+                if previous.is_some() && leader != previous {
+                    self.shared.freshness.lose_leader();
+                }
                 self.shared.leader.send_replace(leader.map(|leader| leader.0));
                 tracing::debug!(member = format!("{:x}", self.me.0), ?role, term = term.0, "role");
             }
@@ -249,9 +257,16 @@ impl Core {
 
     fn publish(&self) {
         if let Some(shard) = self.node.shard(synod_database::GroupId::default()) {
-            let committed = shard.raft().commit().0;
+            let index = shard.raft().commit();
+            let last_committed = EntryId { term: shard.raft().log().term(index).unwrap_or_default(), index };
             self.shared.update_raft_status(|raft| {
-                (raft.committed, raft.applied) = (committed, shard.applied().0);
+                assert!(
+                    index.0 >= raft.committed,
+                    "expected a commit index of at least {}, found {index}",
+                    raft.committed
+                );
+                (raft.committed, raft.applied) = (index.0, shard.applied().0);
+                (raft.last_committed, raft.durable_records) = (last_committed, self.durable.0);
             });
         }
     }
@@ -317,8 +332,7 @@ struct RandomChoices {
 
 impl RandomChoices {
     fn new() -> Self {
-        // The standard library seeds its hasher from the system's random source.
-        RandomChoices { state: RandomState::new().hash_one(std::process::id()) }
+        RandomChoices { state: random() }
     }
 
     /// A step of SplitMix64.

@@ -4,26 +4,31 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
 use synod_database::{GroupId, Replica, ReplicaConfig, ShardBoot, Write, raft, wire};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions, FjallViews};
+use synod_storage::mvcc::StoreError;
 use synod_storage::wal::{Log, LogOptions, Progress};
 
 use super::config::{MemberConfig, StartError};
 use super::identity;
+use super::lives::LivesRecord;
 use super::membership::Membership;
-use super::shared::Engine;
+use super::shared::{Engine, panic_text};
 use super::timed_kv::TimedKv;
 use crate::metrics::Metrics;
 
 pub struct DataDir {
     /// See [`identity`].
     pub id: u64,
-    /// The first members of the cluster.
-    pub founders: Vec<u64>,
+    pub membership: Membership,
+    pub lives: LivesRecord,
+    /// The replica may lack changes that it had applied before a crash.
+    pub may_be_behind: bool,
     pub log: Log,
     /// The content of the log.
     pub saved: Vec<Write>,
@@ -48,14 +53,32 @@ pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartEr
     }
     let (id, log, saved) = open_log(config, &directory, &log_path)?;
     // The file is there since the directory has its identity.
-    let founders = Membership::read(&config.data_dir)?.map(|known| known.founders).unwrap_or_default();
-    let (replica, views, commit_progress) = open_store(config, &founders, &directory, metrics)?;
-    let boot = replica.boot()?;
-    if boot.applied.index.0 > 0 && saved.is_empty() {
+    let membership = Membership::read(&config.data_dir)?.unwrap_or_else(|| Membership::of(config));
+    let lives = LivesRecord::read(&directory, id)?;
+    let (mut replica, views, commit_progress) =
+        open_store(config, &membership.founders, &directory, metrics)?;
+    if replica.point().index.0 > 0 && saved.is_empty() {
         return Err(StartError::LogLost { path: log_path });
     }
-    check_log_reaches(&saved, boot.applied.index)?;
-    Ok(DataDir { id, founders, log, saved, replica, boot, views, commit_progress })
+    check_log_reaches(&saved, replica.point().index)?;
+    let may_be_behind = replay(&mut replica, &saved, &lives)?;
+    let boot = replica.boot()?;
+    Ok(DataDir { id, membership, lives, may_be_behind, log, saved, replica, boot, views, commit_progress })
+}
+
+/// Applies the entries that are known to be committed. Returns whether more may have been applied
+/// before.
+fn replay(replica: &mut Replica<Engine>, saved: &[Write], lives: &LivesRecord) -> Result<bool, StartError> {
+    let replayed = catch_unwind(AssertUnwindSafe(|| replica.replay(saved, lives.committed)));
+    let replayed = replayed.map_err(|panic| StoreError::Engine(panic_text(&*panic)))?;
+    if replayed.entries > 0 {
+        tracing::info!(
+            entries = replayed.entries,
+            "applied committed entries of the log that the store lacked"
+        );
+    }
+    let has_all = lives.stopped_in_order && replica.point().index >= lives.committed.index;
+    Ok(replayed.may_be_behind && !has_all)
 }
 
 /// The log is created before the identity. So a directory with an identity and no log has lost it,

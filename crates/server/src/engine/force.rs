@@ -1,57 +1,77 @@
 //! Makes a cluster of one member that is left after the majority was lost for good.
 //!
 //! The member keeps its keys, its id and the cluster's. Two entries are added to its log while it is
-//! down: one makes it the only voter, the other removes the others from the list of members. Nobody
-//! could refuse them any more. Entries of which it is not known whether they were committed stay, so
-//! that nothing is lost which this member has.
+//! down ([`Replica::force`](synod_database::Replica::force)), and count as committed. So it has
+//! given up the other members before it listens to any of them.
 //!
-//! Whoever asks for this by a flag may forget to remove it. It must not throw out the members that
-//! were added since, so a file in the directory says that it was done, as long as the flag is given.
+//! An operator may forget to remove the flag. It must not throw out the members that were added
+//! since, or those of a cluster that was restored since. So a file in the directory says that there
+//! is nothing to do, as long as the flag is given.
 
 use std::fs;
 use std::io;
 use std::path::Path;
 
 use bytes::BytesMut;
-use synod_database::proposal::{Change, Envelope};
-use synod_database::{
-    GroupId, ListedMember, MembershipAction, MembershipChange, Observed, Write, raft, wire,
-};
+use synod_database::{ListedMember, wire};
 use synod_machine::NodeId;
 
-use super::config::{MemberConfig, StartError};
+use super::config::{MemberConfig, PeerMember, StartError};
 use super::data_dir::{self, DataDir};
+use super::membership::{self, Membership};
 use super::peer_url;
 use crate::metrics::Metrics;
 
 const MARK: &str = "forced";
 
-/// Makes the member of this directory the only one of its cluster. Returns `false` if that was done
-/// already, and [`forget_forced`] not called since.
+/// Makes the member of this directory the only one of its cluster. Returns `false`, and does
+/// nothing, unless [`can_be_forced`].
 ///
 /// # Errors
 /// When the member could not start either.
 pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
-    let directory = config.data_dir.join("member");
-    let mark = directory.join(MARK);
-    if mark.exists() {
+    if !can_be_forced(&config.data_dir) {
         return Ok(false);
     }
-    let DataDir { mut log, saved, boot, replica, .. } = data_dir::open(config, &Metrics::new())?;
+    let directory = config.data_dir.join("member");
+    let DataDir { mut log, saved, replica, mut lives, .. } = data_dir::open(config, &Metrics::new())?;
+    let listed = |member: &PeerMember| {
+        let peer_urls = member.urls.iter().map(|url| peer_url::normalize(url).unwrap_or_else(|| url.clone()));
+        (NodeId(member.id), ListedMember { peer_urls: peer_urls.collect(), is_learner: false })
+    };
+    let (writes, last) = replica.force(&saved, config.members.iter().map(listed).collect());
     drop(replica);
     let mut records = Vec::new();
-    for write in last_writes(config, saved, boot.applied) {
+    for write in writes {
         let mut record = BytesMut::new();
-        wire::encode_write(&Write::Raft { group: GroupId::default(), write }, &mut record);
+        wire::encode_write(&write, &mut record);
         records.push(record);
     }
     log.append(&records)?;
     log.sync()?;
+    lives.committed = last;
+    lives.write(&directory)?;
+    // After a power cut the directory may know of a later list than the log has.
+    if let Some(mut known) = Membership::read(&config.data_dir)?.filter(|known| known.index >= last.index.0) {
+        known.index = last.index.0;
+        membership::replace(&directory, &known)?;
+    }
+    mark(&directory)?;
     log.close()?;
-    let failed = |source| StartError::Directory { path: mark.clone(), source };
-    fs::write(&mark, "").map_err(failed)?;
-    fs::File::open(&directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
     Ok(true)
+}
+
+/// Whether a member has started in this directory without the flag since it was last forced, or
+/// since it was restored.
+pub fn can_be_forced(data_dir: &Path) -> bool {
+    !data_dir.join("member").join(MARK).exists()
+}
+
+/// Makes the flag do nothing in this directory, durably.
+pub(super) fn mark(directory: &Path) -> Result<(), StartError> {
+    let path = directory.join(MARK);
+    let marked = fs::write(&path, "").and_then(|()| fs::File::open(directory)?.sync_all());
+    marked.map_err(|source| StartError::Directory { path, source })
 }
 
 /// Allows [`force_new_cluster`] again.
@@ -66,48 +86,4 @@ pub fn forget_forced(data_dir: &Path) -> Result<(), StartError> {
         }
         _ => Ok(()),
     }
-}
-
-/// What is added to the log. `applied` is how far the store is.
-fn last_writes(config: &MemberConfig, saved: Vec<Write>, applied: raft::SnapshotMeta) -> Vec<raft::Write> {
-    let mut last = raft::EntryId::default();
-    let mut term = applied.term;
-    for write in saved {
-        let Write::Raft { write, .. } = write else { continue };
-        match write {
-            raft::Write::Vote { term: voted, .. } => term = term.max(voted),
-            raft::Write::Append(entries) => last = entries.last().map_or(last, raft::Entry::id),
-            raft::Write::Base(point) if point.index <= last.index => {}
-            raft::Write::Base(point) | raft::Write::Reset(point) => last = point.last_included(),
-        }
-    }
-    let mut writes = Vec::new();
-    if applied.index > last.index {
-        // The store has what the log lacks.
-        last = applied.last_included();
-        writes.push(raft::Write::Reset(applied));
-    }
-    // No other member can have entries of this term.
-    let term = raft::Term(term.max(last.term).0 + 1);
-    let me = NodeId(config.member_id);
-    let founder = |member: &super::PeerMember| {
-        let peer_urls = member.urls.iter().map(|url| peer_url::normalize(url).unwrap_or_else(|| url.clone()));
-        (NodeId(member.id), ListedMember { peer_urls: peer_urls.collect(), is_learner: false })
-    };
-    let change = Change::Membership(MembershipChange {
-        founders: config.members.iter().map(founder).collect(),
-        observed: Observed::default(),
-        action: MembershipAction::Retain(me),
-    });
-    // No client waits for it.
-    let envelope = Envelope { origin: NodeId(0), boot: 0, sequence: 0, floor: 0, change };
-    let payloads = [
-        raft::Payload::Configuration(raft::Configuration::of([me])),
-        raft::Payload::Command(envelope.encode()),
-    ];
-    let indexed = payloads.into_iter().zip(last.index.0 + 1..);
-    let entries = indexed.map(|(payload, index)| raft::Entry { term, index: raft::Index(index), payload });
-    writes.push(raft::Write::Vote { term, vote: None });
-    writes.push(raft::Write::Append(entries.collect()));
-    writes
 }

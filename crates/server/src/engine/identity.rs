@@ -10,6 +10,7 @@ use std::io;
 use std::path::Path;
 
 use super::config::{MemberConfig, StartError};
+use super::lives::LivesRecord;
 use super::{checked_file, membership};
 
 const FILE: &str = "identity";
@@ -50,13 +51,26 @@ pub fn read(directory: &Path, config: &MemberConfig) -> Result<Option<u64>, Star
     Ok(Some(directory_id))
 }
 
+/// The id of the cluster that a data directory belongs to, if it has one that can be read.
+pub fn cluster_id_of(data_dir: &Path) -> Option<u64> {
+    let content = fs::read_to_string(data_dir.join("member").join(FILE)).ok()?;
+    let (id, _) = checked_file::verify(&content)?.strip_prefix("cluster ")?.split_once(' ')?;
+    u64::from_str_radix(id, 16).ok()
+}
+
 /// Makes the directory this member's, durably. Returns its new id.
 pub fn create(directory: &Path, config: &MemberConfig) -> Result<u64, StartError> {
     membership::save(directory, config)?;
-    // The standard library seeds its hasher from the system's random source.
-    let directory_id = RandomState::new().hash_one((config.cluster_id, config.member_id)).max(1);
+    let directory_id = random().max(1);
+    LivesRecord::new(directory_id).write(directory)?;
     checked_file::write(directory, FILE, &format!("{}{DIRECTORY}{directory_id:x}", member(config)))?;
     Ok(directory_id)
+}
+
+/// A number that no other directory, life or process has drawn.
+pub fn random() -> u64 {
+    // The standard library seeds its hasher from the system's random source.
+    RandomState::new().hash_one(std::process::id())
 }
 
 fn member(config: &MemberConfig) -> String {

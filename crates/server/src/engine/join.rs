@@ -8,6 +8,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_transport::{Timeouts, TlsFiles, TlsOptions, ask_introduction};
 use tokio::time::Instant;
 
@@ -108,21 +109,38 @@ pub async fn check_founder(config: &MemberConfig, tls: &TlsOptions) -> Result<()
         let asking = ask(url, config.peer_tls.as_ref().map(|files| (files, tls)));
         let Ok(Ok(told)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
         let is_own = |known: &&KnownMember| known.id == config.member_id && known.has_started;
-        if told.cluster_id == config.cluster_id
-            && let Some(KnownMember { id, name, .. }) = told.members.iter().find(is_own)
-        {
+        // The cluster's id is not compared: a restore changes it, and keeps those of the members.
+        if let Some(KnownMember { id, name, .. }) = told.members.iter().find(is_own) {
             return Err(JoinError::StartedBefore { id: *id, name: name.clone() });
         }
     }
     Ok(())
 }
 
+/// The peer URL of another member of this cluster that knows a leader. While there is one, forcing
+/// a new cluster would make two. Members that do not answer within a second are passed over.
+pub async fn serving_member(config: &MemberConfig, tls: &TlsOptions) -> Option<String> {
+    let others = config.members.iter().filter(|member| member.id != config.member_id);
+    for url in others.flat_map(|member| &member.urls) {
+        let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
+        let Ok(Ok(text)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
+        let is_same = Membership::parse(&text).is_some_and(|told| told.cluster_id == config.cluster_id);
+        if is_same && Membership::has_leader(&text) {
+            return Some(url.clone());
+        }
+    }
+    None
+}
+
 async fn ask(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Membership, String> {
+    let text = ask_text(url, tls).await?;
+    Membership::parse(&text).ok_or_else(|| "its answer is of another version of the program".to_owned())
+}
+
+async fn ask_text(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Bytes, String> {
     let address = peer_url::address(url).ok_or("expected a peer URL such as http://10.0.0.1:2380")?;
     let tls = tls.filter(|_| !peer_url::is_plain(url));
-    let text =
-        ask_introduction(&address, tls, &Timeouts::default()).await.map_err(|error| error.to_string())?;
-    Membership::parse(&text).ok_or_else(|| "its answer is of another version of the program".to_owned())
+    ask_introduction(&address, tls, &Timeouts::default()).await.map_err(|error| error.to_string())
 }
 
 fn format_members(members: &[KnownMember]) -> String {

@@ -6,24 +6,27 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use synod_database::lives::Mismatch;
 use synod_database::{
-    Attributes, Command, GroupId, Node, NodeConfig, Replica, Replicas, Reply, ShardBoot, ShardConfig, Write,
-    raft, wire,
+    Attributes, Command, GroupId, Level, Node, NodeConfig, Replica, Replicas, Reply, ShardBoot, ShardConfig,
+    Write, raft, wire,
 };
 use synod_machine::{NodeId, Ticket};
 use synod_storage::wal::{Log, Progress};
 use synod_transport::{Delivery, Homes, Introduction, TlsOptions, Transport};
 use tokio::runtime::Handle;
 
+use super::admission::{self, Admission};
 use super::apply::Applier;
 use super::config::{MemberConfig, StartError};
 use super::core::{Core, CoreInput};
 use super::data_dir::{self, DataDir};
 use super::disk::Disk;
+use super::freshness::{self, Freshness};
+use super::lives::LivesFile;
 use super::members::Members;
 use super::requests::MemberBackend;
 use super::shared::{Engine, Shared, panic_text};
-use super::unapplied_members::UnappliedMembers;
 use super::watchdog::Watchdog;
 use super::{alarm_task, leader_log, members};
 use crate::backend::BackendError;
@@ -58,13 +61,34 @@ struct Threads {
     watchdog: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
 
-impl Drop for Threads {
-    fn drop(&mut self) {
+impl Threads {
+    fn join(&mut self) {
         self.shared.stop();
         for handle in self.handles.drain(..) {
             // A panic was reported by `Shared::fail`.
             let _ = handle.join();
         }
+    }
+
+    /// Ends the threads, and notes for the next start how far the member has come.
+    fn end_in_order(mut self) {
+        self.join();
+        let Shared { lives, freshness, .. } = &*self.shared;
+        {
+            let mut record = lives.record();
+            record.committed = record.committed.max(self.shared.raft_status().last_committed);
+            record.stopped_in_order = !freshness.may_be_behind() && self.shared.failure().borrow().is_none();
+        }
+        if let Err(error) = lives.save() {
+            tracing::warn!(%error, "cannot note the orderly stop: the next start is like one after a crash");
+        }
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.join();
+        self.shared.lives.close();
         // Last, since it reports a thread that hangs.
         if let Some((sender, watchdog)) = self.watchdog.take() {
             drop(sender);
@@ -76,7 +100,8 @@ impl Drop for Threads {
 impl Member {
     /// Starts a member. The order matters:
     /// 1. The data directory is checked. A member that has lost data must not talk to anybody.
-    /// 2. The store's state is published. It tells which peers to admit.
+    /// 2. Its new life is made durable, and the store's state is published. Both tell which peers
+    ///    to admit.
     /// 3. The transport starts. What it receives waits in the core's queue.
     /// 4. The threads start, the core's first: when it ends, it ends the others.
     /// 5. The watchdog and the tasks start, which need the threads.
@@ -102,11 +127,15 @@ impl Member {
         runtime: &Handle,
     ) -> Result<Member, StartError> {
         let config = Arc::new(config);
-        let DataDir { id: directory_id, founders, log, saved, replica, boot, views, commit_progress } =
-            data_dir::open(&config, &metrics)?;
-        let node = create_node(&config, &replica, boot)?;
-        let members = Members::new(founders, UnappliedMembers::find(&saved));
-        let shared = Arc::new(Shared::new(views, metrics, members));
+        let opened = data_dir::open(&config, &metrics)?;
+        let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
+        let node = create_node(&config, &replica, opened.boot)?;
+        let members = Members::new(&config, opened.membership, &saved);
+        let records = log.next_number().0.saturating_sub(1);
+        let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
+        let shared =
+            Arc::new(Shared::new(views, metrics, members, lives, Freshness::new(opened.may_be_behind)));
+        shared.update_raft_status(|raft| raft.durable_records = records);
         shared.publish(replica.revision(), replica.compacted());
         shared.alarms.publish(replica.node(), replica.cluster());
         shared.auth.publish(replica.auth());
@@ -120,6 +149,9 @@ impl Member {
         member.start_threads(node, saved, log, replica)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
         member.start_tasks(directory_id, runtime);
+        if opened.may_be_behind {
+            tracing::info!("{}", freshness::BEHIND);
+        }
         Ok(member)
     }
 
@@ -187,6 +219,8 @@ impl Member {
         runtime.spawn(self.essential("publishing the member", publish(self.backend(), directory_id)));
         runtime.spawn(self.essential("seeing to alarms", alarm_task::run(self.backend())));
         runtime.spawn(self.essential("following the members", members::run(self.backend())));
+        runtime.spawn(self.essential("noting progress", admission::note_progress(self.backend())));
+        runtime.spawn(self.essential("confirming the state", freshness::confirm(self.backend())));
         runtime.spawn(self.essential("following the leader", leader_log::run(self.backend())));
     }
 
@@ -217,7 +251,7 @@ impl Member {
     pub async fn stop(self) {
         let _ = tokio::time::timeout(PERSIST_TIMEOUT, self.backend().command(Command::Persist)).await;
         let Member { transport, threads, .. } = self;
-        let _ = tokio::task::spawn_blocking(move || drop(threads)).await;
+        let _ = tokio::task::spawn_blocking(move || threads.end_in_order()).await;
         if let Some(transport) = Arc::into_inner(transport) {
             transport.shutdown().await;
         }
@@ -269,15 +303,19 @@ fn start_transport(
         synod_transport::Config::new(config.cluster_id, config.member_id, config.listen_peers.clone());
     transport.tls = config.peer_tls.clone();
     transport.tls_options = tls;
-    transport.plain_peers = shared.members.plain_peers(config);
+    transport.plain_peers = shared.members.plain_peers();
     transport.home = directory_id;
     transport.homes = published_directories(Arc::clone(shared));
     transport.peers = shared.members.peers(config);
     let asked = MemberBackend::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
-    transport.introduction = Introduction::new(move || asked.describe_members().to_text().into());
-    let (shared, known) = (Arc::clone(shared), Arc::clone(config));
+    transport.introduction = Introduction::new(move || {
+        asked.describe_members().to_text(asked.shared.raft_status().leader.is_some()).into()
+    });
+    let greeter = Arc::new(Admission::new(Arc::clone(config), Arc::clone(shared)));
+    let (shared, known, admission) = (Arc::clone(shared), Arc::clone(config), Arc::clone(&greeter));
     let deliver = move |delivery| {
         let input = match delivery {
+            Delivery::Frame { from, bytes, .. } if admission.receive_progress(from, &bytes) => return,
             Delivery::Frame { from, bytes, permit } => match wire::decode_message(bytes) {
                 Some(message) => CoreInput::Frame { from: NodeId(from), message, permit },
                 None => {
@@ -287,9 +325,7 @@ fn start_transport(
             },
             Delivery::Up { peer } => CoreInput::Link { peer: NodeId(peer), up: true },
             Delivery::Down { peer } => CoreInput::Link { peer: NodeId(peer), up: false },
-            Delivery::Disowned { peer } => {
-                return shared.fail(disowned(&shared.members.state().describe(&known, peer)));
-            }
+            Delivery::Disowned { peer } => return drop(admission.refused_by(peer, Mismatch::OtherDirectory)),
             Delivery::Removed { peer } => {
                 let peer = shared.members.state().describe(&known, peer);
                 tracing::warn!(peer, "a member says that this one was removed");
@@ -299,23 +335,12 @@ fn start_transport(
         };
         shared.submit([input]);
     };
-    Ok(Transport::start(transport, deliver, runtime)?)
+    Ok(Transport::start_with_greeter(transport, greeter, deliver, runtime)?)
 }
 
 /// The ids of the members' data directories, as the members published them.
 fn published_directories(shared: Arc<Shared>) -> Homes {
-    Homes::new(move |member| {
-        let state = shared.members.state();
-        state.attributes.get(&NodeId(member)).map(|attributes| attributes.home)
-    })
-}
-
-fn disowned(peer: &str) -> String {
-    format!(
-        "member {peer} knows this member with another data directory: this one has not its votes and entries, and must not take \
-         its place. Start it with its own directory (is its disk mounted?). If that is lost, replace the member: `synod member remove`, \
-         `synod member add`, and a start on an empty directory; the others go on without it"
-    )
+    Homes::new(move |member| shared.members.with_peers(|peers| peers.directory(NodeId(member))))
 }
 
 /// Publishes this member's name and client URLs to the cluster. Retries until that is committed.
@@ -337,6 +362,12 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
     }
     // This node has applied the entry, and all that was committed before it.
     backend.shared.members.set_new(false);
+    // The first comparison would close the way back to the first version.
+    let may_compare =
+        backend.shared.alarms.state().level >= Level::ALARMS || !backend.shared.lives.record().is_upgraded;
+    if may_compare && backend.shared.revision() > 1 {
+        backend.shared.alarms.compare_soon();
+    }
     tracing::info!(
         name = attributes.name,
         urls = attributes.client_urls.join(","),

@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use synod_database::{Attributes, MemberList, Replica, raft};
+use synod_database::peers::{Peers, Roster};
+use synod_database::{Attributes, MemberList, Replica, Write, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::Kv;
 use synod_transport::{Address, PeerAddresses};
@@ -20,7 +21,6 @@ use super::config::{MemberConfig, StartError};
 use super::membership::{self, KnownMember, Membership};
 use super::peer_url;
 use super::requests::MemberBackend;
-use super::unapplied_members::UnappliedMembers;
 use crate::backend::Member;
 
 /// A removed member serves this much longer, so that the one who asked for it gets an answer.
@@ -30,7 +30,7 @@ const FAREWELL: Duration = Duration::from_secs(1);
 pub struct Members {
     /// The first members of the cluster, which voted before the log had any configuration.
     pub founders: Vec<u64>,
-    unapplied: UnappliedMembers,
+    peers: Mutex<Peers>,
     pub state: watch::Sender<Arc<MembersState>>,
     /// A peer has said that this member was removed.
     pub told_of_removal: watch::Sender<bool>,
@@ -52,10 +52,14 @@ pub struct MembersState {
 }
 
 impl Members {
-    pub fn new(founders: Vec<u64>, unapplied: UnappliedMembers) -> Members {
+    /// The members at a start, as the data directory and its log `saved` know them.
+    pub fn new(config: &MemberConfig, known: Membership, saved: &[Write]) -> Members {
+        let members = if known.index == 0 { Membership::of(config).members } else { known.members };
+        let members = members.into_iter().map(|member| (NodeId(member.id), member.peer_urls)).collect();
+        let roster = Roster::new(raft::Index(known.index), members);
         Members {
-            founders,
-            unapplied,
+            founders: known.founders,
+            peers: Mutex::new(Peers::new(NodeId(config.member_id), roster, saved)),
             state: watch::Sender::default(),
             told_of_removal: watch::Sender::default(),
             is_new: AtomicBool::new(false),
@@ -67,10 +71,12 @@ impl Members {
     pub fn publish<K: Kv>(&self, replica: &Replica<K>) {
         let changed = replica.members_changed();
         if self.published.swap(changed, Ordering::Relaxed) != changed {
+            let configuration = &replica.point().configuration;
+            self.with_peers(|peers| peers.apply(replica.member_list(), configuration, replica.attributes()));
             self.state.send_replace(Arc::new(MembersState {
                 list: replica.member_list().cloned(),
                 attributes: replica.attributes().clone(),
-                configuration: replica.point().configuration.clone(),
+                configuration: configuration.clone(),
             }));
         }
     }
@@ -79,24 +85,34 @@ impl Members {
         Arc::clone(&self.state.borrow())
     }
 
-    /// The other members, as the store and the log know them.
+    pub fn with_peers<T>(&self, act: impl FnOnce(&mut Peers) -> T) -> T {
+        act(&mut self.peers.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Takes over a peer's roster, if it is newer than all that this member knows.
+    pub fn learn(&self, roster: Roster) {
+        if self.with_peers(|peers| peers.learn(roster)) {
+            self.state.send_modify(|_| {});
+        }
+    }
+
+    /// The members to keep links to.
     pub fn peers(&self, config: &MemberConfig) -> Vec<PeerAddresses> {
-        let state = self.state();
-        let mut peers = state.peers(config);
-        self.unapplied.complete(&mut peers, state.list.as_ref());
-        peers
+        let addresses = |(id, urls): (NodeId, Vec<String>)| {
+            let configured = config.members.iter().find(|member| member.id == id.0 && member.urls == urls);
+            let addresses =
+                configured.map_or_else(|| peer_url::addresses(&urls), |member| member.addresses.clone());
+            PeerAddresses { id: id.0, addresses }
+        };
+        self.with_peers(|peers| peers.members()).into_iter().map(addresses).collect()
     }
 
     /// Where members are reached without TLS.
-    pub fn plain_peers(&self, config: &MemberConfig) -> BTreeSet<Address> {
-        let state = self.state();
-        let founders = config.members.iter().map(|member| &member.urls[..]).filter(|_| state.list.is_none());
-        let listed = state.list.iter().flat_map(|list| list.members.values());
-        let listed = listed.map(|member| &member.peer_urls[..]);
-        let newer = self.unapplied.newer(state.list.as_ref()).map(|(_, urls)| urls);
+    pub fn plain_peers(&self) -> BTreeSet<Address> {
+        let members = self.with_peers(|peers| peers.members());
         let mut plain = BTreeSet::new();
-        // What comes later is newer, and may have the address with the other scheme.
-        for url in founders.chain(listed).chain(newer).flatten() {
+        // A member's first URLs are its newest, and may have an address with the other scheme.
+        for url in members.values().flat_map(|urls| urls.iter().rev()) {
             match peer_url::address(url) {
                 Some(address) if peer_url::is_plain(url) => plain.insert(address),
                 Some(address) => plain.remove(&address),
@@ -148,26 +164,11 @@ impl MembersState {
         }
     }
 
-    /// The other members in the store. Who is removed from the list stays a peer until consensus has
-    /// let go of it.
-    fn peers(&self, config: &MemberConfig) -> Vec<PeerAddresses> {
-        let Some(list) = &self.list else {
-            let peers = config.members.iter();
-            return peers
-                .map(|member| PeerAddresses { id: member.id, addresses: member.addresses.clone() })
-                .collect();
-        };
-        let listed = list.members.iter();
-        let listed =
-            listed.map(|(id, listed)| (id.0, peer_url::addresses(&listed.peer_urls))).collect::<Vec<_>>();
-        let leaving = self.configuration.members().filter(|id| !list.members.contains_key(id));
-        let before = |id: NodeId| -> Vec<Address> {
-            let known = config.members.iter().find(|member| member.id == id.0);
-            known.map(|member| member.addresses.clone()).unwrap_or_default()
-        };
-        let leaving: Vec<_> = leaving.map(|id| (id.0, before(id))).collect();
-        let peers = leaving.into_iter().chain(listed);
-        peers.map(|(id, addresses)| PeerAddresses { id, addresses }).collect()
+    /// Whether consensus still has a member that the list has dropped.
+    fn has_leaving(&self) -> bool {
+        let is_leaving =
+            |list: &MemberList| self.configuration.members().any(|id| !list.members.contains_key(&id));
+        self.list.as_ref().is_some_and(is_leaving)
     }
 
     /// Whether consensus has the members that the list asks for.
@@ -188,11 +189,12 @@ impl MemberBackend {
     pub(super) fn describe_members(&self) -> Membership {
         let Members { founders, .. } = &self.shared.members;
         let state = self.shared.members.state();
+        let has_directory = |id| self.shared.members.with_peers(|peers| peers.directory(id).is_some());
         let known = |member: Member| {
             let known = self.config.members.iter().find(|known| known.id == member.id);
             KnownMember {
                 id: member.id,
-                has_started: !member.name.is_empty(),
+                has_started: !member.name.is_empty() || has_directory(NodeId(member.id)),
                 name: match known {
                     Some(known) if member.name.is_empty() => known.name.clone(),
                     _ => member.name,
@@ -223,25 +225,33 @@ pub async fn run(backend: MemberBackend) {
     let (members, me) = (&backend.shared.members, NodeId(backend.config.member_id));
     let (mut changes, mut told) = (members.state.subscribe(), members.told_of_removal.subscribe());
     let mut failure = backend.shared.failure();
-    let mut saved = None;
+    let (mut saved, mut configuration) = (None, None);
     // After a crash the store may be behind the directory.
     let known = Membership::read(&backend.config.data_dir).ok().flatten().map_or(0, |known| known.index);
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
         let is_removed = state.has_left(me) || *told.borrow_and_update();
-        if let Some(list) = &state.list
-            && let Some(transport) = backend.transport.upgrade()
-        {
-            transport.set_removed(list.removed.iter().map(|id| id.0));
-            transport.set_plain_peers(members.plain_peers(&backend.config));
+        if let Some(transport) = backend.transport.upgrade() {
+            transport
+                .set_removed(members.with_peers(|peers| peers.removed().map(|id| id.0).collect::<Vec<_>>()));
+            transport.set_plain_peers(members.plain_peers());
             transport.set_peers(members.peers(&backend.config));
+        }
+        if let Some(list) = &state.list {
+            backend.shared.lives.record().lives.forget(|id| list.is_former(id));
+        }
+        let is_changed =
+            configuration.replace(state.configuration.clone()).is_some_and(|old| old != state.configuration);
+        if is_changed && state.is_settled() && backend.leads() {
+            backend.shared.alarms.compare_soon();
         }
         let mut membership = backend.describe_members();
         if is_removed {
             membership.members.retain(|member| member.id != me.0);
             membership.index = membership.index.max(1);
         }
-        let is_newer = is_removed || membership.index >= known;
+        // A restart must not forget a removed member, or this one, while a majority may need it.
+        let is_newer = is_removed || (membership.index >= known && !state.has_leaving());
         if membership.index > 0 && is_newer && saved.as_ref() != Some(&membership) {
             backend.save(membership.clone()).await;
             saved = Some(membership);

@@ -94,8 +94,15 @@ impl Membership {
     }
 
     /// The text with which a member describes the cluster to a process that is to become one.
-    pub(super) fn to_text(&self) -> String {
-        to_json(self).to_string()
+    pub(super) fn to_text(&self, has_leader: bool) -> String {
+        let mut document = to_json(self);
+        document["has_leader"] = has_leader.into();
+        document.to_string()
+    }
+
+    /// Whether the member that gave such a text knows a leader.
+    pub(super) fn has_leader(text: &[u8]) -> bool {
+        serde_json::from_slice::<Value>(text).is_ok_and(|document| document["has_leader"] == true)
     }
 
     /// Reads such a text; `None` if it is of another version.
@@ -104,7 +111,7 @@ impl Membership {
         (document["version"].as_u64() == Some(VERSION)).then(|| from_json(&document))?
     }
 
-    fn of(config: &MemberConfig) -> Membership {
+    pub(super) fn of(config: &MemberConfig) -> Membership {
         let members = config.members.iter().map(|member| KnownMember {
             id: member.id,
             name: member.name.clone(),
@@ -242,7 +249,7 @@ mod tests {
         let removed = Membership { member_id: 9, ..membership() };
         let data = written(&to_json(&removed).to_string());
         assert!(Membership::read(data.path()).unwrap().unwrap().is_removed());
-        assert_eq!(Membership::parse(removed.to_text().as_bytes()), Some(removed));
+        assert_eq!(Membership::parse(removed.to_text(true).as_bytes()), Some(removed));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_database::auth::AuthChange;
 use synod_database::{Command, ListedMember, MembershipAction, MembershipChange, Observed, Refusal, Reply};
 use synod_machine::NodeId;
 
@@ -10,7 +11,7 @@ use super::clients::ClientResponse;
 use super::config::PeerMember;
 use super::peer_url;
 use super::requests::{MemberBackend, refused, unexpected_reply};
-use crate::backend::{BackendError, Member};
+use crate::backend::{BackendError, Consistency, Member};
 
 /// How long a change of the members waits for consensus to have them, too.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -19,6 +20,10 @@ impl MemberBackend {
     /// See [`Backend::change_members`](crate::backend::Backend::change_members).
     pub(super) async fn change_list(&self, action: MembershipAction) -> Result<Vec<Member>, BackendError> {
         self.check_urls(&action)?;
+        // While a member of an older version is left, the change is applied without its caller. So
+        // the caller is checked here as well, with the present users.
+        self.wait_for(Consistency::Linearizable).await?;
+        self.shared.auth.state().rights(&self.caller)?.all()?;
         // A member that is added may be needed for the majority before anybody starts it.
         let waits = !matches!(action, MembershipAction::Add(..));
         let founder = |member: &PeerMember| {
@@ -30,7 +35,8 @@ impl MemberBackend {
             Some(_) => BTreeMap::new(),
         };
         let change = MembershipChange { founders, observed: Observed::default(), action };
-        match self.ask(Command::Membership(change)).await {
+        match self.ask(Command::Auth(self.caller.clone(), AuthChange::Membership(change))).await {
+            Some(ClientResponse::Reply(Reply::Denied(error))) => return Err(error.into()),
             Some(ClientResponse::Reply(Reply::Membership(changed))) => changed?,
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
                 return Err(self.outdated(member.0));

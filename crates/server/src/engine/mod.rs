@@ -29,6 +29,7 @@
 //! once, and is not restarted. [`Member::failure`] resolves with the reason. A thread that hangs
 //! reports nothing, so another one watches them all ([`watchdog`]).
 
+mod admission;
 mod alarm_task;
 mod alarms;
 mod apply;
@@ -46,10 +47,12 @@ mod data_dir;
 mod disk;
 mod etcd_files;
 mod force;
+mod freshness;
 mod identity;
 mod join;
 mod leader_log;
 mod leadership;
+mod lives;
 mod member;
 mod members;
 mod membership;
@@ -60,7 +63,6 @@ mod requests;
 mod shared;
 mod timed_kv;
 mod timers;
-mod unapplied_members;
 mod watchdog;
 mod watches;
 
@@ -73,8 +75,9 @@ pub use etcd_files::{
     RestoreOptions, SnapshotStatus, TakeOverError, TakenOver, has_data_of_etcd, snapshot_status,
     take_over_etcd,
 };
-pub use force::{force_new_cluster, forget_forced};
-pub use join::{JoinError, check_founder, join};
+pub use force::{can_be_forced, force_new_cluster, forget_forced};
+pub use identity::cluster_id_of;
+pub use join::{JoinError, check_founder, join, serving_member};
 pub use member::Member;
 pub use membership::{KnownMember, Membership};
 pub use requests::MemberBackend;

@@ -109,8 +109,12 @@ impl MemberBackend {
         if consistency == Consistency::Serializable {
             return Ok(());
         }
+        let epoch = self.shared.freshness.epoch();
         match self.ask(read_index()).await {
-            Some(ClientResponse::ReadAllowed) => Ok(()),
+            Some(ClientResponse::ReadAllowed) => {
+                self.shared.freshness.confirm(epoch);
+                Ok(())
+            }
             Some(ClientResponse::Reply(Reply::Refused(refusal))) => {
                 self.shared.metrics.read_indexes_failed.inc();
                 Err(refused(refusal))
@@ -338,6 +342,7 @@ impl Backend for MemberBackend {
         let busy = |_| BackendError::TooManyRequests;
         let permit = Arc::clone(&self.shared.snapshots).try_acquire_owned().map_err(busy)?;
         let view = self.shared.view()?;
+        self.permit(&view, |rights| rights.all())?;
         let (pieces, receiver) = mpsc::channel(1);
         let directory = self.config.data_dir.join("member");
         background::spawn("synod-copy", move || {
@@ -397,7 +402,11 @@ impl Backend for MemberBackend {
         };
         let alarm = synod_database::Alarm { member: NodeId(alarm.member_id), kind };
         let change = if raised { MemberChange::Raise(alarm) } else { MemberChange::Lower(alarm) };
-        match self.command(Command::Member(change)).await {
+        let command = match &self.caller {
+            Caller::Member => Command::Member(change),
+            caller => Command::Auth(caller.clone(), AuthChange::Alarm(change)),
+        };
+        match self.command(command).await {
             // The core refuses a change that some member could not read.
             Err(BackendError::BadLeaderTransferee) => {
                 Err(BackendError::Unsupported("an alarm, while a member is down or of an older version,"))
@@ -411,7 +420,7 @@ impl Backend for MemberBackend {
     }
 
     fn is_guarded(&self) -> bool {
-        self.shared.auth.is_guarded() || self.shared.members.is_new()
+        self.shared.auth.is_guarded() || self.shared.members.is_new() || self.shared.freshness.may_be_behind()
     }
 
     async fn identify(&self, credentials: Credentials, need: Need) -> Result<Caller, BackendError> {

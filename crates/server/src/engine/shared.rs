@@ -20,6 +20,8 @@ use super::clients::Clients;
 use super::combiner::Combiner;
 use super::core::{Core, CoreInput};
 use super::disk::Disk;
+use super::freshness::Freshness;
+use super::lives::LivesFile;
 use super::members::Members;
 use super::timed_kv::TimedKv;
 use crate::metrics::Metrics;
@@ -53,6 +55,8 @@ pub struct Shared {
     pub alarms: Alarms,
     pub auth: Auth,
     pub members: Members,
+    pub lives: LivesFile,
+    pub freshness: Freshness,
     /// A task is raising this member's NOSPACE alarm.
     pub is_raising_alarm: AtomicBool,
     /// A permit for each snapshot that is being sent: it keeps what its view shows.
@@ -84,10 +88,20 @@ pub struct RaftStatus {
     /// Index of the last entry applied here.
     pub applied: u64,
     pub is_learner: bool,
+    /// The last committed entry.
+    pub last_committed: raft::EntryId,
+    /// The number of the log's last durable record.
+    pub durable_records: u64,
 }
 
 impl Shared {
-    pub fn new(views: FjallViews, metrics: Arc<Metrics>, members: Members) -> Shared {
+    pub fn new(
+        views: FjallViews,
+        metrics: Arc<Metrics>,
+        members: Members,
+        lives: LivesFile,
+        freshness: Freshness,
+    ) -> Shared {
         Shared {
             core: Combiner::default(),
             batcher: Batcher::default(),
@@ -101,6 +115,8 @@ impl Shared {
             alarms: Alarms::default(),
             auth: Auth::default(),
             members,
+            lives,
+            freshness,
             is_raising_alarm: AtomicBool::new(false),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             defragmentation: Arc::new(Semaphore::new(1)),

@@ -42,7 +42,6 @@ Examples:
       synod snapshot restore /backup/monday --name n1 \\
         --data-dir /var/lib/synod \\
         --initial-advertise-peer-urls http://10.0.0.1:2380 \\
-        --initial-cluster-token after-monday \\
         --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,\\
 n3=http://10.0.0.3:2380
 ";
@@ -59,7 +58,8 @@ pub enum Command {
     ///
     /// Keys, revisions and leases are those of the file. Each member of the new
     /// cluster is made from the same file, with the flags that it will be served
-    /// with; a token of its own keeps it apart from members of the old cluster.
+    /// with. The cluster's id follows from the file, so that members of the old
+    /// cluster are refused.
     ///
     /// The file may be a snapshot of etcd. Two more flags are for these:
     /// --skip-hash-check takes what can be read of a damaged one, and

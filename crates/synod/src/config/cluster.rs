@@ -11,8 +11,11 @@
 //! old cluster. A test pins it.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::urls::{self, Url};
 use crate::go_syntax::{split_list, trim_quotes};
@@ -74,6 +77,22 @@ pub fn cluster_id(members: &[InitialMember], token: &str) -> u64 {
     derived("synod cluster 1", &[&ids.join(","), token])
 }
 
+/// The id of the cluster that is restored from a file with the flags of the cluster `founded`. Its
+/// log goes on with other entries than the original's did, so their members must never meet.
+pub fn restored_cluster_id(founded: u64, file: &Path) -> io::Result<u64> {
+    let (mut file, mut digest, mut buffer) = (File::open(file)?, Xxh3::new(), vec![0; 1 << 20]);
+    loop {
+        match file.read(&mut buffer)? {
+            0 => break,
+            read => digest.update(&buffer[..read]),
+        }
+    }
+    Ok(derived(
+        "synod restored cluster 1",
+        &[&format!("{founded:016x}"), &format!("{:032x}", digest.digest128())],
+    ))
+}
+
 /// Hashes the parts. Zero means "none" to clients and to Raft, so it is replaced by 1.
 fn derived(domain: &str, parts: &[&str]) -> u64 {
     let mut text = domain.to_owned();
@@ -110,6 +129,17 @@ mod tests {
         let ids = members.iter().map(|member| format!("{:016x}", member.id)).collect::<Vec<_>>();
         assert_eq!(ids, ["8745a5834ba53da5", "44b7978cf0565ccb", "2f189111e6d7fa08"]);
         assert_eq!(format!("{:016x}", cluster_id(&members, "etcd-cluster")), "65b405513d72bc76");
+    }
+
+    #[test]
+    fn a_restored_cluster_has_an_id_of_its_own_for_each_file() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let id = |name: &str, content: &str| {
+            std::fs::write(directory.path().join(name), content).expect("written");
+            restored_cluster_id(7, &directory.path().join(name)).expect("read")
+        };
+        assert_eq!(id("monday", "keys"), id("copy", "keys"));
+        assert!(![7, id("tuesday", "more keys")].contains(&id("monday", "keys")));
     }
 
     #[test]

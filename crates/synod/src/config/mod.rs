@@ -37,6 +37,7 @@ mod yaml;
 use std::ffi::OsString;
 use std::path::Path;
 
+pub use cluster::restored_cluster_id;
 pub use serve::ServeConfig;
 use settings::{ConfigError, Settings};
 

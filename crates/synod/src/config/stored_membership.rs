@@ -15,7 +15,7 @@
 //! A member that joins learns from the others who they are (`serving::join`), which makes its
 //! directory one with data.
 
-use synod_server::engine::{KnownMember, Membership, StartError};
+use synod_server::engine::{KnownMember, Membership, StartError, cluster_id_of};
 
 use super::Loaded;
 use super::cluster::{self, InitialMember};
@@ -45,6 +45,10 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     }
     let settings = discovery::resolve(settings, &dns::name_servers())?;
     let mut loaded = ServeConfig::from_settings(&settings)?;
+    if problem.is_some() {
+        // The id of a restored cluster does not follow from the flags.
+        loaded.config.cluster_id = cluster_id_of(data_dir).unwrap_or(loaded.config.cluster_id);
+    }
     loaded.notes.extend(problem);
     if data_dir.join("member").join("identity").exists() {
         // A version that did not keep the members has founded the cluster with these flags.

@@ -21,7 +21,7 @@ mod tokens;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::{
@@ -30,6 +30,7 @@ use synod_database::auth::{
 use synod_database::{Applied, Command, Job, Level, proposal::Envelope, raft};
 use synod_storage::mvcc::KeyRange;
 
+use super::freshness::BEHIND;
 use super::requests::MemberBackend;
 use super::shared::StoreView;
 use crate::backend::{BackendError, Consistency, Credentials, Need};
@@ -98,17 +99,24 @@ impl Auth {
         }
     }
 
-    /// Publishes the state that the replica has applied.
-    pub fn publish(&self, state: &AuthState) {
-        if self.state().version() != state.version() {
+    /// Publishes the state that the replica has applied. Returns whether it has changed.
+    pub fn publish(&self, state: &AuthState) -> bool {
+        let has_changed = self.state().version() != state.version();
+        if has_changed {
             *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state.clone());
         }
         self.is_guarded.store(state.version().enabled, Ordering::Release);
+        has_changed
     }
 
-    /// Learns of logins, before their clients are answered.
-    pub fn learn(&self, applied: &mut Applied) {
-        applied.logins.drain(..).for_each(|login| self.tokens.add(login));
+    /// Learns of logins that were made at `since` or later, before their clients are answered.
+    /// Those of an unknown age are dropped: their tokens may have died long ago.
+    pub fn learn(&self, applied: &mut Applied, since: Option<Instant>) {
+        for login in applied.logins.drain(..) {
+            if let Some(since) = since {
+                self.tokens.add(login, since);
+            }
+        }
     }
 
     pub fn set_token_ttl(&self, ttl: Duration) {
@@ -161,6 +169,12 @@ impl MemberBackend {
         if self.shared.members.is_new() {
             // It has neither the keys yet nor the users.
             self.wait_for(Consistency::Linearizable).await?;
+        } else if self.shared.freshness.may_be_behind() {
+            self.wait_for(Consistency::Linearizable).await.map_err(|error| match (error, need) {
+                // An operator asks, who may want to save this member's data.
+                (BackendError::TimeoutLeaderFailed, Need::Root) => BackendError::Refused(BEHIND.to_owned()),
+                (error, _) => error,
+            })?;
         }
         let state = self.shared.auth.state();
         if !state.version().enabled {
@@ -183,7 +197,16 @@ impl MemberBackend {
     async fn user_of(&self, token: &Bytes) -> Result<Caller, BackendError> {
         if let Some(jwt) = &self.auth.jwt {
             let (name, revision) = jwt.verify(token).ok_or(AuthError::InvalidToken)?;
-            return Ok(Caller::User { name, revision });
+            let is_future = || revision > self.shared.auth.state().version().revision;
+            if is_future() {
+                self.wait_for(Consistency::Linearizable).await?;
+            }
+            // It is of another cluster with the same key, and no change of a password would end it.
+            return if is_future() {
+                Err(AuthError::OldRevision.into())
+            } else {
+                Ok(Caller::User { name, revision })
+            };
         }
         if let Some(caller) = self.known_user(token) {
             return Ok(caller);

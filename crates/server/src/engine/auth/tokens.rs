@@ -38,8 +38,9 @@ impl Tokens {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).ttl = ttl;
     }
 
-    pub fn add(&self, login: Login) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).add(login, Instant::now());
+    /// Adds a login that was `made` at that time.
+    pub fn add(&self, login: Login, made: Instant) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).add(login, made);
     }
 
     /// The login of a token. This counts as a use.

@@ -110,7 +110,10 @@ impl EtcdFile {
             error => self.broken(&error.to_string()),
         };
         let mut importing = Importing::begin(engine, meta.compacted).map_err(refused)?;
-        importing.change_users(users).map_err(|error| {
+        let users_revision = self.value(&reader, "auth", users::REVISION)?;
+        let users_revision =
+            users_revision.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes);
+        importing.change_users_after(users_revision, users).map_err(|error| {
             self.broken(&format!(
                 "its users and roles cannot be taken over: {error} (--without-auth leaves them out)"
             ))

@@ -1,5 +1,7 @@
 //! Users and roles in etcd's files.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message as _;
 use synod_database::auth::{Access, AuthChange, AuthState};
@@ -10,7 +12,7 @@ use crate::proto::authpb::{Permission, UserAddOptions, permission::Type};
 
 /// In the bucket `auth`.
 pub const ENABLED: &str = "authEnabled";
-const REVISION: &str = "authRevision";
+pub const REVISION: &str = "authRevision";
 
 /// A value of the bucket `authUsers`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -35,19 +37,28 @@ struct Role {
     permissions: Vec<Permission>,
 }
 
-/// The changes that make a role of an entry of `authRoles`.
+/// The changes that make a role of an entry of `authRoles`. etcd may keep several permissions for
+/// one range, and permits what any of them does.
 pub fn decode_role(value: Bytes) -> Result<Vec<AuthChange>, prost::DecodeError> {
     let Role { name, permissions } = Role::decode(value)?;
-    let grant = |permission: Permission| AuthChange::GrantPermission {
-        role: name.clone(),
-        access: match permission.perm_type() {
+    let mut united = BTreeMap::new();
+    for permission in permissions {
+        let access = match permission.perm_type() {
             Type::Read => Access::Read,
             Type::Write => Access::Write,
             Type::Readwrite => Access::ReadWrite,
-        },
-        range: KeyRange { key: permission.key, end: permission.range_end },
+        };
+        let known = united.entry((permission.key, permission.range_end)).or_insert(access);
+        if *known != access {
+            *known = Access::ReadWrite;
+        }
+    }
+    let grant = |((key, end), access)| AuthChange::GrantPermission {
+        role: name.clone(),
+        access,
+        range: KeyRange { key, end },
     };
-    let granted: Vec<AuthChange> = permissions.into_iter().map(grant).collect();
+    let granted: Vec<AuthChange> = united.into_iter().map(grant).collect();
     Ok(std::iter::once(AuthChange::AddRole(name)).chain(granted).collect())
 }
 
@@ -93,5 +104,34 @@ pub fn write<E>(bucket: &str, buckets: &mut Buckets<'_, E>, auth: &AuthState) ->
             })
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_permissions_for_one_range_are_united() {
+        let permission = |kind: Type, end: &'static str| Permission {
+            perm_type: kind.into(),
+            key: "foo".into(),
+            range_end: end.into(),
+        };
+        let permissions = vec![
+            permission(Type::Readwrite, "fop"),
+            permission(Type::Read, "fop"),
+            permission(Type::Write, ""),
+            permission(Type::Read, ""),
+            permission(Type::Read, "g"),
+            permission(Type::Read, "g"),
+        ];
+        let changes = decode_role(Role { name: "a".to_owned(), permissions }.encode_to_vec().into()).unwrap();
+        let granted = changes.into_iter().filter_map(|change| match change {
+            AuthChange::GrantPermission { range, access, .. } => Some((range.end, access)),
+            _ => None,
+        });
+        let expected = [("", Access::ReadWrite), ("fop", Access::ReadWrite), ("g", Access::Read)];
+        assert_eq!(granted.collect::<Vec<_>>(), expected.map(|(end, access)| (Bytes::from(end), access)));
     }
 }

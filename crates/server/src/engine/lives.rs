@@ -1,0 +1,253 @@
+//! The files in which a member keeps its [`Lives`] and the commit index for its next start.
+//!
+//! `lives` is replaced durably at each start, at an orderly stop, and before a new life of a peer
+//! is admitted. `lives.recent` has the numbers that change all the time, and is overwritten without
+//! a sync: a kill leaves it, and after a power cut an older state is merely less exact. Both are
+//! apart from the log, which programs without them must still be able to read.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Buf, BufMut, Bytes};
+use synod_database::lives::{Life, Lives, REPLACE, Sighting};
+use synod_database::raft::{EntryId, Index, Term};
+use synod_machine::NodeId;
+
+use super::checked_file;
+use super::config::StartError;
+
+const FILE: &str = "lives";
+const RECENT_FILE: &str = "lives.recent";
+/// The first byte of both.
+const VERSION: u8 = 1;
+
+/// The content of the files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LivesRecord {
+    pub lives: Lives,
+    /// An entry that is known to be committed.
+    pub committed: EntryId,
+    /// The last life ended in order, and has shown nothing beyond `committed`.
+    pub stopped_in_order: bool,
+    /// The directory was made from a snapshot.
+    pub is_restored: bool,
+    /// An older program has used the directory, and its operator may want to go back to that.
+    pub is_upgraded: bool,
+}
+
+/// The record of a running member.
+pub struct LivesFile {
+    directory: PathBuf,
+    record: Mutex<LivesRecord>,
+    /// Held while writing, so that readers of `record` never wait for the disk.
+    written: Mutex<Written>,
+}
+
+#[derive(Default)]
+struct Written {
+    /// The lives of peers that are durable.
+    peers: BTreeMap<NodeId, Life>,
+    recent: Vec<u8>,
+    /// The member has ended, and its directory may belong to the next one.
+    is_closed: bool,
+}
+
+impl LivesRecord {
+    /// The record of a directory that no member has run in.
+    pub fn new(directory_id: u64) -> LivesRecord {
+        LivesRecord { lives: Lives::new(directory_id), ..LivesRecord::default() }
+    }
+
+    /// Reads the record of the directory with this id. One without it is of an older program.
+    pub fn read(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
+        let path = directory.join(FILE);
+        let text = match fs::read(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
+            }
+            Err(source) => return Err(StartError::Directory { path, source }),
+        };
+        let record = unpack(&text).and_then(LivesRecord::decode);
+        let Some(mut record) = record.filter(|record| record.lives.present(0).directory == directory_id)
+        else {
+            let text =
+                format!("it is damaged, or of another directory or version; check the disk, and {REPLACE}");
+            return Err(StartError::Directory {
+                path,
+                source: io::Error::new(io::ErrorKind::InvalidData, text),
+            });
+        };
+        // Without it the record is older, and still true.
+        let recent = fs::read(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
+        recent.and_then(|recent| record.merge_recent(recent));
+        Ok(record)
+    }
+
+    /// Replaces the file, durably.
+    pub fn write(&self, directory: &Path) -> Result<(), StartError> {
+        let mut bytes = vec![VERSION];
+        bytes.extend([self.stopped_in_order, self.is_restored, self.is_upgraded].map(u8::from));
+        put_entry(self.committed, &mut bytes);
+        self.lives.encode(&mut bytes);
+        checked_file::write(directory, FILE, &STANDARD.encode(bytes))
+    }
+
+    fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
+        let mut flag = || bytes.try_get_u8().ok().map(|flag| flag != 0);
+        let (stopped_in_order, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
+        let (committed, lives) = (get_entry(&mut bytes)?, Lives::decode(&mut bytes)?);
+        Some(LivesRecord { lives, committed, stopped_in_order, is_restored, is_upgraded })
+    }
+
+    fn encode_recent(&self) -> Vec<u8> {
+        let mut bytes = vec![VERSION];
+        bytes.put_u64_le(self.lives.life().tag);
+        put_entry(self.committed, &mut bytes);
+        for (peer, sighting) in self.lives.sightings() {
+            bytes.put_u64_le(peer.0);
+            sighting.encode(&mut bytes);
+        }
+        bytes
+    }
+
+    /// Takes over the recent numbers, if they are of the same life.
+    fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
+        bytes.try_get_u64_le().ok().filter(|tag| *tag == self.lives.life().tag)?;
+        self.committed = self.committed.max(get_entry(&mut bytes)?);
+        while let Ok(peer) = bytes.try_get_u64_le() {
+            self.lives.advance(NodeId(peer), Sighting::decode(&mut bytes)?);
+        }
+        Some(())
+    }
+}
+
+impl LivesFile {
+    /// Begins a life, durably, on a log that has been given this many `records`.
+    pub fn begin(directory: PathBuf, mut record: LivesRecord, records: u64) -> Result<LivesFile, StartError> {
+        record.lives.begin(super::identity::random(), records);
+        record.stopped_in_order = false;
+        let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::default() };
+        file.save()?;
+        Ok(file)
+    }
+
+    pub fn record(&self) -> MutexGuard<'_, LivesRecord> {
+        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes the whole record durable.
+    pub fn save(&self) -> Result<(), StartError> {
+        self.save_if(|_, _| true)
+    }
+
+    /// Makes the record durable if it has a life of this peer that the file lacks.
+    pub fn save_life_of(&self, peer: NodeId) -> Result<(), StartError> {
+        self.save_if(|record, written| {
+            record.lives.sightings().get(&peer).map(|sighting| &sighting.life) != written.peers.get(&peer)
+        })
+    }
+
+    fn save_if(&self, is_due: impl FnOnce(&LivesRecord, &Written) -> bool) -> Result<(), StartError> {
+        let mut written = self.written();
+        let record = self.record().clone();
+        if !written.is_closed && is_due(&record, &written) {
+            record.write(&self.directory)?;
+            written.peers = record.lives.sightings().iter().map(|(peer, seen)| (*peer, seen.life)).collect();
+        }
+        Ok(())
+    }
+
+    /// Overwrites the recent numbers, if they have changed.
+    pub fn save_recent(&self) -> io::Result<()> {
+        let mut written = self.written();
+        let recent = self.record().encode_recent();
+        if written.is_closed || recent == written.recent {
+            return Ok(());
+        }
+        let text = checked_file::with_checksum(&STANDARD.encode(&recent));
+        let mut options = fs::OpenOptions::new();
+        let file = options.write(true).create(true).mode(0o600).open(self.directory.join(RECENT_FILE))?;
+        file.write_all_at(text.as_bytes(), 0)?;
+        if recent.len() != written.recent.len() {
+            file.set_len(text.len() as u64)?;
+        }
+        written.recent = recent;
+        Ok(())
+    }
+
+    /// Nothing is written after this.
+    pub fn close(&self) {
+        self.written().is_closed = true;
+    }
+
+    fn written(&self) -> MutexGuard<'_, Written> {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The bytes of a file behind their version; `None` if it is damaged or of another version.
+fn unpack(text: &[u8]) -> Option<Bytes> {
+    let text = checked_file::verify(std::str::from_utf8(text).ok()?)?;
+    let mut bytes = Bytes::from(STANDARD.decode(text).ok()?);
+    (bytes.try_get_u8().ok()? == VERSION).then_some(bytes)
+}
+
+fn put_entry(entry: EntryId, out: &mut impl BufMut) {
+    out.put_u64_le(entry.term.0);
+    out.put_u64_le(entry.index.0);
+}
+
+fn get_entry(bytes: &mut Bytes) -> Option<EntryId> {
+    Some(EntryId { term: Term(bytes.try_get_u64_le().ok()?), index: Index(bytes.try_get_u64_le().ok()?) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMMITTED: EntryId = EntryId { term: Term(2), index: Index(9) };
+
+    fn begin(directory: &Path, record: LivesRecord) -> LivesFile {
+        LivesFile::begin(directory.to_owned(), record, 0).unwrap()
+    }
+
+    #[test]
+    fn recent_numbers_count_if_they_are_whole_and_of_the_same_life() {
+        let directory = tempfile::tempdir().unwrap();
+        let read = || LivesRecord::read(directory.path(), 7).unwrap();
+        let file = begin(directory.path(), LivesRecord::new(7));
+        let durable = read();
+        file.record().committed = COMMITTED;
+        file.save_recent().unwrap();
+        assert_eq!(read(), *file.record());
+        let recent = fs::read(directory.path().join(RECENT_FILE)).unwrap();
+        fs::write(directory.path().join(RECENT_FILE), &recent[..recent.len() / 2]).unwrap();
+        assert_eq!(read(), durable);
+        fs::write(directory.path().join(RECENT_FILE), &recent).unwrap();
+        begin(directory.path(), durable);
+        assert_eq!(read().committed, EntryId::default());
+    }
+
+    #[test]
+    fn a_damaged_or_foreign_file_is_refused_and_a_missing_one_is_of_an_older_program() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(LivesRecord::read(directory.path(), 7).unwrap().is_upgraded);
+        begin(directory.path(), LivesRecord::new(7));
+        assert!(LivesRecord::read(directory.path(), 8).is_err());
+        let whole = fs::read(directory.path().join(FILE)).unwrap();
+        for at in 0..whole.len() - 1 {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 1;
+            fs::write(directory.path().join(FILE), flipped).unwrap();
+            let error = LivesRecord::read(directory.path(), 7).unwrap_err().to_string();
+            assert!(error.contains("lives: it is damaged"), "byte {at}: {error}");
+        }
+    }
+}
