@@ -1,10 +1,11 @@
 //! The store on the real engine: memtables, flushes, compactions and caches on files, with old
-//! views, a full disk, and too many open files.
+//! views, a full disk, too many open files, and damaged, missing and foreign files.
 //!
 //! `ENGINE_CASES=1000` sets the number of histories in the model test; `ENGINE_SEED=7` sets the
 //! first seed.
 #![cfg(all(feature = "disk", target_os = "linux"))]
 
+mod damage;
 mod faults;
 mod history;
 mod limits;

@@ -33,18 +33,21 @@ use std::{
 use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, compaction::Leveled};
 use lsm_tree::{AbstractTree as _, AnyTree, SeqNo};
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     FjallOptions, KvError, Space,
     compaction_filter::{FilterFactory, WriteControl},
-    current_file::replace_file,
+    current_file::{replace_file, sync_directory},
     memtable::Memtable,
+    panics::catch_panic,
     tables::Tables,
+    tree_format::{TREE_POINTER, encode_pointer},
 };
 
 /// The only keyspace. Its keys are those of the spaces, with the number of the space in front.
-const CONTENT: &str = "content";
+pub const CONTENT: &str = "content";
+/// The directory in which fjall keeps a tree for each keyspace.
+pub const KEYSPACES: &str = "keyspaces";
 /// The number of first-level tables that are merged at once into the second level. The second level
 /// has the same number of tables of the size of a memtable, and each further level has ten times as
 /// many. A merge rewrites all tables that it overlaps, so merging many small tables at once costs
@@ -60,8 +63,6 @@ const RUNS_MAX_WHILE_MERGING_ALL: usize = 128;
 const OPEN_FILES_MAX: usize = 64;
 /// The number of keys that a flush looks up to estimate how much data becomes dead.
 const SAMPLES_MAX: u64 = 1_024;
-/// The file in which lsm-tree names the newest version of a tree.
-const TREE_POINTER: &str = "current";
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
 const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
 /// Stands for a missing size of the live data.
@@ -90,7 +91,8 @@ pub struct Generation {
 }
 
 impl Generation {
-    /// Opens or creates it. It is retired until [`Generation::retire`] changes that.
+    /// Opens or creates it. It is retired until [`Generation::retire`] changes that. The files of
+    /// an existing one must have been checked (`recovery_check.rs`).
     pub fn open(path: PathBuf, options: &FjallOptions) -> Result<Arc<Self>, KvError> {
         let control = Arc::new(WriteControl::default());
         let filters = Arc::new(FilterFactory(Arc::clone(&control)));
@@ -110,13 +112,10 @@ impl Generation {
             database.persist(PersistMode::SyncAll)?;
             Ok((database, content))
         };
-        // Some kinds of damage make fjall panic while it reads its files. The database is not used
-        // after that.
-        let opened = std::panic::catch_unwind(std::panic::AssertUnwindSafe(open)).map_err(|panic| {
-            let cause = panic.downcast_ref::<String>().map_or("its files cannot be read back", |text| text);
-            KvError::Damaged { what: path.display().to_string(), cause: cause.to_owned() }
-        })?;
+        let opened = catch_panic(&path, open)?;
         let open = opened.map_err(|error| database_error(format!("opening {}", path.display()), error))?;
+        // fjall does not sync the names of new keyspaces, and a missing one is refused as damage.
+        sync_directory(&path.join(KEYSPACES))?;
         control.begin(open.1.path());
         // An error here means damage, which the readers of other entries will report.
         let live_bytes = match open.1.tree.table_count() {
@@ -385,10 +384,8 @@ fn is_pointer_at(folder: &Path, version: u64) -> io::Result<bool> {
 /// Makes the pointer name `version` again. An attempt can fail after it has changed the pointer,
 /// and the next one would then overwrite the file that it names.
 fn point_back_to(folder: &Path, version: u64) -> io::Result<()> {
-    const XXH3: u8 = 0;
-    let checksum = xxh3_128(&fs::read(folder.join(format!("v{version}")))?);
-    let text = [&version.to_le_bytes()[..], &checksum.to_le_bytes(), &[XXH3]].concat();
-    replace_file(&folder.join(TREE_POINTER), &text)
+    let manifest = fs::read(folder.join(format!("v{version}")))?;
+    replace_file(&folder.join(TREE_POINTER), &encode_pointer(version, &manifest))
 }
 
 fn remove_if_there(file: &Path) -> io::Result<()> {

@@ -58,7 +58,8 @@
 //!
 //! # Damage
 //! Tables and versions have checksums. Damaged data is refused when it is opened or read, and never
-//! replaced by other data.
+//! replaced by other data. fjall does not ensure that by itself, so its files are checked before it
+//! opens them (`recovery_check.rs`).
 //!
 //! # Memory
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
@@ -80,10 +81,13 @@ mod early_writeback;
 mod engine_state;
 mod generation;
 mod jobs;
+mod panics;
 mod priority;
+mod recovery_check;
 mod scan_cache;
 mod snapshot;
 mod tables;
+mod tree_format;
 
 use std::{
     fs,
@@ -101,6 +105,7 @@ use self::{
     engine_state::EngineState,
     generation::Generation,
     jobs::BackgroundThreads,
+    recovery_check::check_and_repair,
     snapshot::FjallSnapshot,
 };
 pub use self::{engine_state::EngineTrouble, jobs::Job, priority::lower_priority};
@@ -215,8 +220,12 @@ impl FjallKv {
                         cause: format!("{CURRENT} names it, and it does not exist"),
                     });
                 }
+                check_and_repair(&path)?;
+                let live = Generation::open(path, &options)?;
+                // At once, or an error below would remove its files.
+                live.retire(false);
                 remove_generations(directory, Some(number))?;
-                (number, Generation::open(path, &options)?)
+                (number, live)
             }
             Current::Creating => {
                 remove_generations(directory, None)?;
@@ -234,7 +243,6 @@ impl FjallKv {
                 create_first(directory, &options)?
             }
         };
-        live.retire(false);
         let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
         let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
         Ok(Self { directory: directory.to_owned(), options, background, state, newest, manual })
@@ -381,6 +389,7 @@ fn create_first(directory: &Path, options: &FjallOptions) -> Result<(u64, Arc<Ge
     let generation = Generation::open(generation_path(directory, FIRST), options)?;
     sync_directory(directory)?;
     point_to(directory, FIRST)?;
+    generation.retire(false);
     Ok((FIRST, generation))
 }
 

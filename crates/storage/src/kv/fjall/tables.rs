@@ -5,7 +5,7 @@
 //! while it syncs. Reads would wait for that, and so would most writes, because they read first.
 //! Also, they always read the newest tables, while a snapshot needs those of its own time. So the
 //! tables are taken once and read directly. These parts of lsm-tree are not documented: its version
-//! is pinned, and only this file uses them.
+//! is pinned, and only this file reads the content with them.
 
 use std::{ops::Bound, sync::Arc, thread, time::Duration};
 

@@ -1,0 +1,92 @@
+//! Turns a panic of the engine, while it opens files, into a sentence that names them.
+//!
+//! Catching the panic is not enough. If fjall holds a lock at that moment, its destructor panics
+//! again, and the process aborts before the panic reaches the caller. So a panic hook prints the
+//! sentence first. It calls the hook that was there before, and adds nothing to other panics.
+
+use std::{
+    cell::RefCell,
+    io::{self, Write as _},
+    panic::{self, AssertUnwindSafe},
+    path::{Path, PathBuf},
+    sync::Once,
+    thread,
+};
+
+use super::{KvError, recovery_check::damaged};
+
+thread_local! {
+    /// The file or directory that this thread is opening.
+    static OPENING: RefCell<Option<PathBuf>> = const { RefCell::new(None) };
+}
+
+/// Runs `open`, which reads `path`. Its state must not be used after a panic.
+pub fn catch_panic<T>(path: &Path, open: impl FnOnce() -> T) -> Result<T, KvError> {
+    static HOOK: Once = Once::new();
+    // A thread that is unwinding may not change the hook.
+    if !thread::panicking() {
+        HOOK.call_once(install_hook);
+    }
+    OPENING.set(Some(path.to_owned()));
+    let opened = panic::catch_unwind(AssertUnwindSafe(open));
+    OPENING.set(None);
+    opened.map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        refusal(path, text.or(panic.downcast_ref::<&str>().copied()))
+    })
+}
+
+fn install_hook() {
+    let earlier = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| {
+        earlier(panic);
+        // Taken, because a second panic only follows from the first.
+        if let Ok(Some(path)) = OPENING.try_with(RefCell::take) {
+            let _ = writeln!(io::stderr(), "{}", refusal(&path, panic.payload_as_str()));
+        }
+    }));
+}
+
+fn refusal(path: &Path, message: Option<&str>) -> KvError {
+    let message = message.unwrap_or("no message");
+    damaged(path, format!("expected files that the engine can read, found that it panics ({message})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{env, fs, process::Command};
+
+    use super::*;
+    use crate::kv::fjall::{FjallOptions, Generation};
+
+    #[test]
+    fn a_panic_becomes_an_error_with_path_and_message() {
+        let error = catch_panic(Path::new("some/table"), || panic!("out of range")).unwrap_err().to_string();
+        assert!(error.starts_with("some/table is damaged") && error.contains("out of range"), "{error}");
+    }
+
+    /// `Generation::open` alone does not check the files, so fjall meets the folder.
+    #[test]
+    fn a_panic_that_aborts_the_process_is_explained_first() {
+        const GENERATION: &str = "GENERATION_THAT_ABORTS";
+        if let Some(path) = env::var_os(GENERATION) {
+            let error = Generation::open(path.into(), &FjallOptions::default()).err();
+            panic!("expected an abort, found {:?}", error.map(|_| "an error"));
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("generation");
+        Generation::open(path.clone(), &FjallOptions::default()).unwrap().retire(false);
+        fs::create_dir(path.join("keyspaces/1/tables/folder")).unwrap();
+        let output = Command::new("sh")
+            .args(["-c", r#"ulimit -c 0; exec "$0" "$@""#])
+            .arg(env::current_exe().unwrap())
+            .args(["a_panic_that_aborts_the_process_is_explained_first", "--nocapture"])
+            .env(GENERATION, &path)
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), None, "expected a signal: {said}");
+        assert!(said.contains(&format!("{} is damaged", path.display())), "{said}");
+        assert!(said.contains("restore the data directory"), "{said}");
+    }
+}

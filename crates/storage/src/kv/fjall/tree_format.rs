@@ -1,0 +1,84 @@
+//! The parts of lsm-tree's file formats that are checked before it reads them.
+//!
+//! ```text
+//! current       number of the manifest, its checksum, kind of checksum
+//! v<n>          the manifest: an archive with a section that lists the tables
+//! tables/<n>    a table: an archive, too
+//! archive       sections, table of contents, trailer
+//! ```
+//! Numbers are little-endian. Checksums are XXH3 of 128 bits.
+
+use bytes::Buf as _;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// The file in which lsm-tree names the newest version of a tree.
+pub const TREE_POINTER: &str = "current";
+/// The length of an archive's trailer.
+pub const TRAILER_BYTES: usize = 38;
+/// The only kind of checksum.
+const XXH3: u8 = 0;
+
+/// The content of [`TREE_POINTER`] for a version with this manifest.
+pub fn encode_pointer(version: u64, manifest: &[u8]) -> Vec<u8> {
+    [&version.to_le_bytes()[..], &xxh3_128(manifest).to_le_bytes(), &[XXH3]].concat()
+}
+
+/// The end of an archive, which says where its table of contents is.
+pub struct Trailer {
+    pub contents_checksum: u128,
+    pub contents_offset: u64,
+    pub contents_bytes: u64,
+}
+
+impl Trailer {
+    /// Decodes the last [`TRAILER_BYTES`] of `end`.
+    pub fn decode(end: &[u8]) -> Option<Self> {
+        let mut rest = end.last_chunk::<TRAILER_BYTES>()?.strip_prefix(b"SFA!\x01\x00")?;
+        Some(Self {
+            contents_checksum: rest.get_u128_le(),
+            contents_offset: rest.get_u64_le(),
+            contents_bytes: rest.get_u64_le(),
+        })
+    }
+}
+
+/// A table in a manifest.
+pub struct ListedTable {
+    pub id: u64,
+    pub level: u8,
+    /// The checksum of the whole file.
+    pub checksum: u128,
+    /// Is added to the sequence numbers in the file.
+    pub sequence_offset: u64,
+}
+
+/// The tables of a manifest, in the order in which a read of one key looks into them.
+pub fn decode_manifest(manifest: &[u8]) -> Option<Vec<ListedTable>> {
+    let mut list = section(manifest, b"tables")?;
+    let mut tables = Vec::new();
+    for level in 0..list.try_get_u8().ok()? {
+        for _run in 0..list.try_get_u8().ok()? {
+            for _table in 0..list.try_get_u32_le().ok()? {
+                let id = list.try_get_u64_le().ok()?;
+                list = list.strip_prefix(&[XXH3])?;
+                let (checksum, sequence_offset) = (list.try_get_u128_le().ok()?, list.try_get_u64_le().ok()?);
+                tables.push(ListedTable { id, level, checksum, sequence_offset });
+            }
+        }
+    }
+    Some(tables)
+}
+
+/// The archive from the beginning of a section on.
+fn section<'a>(archive: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+    let from = |offset: u64| archive.get(usize::try_from(offset).ok()?..);
+    let mut contents = from(Trailer::decode(archive)?.contents_offset)?.strip_prefix(b"TOC!")?;
+    for _section in 0..contents.try_get_u32_le().ok()? {
+        let (offset, _length) = (contents.try_get_u64_le().ok()?, contents.try_get_u64_le().ok()?);
+        let name_bytes = contents.try_get_u16_le().ok()?;
+        if contents.split_off(..usize::from(name_bytes))? == name {
+            return from(offset);
+        }
+    }
+    None
+}
