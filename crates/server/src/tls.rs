@@ -14,7 +14,8 @@ use rustls::{ClientConfig, ServerConfig};
 use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use synod_transport::{
-    Authorities, Reloadable, Restricted, Restrictions, Revoked, client_identity, provider,
+    Authorities, Reloadable, Restricted, Restrictions, Revoked, client_identity, disable_client_resumption,
+    disable_server_resumption, provider,
 };
 
 /// The TLS files of a server.
@@ -157,6 +158,9 @@ impl ServerFiles {
             None => builder.with_no_client_auth(),
         };
         let mut config = builder.with_single_cert(chain, key).map_err(|error| self.identity_error(&error))?;
+        if self.trusted_ca_file.is_some() {
+            disable_server_resumption(&mut config);
+        }
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(config)
     }
@@ -190,6 +194,7 @@ impl ClientFiles {
                 )
             }
         };
+        disable_client_resumption(&mut config);
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }

@@ -11,7 +11,7 @@
 //!   no host, so it can never be a server's.
 //!
 //! All other checks apply: dates, signatures, names and purposes, and that the other side has the
-//! key.
+//! key. The dates of the authority count, too (`trust_anchors.rs`).
 
 use std::sync::Arc;
 
@@ -31,16 +31,18 @@ use x509_parser::oid_registry::{OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA};
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Version;
 
+use crate::trust_anchors::{TrustAnchors, check_dates};
+
 /// The trusted authorities.
 #[derive(Clone, Debug)]
 pub struct Authorities {
     certificates: Arc<Vec<CertificateDer<'static>>>,
-    roots: Arc<RootCertStore>,
+    anchors: Arc<TrustAnchors>,
     provider: Arc<CryptoProvider>,
 }
 
 impl Authorities {
-    /// Trusts the owners of these certificates.
+    /// Trusts the owners of these certificates, each while its certificate is valid.
     ///
     /// # Errors
     /// When one of them cannot be read.
@@ -48,9 +50,8 @@ impl Authorities {
         certificates: Vec<CertificateDer<'static>>,
         provider: Arc<CryptoProvider>,
     ) -> Result<Authorities, Error> {
-        let mut roots = RootCertStore::empty();
-        certificates.iter().try_for_each(|certificate| roots.add(certificate.clone()))?;
-        Ok(Authorities { certificates: Arc::new(certificates), roots: Arc::new(roots), provider })
+        let anchors = Arc::new(TrustAnchors::new(&certificates)?);
+        Ok(Authorities { certificates: Arc::new(certificates), anchors, provider })
     }
 
     /// Verifies servers' certificates.
@@ -58,8 +59,7 @@ impl Authorities {
     /// # Errors
     /// When there is no authority.
     pub fn server_verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, VerifierBuilderError> {
-        let webpki =
-            WebPkiServerVerifier::builder_with_provider(self.roots.clone(), self.provider.clone()).build()?;
+        let webpki = self.webpki_for_servers(self.anchors.all())?;
         Ok(Arc::new(ServerVerifier { webpki, authorities: self.clone() }))
     }
 
@@ -68,9 +68,22 @@ impl Authorities {
     /// # Errors
     /// When there is no authority.
     pub fn client_verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, VerifierBuilderError> {
-        let webpki =
-            WebPkiClientVerifier::builder_with_provider(self.roots.clone(), self.provider.clone()).build()?;
+        let webpki = self.webpki_for_clients(self.anchors.all())?;
         Ok(Arc::new(ClientVerifier { webpki, authorities: self.clone() }))
+    }
+
+    fn webpki_for_servers(
+        &self,
+        roots: Arc<RootCertStore>,
+    ) -> Result<Arc<WebPkiServerVerifier>, VerifierBuilderError> {
+        WebPkiServerVerifier::builder_with_provider(roots, self.provider.clone()).build()
+    }
+
+    fn webpki_for_clients(
+        &self,
+        roots: Arc<RootCertStore>,
+    ) -> Result<Arc<dyn ClientCertVerifier>, VerifierBuilderError> {
+        WebPkiClientVerifier::builder_with_provider(roots, self.provider.clone()).build()
     }
 
     /// Whether this is one of the trusted certificates.
@@ -80,7 +93,7 @@ impl Authorities {
 
     /// Verifies a client's certificate of version 1.
     fn check_version_1(&self, client: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
-        check_dates(client, now)?;
+        check_dates(client.validity(), now)?;
         // SHA-1 has collisions, and webpki does not accept it either.
         let algorithm = &client.signature_algorithm.algorithm;
         if [OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA].contains(algorithm)
@@ -94,7 +107,7 @@ impl Authorities {
                 continue;
             }
             refusal = match client.verify_signature(Some(authority.public_key())) {
-                Ok(()) => match check_dates(&authority, now) {
+                Ok(()) => match check_dates(authority.validity(), now) {
                     Ok(()) => return Ok(()),
                     Err(error) => error,
                 },
@@ -137,6 +150,7 @@ pub fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
 
 #[derive(Debug)]
 struct ServerVerifier {
+    /// Not for certificates: it has all authorities, whatever their dates.
     webpki: Arc<WebPkiServerVerifier>,
     authorities: Authorities,
 }
@@ -150,8 +164,10 @@ impl ServerCertVerifier for ServerVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verdict =
-            self.webpki.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
+        let verdict = self.authorities.anchors.verify_at(now, |roots| {
+            let webpki = self.authorities.webpki_for_servers(roots).map_err(no_authority)?;
+            webpki.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+        });
         if verdict.is_ok() || !self.authorities.contain(end_entity) {
             return verdict;
         }
@@ -185,6 +201,7 @@ impl ServerCertVerifier for ServerVerifier {
 
 #[derive(Debug)]
 struct ClientVerifier {
+    /// Not for certificates: it has all authorities, whatever their dates.
     webpki: Arc<dyn ClientCertVerifier>,
     authorities: Authorities,
 }
@@ -206,7 +223,10 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verdict = self.webpki.verify_client_cert(end_entity, intermediates, now);
+        let verdict = self.authorities.anchors.verify_at(now, |roots| {
+            let webpki = self.authorities.webpki_for_clients(roots).map_err(no_authority)?;
+            webpki.verify_client_cert(end_entity, intermediates, now)
+        });
         if verdict.is_ok() {
             return verdict;
         }
@@ -252,6 +272,11 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
+/// Without revocation lists, building a verifier fails only if it has no authority.
+fn no_authority(_: VerifierBuilderError) -> Error {
+    CertificateError::UnknownIssuer.into()
+}
+
 /// In TLS 1.2 a signature scheme can be for several kinds of keys.
 fn verify_tls12_signature(
     message: &[u8],
@@ -284,7 +309,7 @@ fn check_trusted_itself(
 ) -> Result<(), Error> {
     ParsedCertificate::try_from(certificate)?;
     let certificate = parse(certificate)?;
-    check_dates(&certificate, now)?;
+    check_dates(certificate.validity(), now)?;
     let purposes = certificate.extended_key_usage().map_err(|_| CertificateError::BadEncoding)?;
     match purposes.is_none_or(|purposes| purposes.value.any || is_for_this(purposes.value)) {
         true => Ok(()),
@@ -299,21 +324,6 @@ fn may_sign_any(authority: &X509Certificate<'_>) -> bool {
     let signs =
         authority.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
     is_authority && signs && matches!(authority.name_constraints(), Ok(None))
-}
-
-fn check_dates(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
-    let seconds = |time: x509_parser::time::ASN1Time| {
-        UnixTime::since_unix_epoch(std::time::Duration::from_secs(time.timestamp().max(0).unsigned_abs()))
-    };
-    let (not_before, not_after) =
-        (seconds(certificate.validity().not_before), seconds(certificate.validity().not_after));
-    if now < not_before {
-        Err(CertificateError::NotValidYetContext { time: now, not_before }.into())
-    } else if now > not_after {
-        Err(CertificateError::ExpiredContext { time: now, not_after }.into())
-    } else {
-        Ok(())
-    }
 }
 
 /// A certificate of version 1, which webpki does not read.

@@ -72,10 +72,12 @@ mod queue;
 mod receive;
 mod reloadable;
 mod restrictions;
+mod resumption;
 mod shared;
 mod tls;
 mod tls_errors;
 mod transport;
+mod trust_anchors;
 mod window;
 
 pub use address::{Address, AddressError};
@@ -92,6 +94,7 @@ pub use reloadable::Reloadable;
 #[allow(deprecated, reason = "kept for users of the former name")]
 pub use reloadable::Renewed;
 pub use restrictions::{Restricted, Restrictions, Revoked};
+pub use resumption::{disable_client_resumption, disable_server_resumption};
 pub use tls::{TlsError, TlsFiles, TlsOptions};
 pub use tls_errors::explain_tls;
 pub use transport::{Delivery, StartError, Transport};

@@ -24,6 +24,7 @@ use crate::authorities::{Authorities, client_identity};
 use crate::cipher_suites::provider;
 use crate::reloadable::Reloadable;
 use crate::restrictions::{Restricted, Restrictions, Revoked};
+use crate::resumption::{disable_client_resumption, disable_server_resumption};
 
 /// The configuration of peer TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -196,7 +197,9 @@ fn server_config(
         None => builder.with_no_client_auth(),
     };
     let (chain, key) = read_pair(files)?;
-    builder.with_single_cert(chain, key).map_err(|error| pair_error(files, &error))
+    let mut config = builder.with_single_cert(chain, key).map_err(|error| pair_error(files, &error))?;
+    disable_server_resumption(&mut config);
+    Ok(config)
 }
 
 fn client_config(
@@ -217,7 +220,10 @@ fn client_config(
         }
         None => Arc::new(AnyServer(provider())),
     };
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_client_cert_resolver(identity))
+    let mut config =
+        builder.dangerous().with_custom_certificate_verifier(verifier).with_client_cert_resolver(identity);
+    disable_client_resumption(&mut config);
+    Ok(config)
 }
 
 fn read_authorities(path: &Path) -> Result<Authorities, TlsError> {

@@ -5,6 +5,7 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use crate::restrictions::COMMON_NAME;
+use crate::trust_anchors::AuthorityNotValid;
 
 /// The library's error text, followed by what to do, if that is known. Alerts have the names that
 /// etcd's users find in its log.
@@ -15,6 +16,12 @@ pub fn explain_tls(error: &io::Error) -> String {
             Some(name) => format!("remote error: tls: {name}"),
             None => error.to_string(),
         },
+        // The library would print the fields, not the sentence.
+        Some(Error::InvalidCertificate(CertificateError::Other(other)))
+            if other.0.is::<AuthorityNotValid>() =>
+        {
+            format!("invalid peer certificate: {}", other.0)
+        }
         _ => error.to_string(),
     };
     match cause.and_then(remedy) {

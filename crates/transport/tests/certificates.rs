@@ -1,6 +1,8 @@
 //! Which certificates are accepted, with TLS 1.2 and 1.3. The handshakes are in memory.
 
+use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer,
@@ -12,8 +14,8 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     ClientConfig, ClientConnection, Error, ServerConfig, ServerConnection, SupportedProtocolVersion, version,
 };
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
-use synod_transport::{Authorities, client_identity};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, UnixTime};
+use synod_transport::{Authorities, client_identity, explain_tls};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 
@@ -268,4 +270,91 @@ fn a_damaged_certificate_of_version_1_is_refused() {
         let damaged = Identity { certificate: damaged.into(), key };
         assert!(meet_client(&trusting(&[&ca]), damaged.shown()).is_err(), "byte {at}");
     }
+}
+
+/// The certificate of the authority "ca" with this key, from the beginning of one year to that of
+/// another.
+fn authority_between(key: &KeyPair, from: i32, to: i32) -> Identity {
+    let mut params = CertificateParams::new(vec![]).unwrap();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, "ca");
+    (params.not_before, params.not_after) = (date_time_ymd(from, 1, 1), date_time_ymd(to, 1, 1));
+    let certificate = params.self_signed(key).unwrap().der().clone();
+    Identity { certificate, key: KeyPair::try_from(key.serialized_der()).unwrap() }
+}
+
+/// A certificate for a server or a client that outlasts "ca", which signs it with this key.
+fn signed_with(signer: &KeyPair) -> Identity {
+    let mut signing = CertificateParams::new(vec![]).unwrap();
+    signing.distinguished_name.push(DnType::CommonName, "ca");
+    let (params, key) =
+        (CertificateParams::new(vec![HOST.to_owned()]).unwrap(), KeyPair::generate().unwrap());
+    Identity {
+        certificate: params.signed_by(&key, &Issuer::new(signing, signer)).unwrap().der().clone(),
+        key,
+    }
+}
+
+/// Returns the verdicts on a server and on a client, some seconds after the beginning of a year.
+/// The verifiers stay the same, as in a process that runs for years.
+fn verdicts(authorities: &[&Identity]) -> impl Fn(&Identity, i32, i64) -> [Result<(), Error>; 2] + use<> {
+    let authorities = trusting(authorities);
+    let (servers, clients) = (authorities.server_verifier().unwrap(), authorities.client_verifier().unwrap());
+    move |shown, year, seconds| {
+        let seconds = date_time_ymd(year, 1, 1).unix_timestamp() + seconds;
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds.unsigned_abs()));
+        [
+            servers
+                .verify_server_cert(&shown.certificate, &[], &HOST.try_into().unwrap(), &[], now)
+                .map(drop),
+            clients.verify_client_cert(&shown.certificate, &[], now).map(drop),
+        ]
+    }
+}
+
+#[track_caller]
+fn assert_authority_not_valid(outcomes: [Result<(), Error>; 2]) {
+    for outcome in outcomes {
+        let said = explain_tls(&io::Error::other(outcome.expect_err("its authority is not valid")));
+        for part in ["expected an authority that is valid now", "CN=ca", "put a renewed one"] {
+            assert!(said.contains(part), "expected {part:?} in: {said}");
+        }
+    }
+}
+
+#[test]
+fn an_authority_admits_servers_and_clients_only_between_its_dates() {
+    let key = KeyPair::generate().unwrap();
+    let (ca, another, shown) =
+        (authority_between(&key, 2020, 2030), authority("another", unchanged), signed_with(&key));
+    for at in [verdicts(&[&ca]), verdicts(&[&another, &ca])] {
+        assert_authority_not_valid(at(&shown, 2020, -1));
+        assert_eq!(at(&shown, 2020, 0), [Ok(()), Ok(())]);
+        assert_eq!(at(&shown, 2030, 0), [Ok(()), Ok(())]);
+        assert_authority_not_valid(at(&shown, 2030, 1));
+    }
+}
+
+#[test]
+fn a_handshake_fails_if_the_authority_has_expired() {
+    let key = KeyPair::generate().unwrap();
+    let (authorities, shown) = (trusting(&[&authority_between(&key, 2000, 2001)]), signed_with(&key));
+    assert_authority_not_valid([meet_server(&authorities, &shown), meet_client(&authorities, shown.shown())]);
+}
+
+#[test]
+fn a_renewed_authority_admits_beside_the_expired_one_of_the_same_name() {
+    let (key, new_key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let old = authority_between(&key, 2020, 2030);
+    for renewed_key in [&key, &new_key] {
+        let renewed = authority_between(renewed_key, 2029, 2040);
+        for at in [verdicts(&[&old, &renewed]), verdicts(&[&renewed, &old])] {
+            assert_eq!(at(&signed_with(&key), 2025, 0), [Ok(()), Ok(())]);
+            assert_eq!(at(&signed_with(renewed_key), 2035, 0), [Ok(()), Ok(())]);
+            assert_authority_not_valid(at(&signed_with(renewed_key), 2045, 0));
+        }
+    }
+    // The dates of the new key do not prolong the old one.
+    let at = verdicts(&[&old, &authority_between(&new_key, 2029, 2040)]);
+    assert_authority_not_valid(at(&signed_with(&key), 2035, 0));
 }

@@ -10,7 +10,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
-use synod_transport::{AnyServer, Authorities, client_identity};
+use synod_transport::{AnyServer, Authorities, client_identity, disable_client_resumption};
 
 use super::Options;
 use crate::failure::Failure;
@@ -39,6 +39,7 @@ pub fn read(options: &Options) -> Result<Arc<ClientConfig>, Failure> {
         Some(identity) => builder.with_client_cert_resolver(identity),
         None => builder.with_no_client_auth(),
     };
+    disable_client_resumption(&mut config);
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }
