@@ -19,8 +19,10 @@ pub struct Version {
 
 /// All of them, oldest first. No other place names them, but `crates/server/tests/released` has the
 /// data of each.
-pub const RELEASED: &[Version] =
-    &[Version { commit: "209711f9da66a8c55061f95be6d6349a57413cd9", offered: include_str!("209711f.txt") }];
+pub const RELEASED: &[Version] = &[
+    Version { commit: "209711f9da66a8c55061f95be6d6349a57413cd9", offered: include_str!("209711f.txt") },
+    Version { commit: "4f7e8570e4e24af29d83372bc12e378d16557686", offered: include_str!("4f7e857.txt") },
+];
 
 pub fn newest() -> &'static Version {
     RELEASED.last().expect("something was released")
