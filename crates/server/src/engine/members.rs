@@ -89,11 +89,11 @@ impl Members {
         act(&mut self.peers.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes over a peer's roster, if it is newer than all that this member knows.
-    pub fn learn(&self, roster: Roster) {
-        if self.with_peers(|peers| peers.learn(roster)) {
-            self.state.send_modify(|_| {});
-        }
+    /// Takes over a peer's roster, if it is newer than all that this member knows. Returns whether
+    /// it was.
+    pub fn learn(&self, roster: Roster) -> bool {
+        let is_newer = self.with_peers(|peers| peers.learn(roster));
+        self.state.send_if_modified(|_| is_newer)
     }
 
     /// The members to keep links to.

@@ -342,7 +342,6 @@ impl Backend for MemberBackend {
         let busy = |_| BackendError::TooManyRequests;
         let permit = Arc::clone(&self.shared.snapshots).try_acquire_owned().map_err(busy)?;
         let view = self.shared.view()?;
-        self.permit(&view, |rights| rights.all())?;
         let (pieces, receiver) = mpsc::channel(1);
         let directory = self.config.data_dir.join("member");
         background::spawn("synod-copy", move || {
@@ -420,7 +419,8 @@ impl Backend for MemberBackend {
     }
 
     fn is_guarded(&self) -> bool {
-        self.shared.auth.is_guarded() || self.shared.members.is_new() || self.shared.freshness.may_be_behind()
+        // In this order: the users are published before the member counts as caught up.
+        self.shared.members.is_new() || self.shared.freshness.may_be_behind() || self.shared.auth.is_guarded()
     }
 
     async fn identify(&self, credentials: Credentials, need: Need) -> Result<Caller, BackendError> {

@@ -1,7 +1,5 @@
 //! Alarms, and their effect on clients.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use pb::alarm_request::AlarmAction;
 use pb::lease_client::LeaseClient;
@@ -126,9 +124,7 @@ async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     engine.persist().unwrap();
     drop(engine);
     cluster.restart(wrong).await;
-    for member in cluster.members() {
-        cluster.running(member).backend().compare_every(Duration::from_millis(100));
-    }
+    // Its start is the reason for a comparison.
     let right = (wrong + 1) % 3;
     let raised = wait_for("the difference to be found", async || {
         let listed = alarm(&cluster, right, AlarmAction::Get, (0, pb::AlarmType::None)).await.ok()?;

@@ -1,7 +1,10 @@
 //! Users over real sockets: who may call what, and tokens at several members.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use ::http::Request;
 use bytes::Bytes;
@@ -11,11 +14,13 @@ use hyper_util::rt::TokioIo;
 use prost_reflect::DescriptorPool;
 use serde_json::{Value, json};
 use synod_server::api::errors;
-use synod_server::engine::AuthOptions;
+use synod_server::engine::{AuthOptions, Jwt, JwtFiles, restore};
+use synod_server::proto::etcdserverpb as pb;
 use tokio::net::TcpStream;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Code, Status};
 
+use super::backups::copy;
 use super::support::{Cluster, get, put, soon, wait_for};
 
 /// The cheapest hash: tests are not compiled to be quick.
@@ -250,14 +255,7 @@ async fn a_token_of_one_member_is_good_at_all_until_the_password_changes() {
     let mut cluster = start(3).await;
     let addresses = cluster.members().map(|member| cluster.running(member).addresses()[0]);
     let addresses: Vec<SocketAddr> = addresses.collect();
-    // Every member must have said that it knows of users.
-    wait_for("all members to know of users", async || {
-        let add = json!({ "name": "first", "options": { "no_password": true } });
-        let response = post(addresses[0], None, "auth/user/add", &add).await;
-        (!error(&response).starts_with("synod:")).then_some(())
-    })
-    .await;
-    add_users(addresses[0]).await;
+    add_users_to_all(&cluster).await;
     for member in cluster.members() {
         // The others may not have applied the login yet.
         let token = log_in(addresses[member], "ann", "a").await;
@@ -314,4 +312,99 @@ async fn probes_and_clients_with_passwords_work_whether_or_not_users_count() {
         assert_eq!(response.status(), 200, "{path}");
         soon(response.into_body().collect()).await.unwrap();
     }
+}
+
+/// Adds the users once all members are known to read such changes.
+async fn add_users_to_all(cluster: &Cluster) {
+    let address = cluster.running(0).addresses()[0];
+    wait_for("members that know each other's version", async || {
+        let add = json!({ "name": "first", "options": { "no_password": true } });
+        (!error(&post(address, None, "auth/user/add", &add).await).starts_with("synod:")).then_some(())
+    })
+    .await;
+    add_users(address).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_crashed_lets_no_stranger_in_and_knows_no_old_token() {
+    let mut cluster = start(3).await;
+    soon(cluster.kv(0).await.put(put("a", "secret"))).await.unwrap();
+    // The store is durable from here on, with the key and without users.
+    cluster.stop(0).await;
+    cluster.restart(0).await;
+    add_users_to_all(&cluster).await;
+    let token = log_in(cluster.running(0).addresses()[0], "ann", "a").await;
+    cluster.members().for_each(|member| cluster.kill(member));
+    // As after a power cut.
+    let _ = fs::remove_file(cluster.directory(0).join("member/lives.recent"));
+    cluster.restart(0).await;
+    let address = cluster.running(0).addresses()[0];
+    let calls = [
+        ("kv/range", json!({ "key": "YQ==", "serializable": true })),
+        ("watch", json!({ "create_request": { "key": "YQ==" } })),
+        ("cluster/member/remove", json!({ "ID": 2 })),
+        ("maintenance/snapshot", json!({})),
+    ];
+    let calls =
+        calls.map(|(path, body)| tokio::spawn(async move { (path, post(address, None, path, &body).await) }));
+    cluster.restart(1).await;
+    for call in calls {
+        let (path, response) = call.await.unwrap();
+        assert!(error(&response).contains(NO_USER), "{path}: {response}");
+    }
+    refused(soon(cluster.kv(0).await.range(with_token(get("a"), &token))).await, errors::INVALID_AUTH_TOKEN);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watch_ends_when_its_member_learns_that_users_had_begun_to_count() {
+    let mut cluster = start(3).await;
+    add_users_to_all(&cluster).await;
+    let address = cluster.running(0).addresses()[0];
+    let root = log_in(address, "root", "r").await;
+    assert_eq!(error(&post(address, Some(&root), "auth/disable", &json!({})).await), OK);
+    wait_for("a member without users", async || cluster.kv(2).await.range(get("a")).await.ok()).await;
+    cluster.stop(2).await;
+    assert_eq!(error(&post(address, None, "auth/enable", &json!({})).await), OK);
+    let root = log_in(address, "root", "r").await;
+    soon(cluster.kv(0).await.put(with_token(put("a", "secret"), &root))).await.unwrap();
+    cluster.stop(0).await;
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    let create = pb::WatchCreateRequest { key: "a".into(), ..Default::default() };
+    let create =
+        pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
+    let requests = tokio_stream::StreamExt::chain(tokio_stream::once(create), tokio_stream::pending());
+    let mut watches = pb::watch_client::WatchClient::new(cluster.channel(2).await);
+    let mut stream = soon(watches.watch(requests)).await.unwrap().into_inner();
+    assert!(soon(stream.message()).await.unwrap().unwrap().created, "the member cannot know better yet");
+    cluster.restart(0).await;
+    let next = soon(stream.message()).await;
+    assert!(!matches!(next, Ok(Some(_))), "expected the end of the stream, found {next:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn signed_tokens_of_the_original_or_of_another_cluster_do_not_count_after_a_restore() {
+    let key = tempfile::NamedTempFile::new().unwrap();
+    fs::write(key.path(), "a secret of both clusters").unwrap();
+    let (method, private_key) = ("HS256".to_owned(), Some(key.path().to_owned()));
+    let jwt = JwtFiles { method, private_key, public_key: None, ttl: Duration::from_secs(600) };
+    let jwt = Arc::new(Jwt::load(&jwt).unwrap());
+    let [mut original, mut restored] = [Cluster::down(1), Cluster::down(1)];
+    original.auth = AuthOptions { jwt: Some(Arc::clone(&jwt)), ..quick() };
+    restored.auth = original.auth.clone();
+    original.restart(0).await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    soon(original.kv(0).await.put(put("a", "v"))).await.unwrap();
+    fs::write(file.path(), copy(&original, 0).await).unwrap();
+    add_users(original.running(0).addresses()[0]).await;
+    let old = log_in(original.running(0).addresses()[0], "ann", "a").await;
+    restore(&restored.config(0), file.path()).unwrap();
+    restored.restart(0).await;
+    add_users(restored.running(0).addresses()[0]).await;
+    let mut kv = restored.kv(0).await;
+    for token in [old, jwt.sign("ann", u64::MAX).unwrap()] {
+        refused(soon(kv.range(with_token(get("a"), &token))).await, errors::AUTH_OLD_REVISION);
+    }
+    let new = log_in(restored.running(0).addresses()[0], "ann", "a").await;
+    soon(kv.range(with_token(get("a"), &new))).await.unwrap();
 }

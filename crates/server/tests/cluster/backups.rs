@@ -16,7 +16,7 @@ use super::support::{Cluster, get, put, soon, value};
 const KEYS: u32 = 40;
 const VALUE_BYTES: usize = 100_000;
 
-async fn copy(cluster: &Cluster, member: usize) -> Vec<u8> {
+pub async fn copy(cluster: &Cluster, member: usize) -> Vec<u8> {
     let mut request = Request::new(pb::SnapshotRequest {});
     request.metadata_mut().insert("snapshot-format", MetadataValue::from_static("synod"));
     copy_as(cluster, member, request).await

@@ -4,6 +4,7 @@ mod alarms;
 mod auth;
 mod backups;
 mod etcd_files;
+mod lives;
 mod members;
 mod stalls;
 mod support;

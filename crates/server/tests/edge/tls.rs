@@ -255,3 +255,13 @@ async fn half_a_handshake_is_cut_off() {
     assert_eq!(running.metrics.connections_failed.get(), 1);
     try_put(&running, &authority.client()).await.unwrap();
 }
+
+/// A resumed session would admit a certificate that has expired since.
+#[test]
+fn a_server_that_demands_certificates_resumes_no_session() {
+    let authority = Authority::new();
+    let open = authority.server();
+    let guarded = ServerFiles { trusted_ca_file: Some(authority.path("ca.pem")), ..open.clone() };
+    let resumes = |files: &ServerFiles| files.load().unwrap().current().session_storage.can_cache();
+    assert_eq!((resumes(&open), resumes(&guarded)), (true, false));
+}

@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_transport::{Config, Delivery, PeerAddresses, PeerCounts, Permit, Transport};
+use synod_transport::{Config, Delivery, Greeter, PeerAddresses, PeerCounts, Permit, Transport};
 use tokio::runtime::Runtime;
 
 /// The timeout of all waits.
@@ -56,6 +56,10 @@ pub struct Node {
 
 impl Node {
     pub fn start(runtime: &Runtime, config: Config) -> Node {
+        Node::start_with(runtime, config, None)
+    }
+
+    pub fn start_with(runtime: &Runtime, config: Config, greeter: Option<Arc<dyn Greeter>>) -> Node {
         let inbox = Arc::new(Inbox::default());
         let sink = Arc::clone(&inbox);
         let deliver = move |delivery| {
@@ -73,7 +77,11 @@ impl Node {
             }
             sink.changed.notify_all();
         };
-        let transport = Transport::start(config, deliver, runtime.handle()).unwrap();
+        let transport = match greeter {
+            Some(greeter) => Transport::start_with_greeter(config, greeter, deliver, runtime.handle()),
+            None => Transport::start(config, deliver, runtime.handle()),
+        };
+        let transport = transport.unwrap();
         let address = transport.local_addresses()[0];
         Node { transport, inbox, address }
     }

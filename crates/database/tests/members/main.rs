@@ -1,5 +1,8 @@
 //! Members are added, promoted, removed and replaced, in clusters whose nodes crash meanwhile.
 
+mod decisions;
+mod losses;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -36,7 +39,8 @@ impl World {
         let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..defaults };
         let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
-        let groups = vec![(GROUP, ShardConfig::new(raft), replica.boot().unwrap())];
+        let shard = ShardConfig { flaws: self.flaws, ..ShardConfig::new(raft) };
+        let groups = vec![(GROUP, shard, replica.boot().unwrap())];
         let mut node = Node::new(NodeConfig { me, groups });
         node.remember(GROUP, replica.remembered());
         self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
@@ -78,6 +82,21 @@ impl World {
             self.run(100);
         }
         panic!("expected a leader within ten seconds among {:?}", self.up())
+    }
+
+    /// The leader, and the two other founders.
+    fn roles(&mut self) -> (NodeId, [NodeId; 2]) {
+        let leader = self.leader();
+        let mut others = FOUNDERS.map(NodeId).into_iter().filter(|id| *id != leader);
+        (leader, [others.next().unwrap(), others.next().unwrap()])
+    }
+
+    /// Tells a node that the other founders read this level.
+    fn hears_level(&mut self, node: NodeId, level: Level) {
+        for from in FOUNDERS.map(NodeId).into_iter().filter(|id| *id != node) {
+            let message = Message::Member(MemberMessage::Reads { level, asks: false });
+            self.cluster.step(node, Input::Receive { from, message });
+        }
     }
 
     /// Sends a command through a node, and waits for the answer.

@@ -1,0 +1,111 @@
+//! A change of the members is judged by fresh answers, and by its caller's present rights.
+
+use synod_database::auth::{AuthChange, AuthError, Caller, ROOT};
+
+use super::*;
+
+fn removal(caller: Caller, id: NodeId) -> Command {
+    let founders = FOUNDERS.map(|id| (NodeId(id), member(id, false))).into();
+    let change =
+        MembershipChange { founders, observed: Observed::default(), action: MembershipAction::Remove(id) };
+    Command::Auth(caller, AuthChange::Membership(change))
+}
+
+/// Asks for the removal of a live member while there is no leader, and the third member is lost.
+fn remove_at_an_election(flaws: Flaws) -> (World, Option<Reply>) {
+    let mut world = flawed(4, flaws);
+    let [first, second, _] = FOUNDERS.map(NodeId);
+    FOUNDERS.iter().for_each(|id| world.crash(NodeId(*id)));
+    world.start(first);
+    world.start(second);
+    let asked = [(first, second), (second, first)]
+        .map(|(through, id)| (through, world.cluster.command(through, removal(Caller::Nobody, id))));
+    world.run(8_000);
+    let replies = world.cluster.replies.iter().filter(|(_, from, id, _)| asked.contains(&(*from, *id)));
+    let accepted = replies
+        .map(|(.., reply)| reply.clone())
+        .find(|reply| *reply != refused(MembershipRefusal::Unhealthy));
+    (world, accepted)
+}
+
+#[test]
+fn a_removal_at_an_election_waits_for_the_members_to_answer() {
+    let (mut world, accepted) = remove_at_an_election(Flaws::default());
+    assert_eq!(accepted, None);
+    world.put(NodeId(1), "k".to_owned());
+    assert_eq!(world.acknowledged, ["k"]);
+    let (_, accepted) = remove_at_an_election(Flaws { silence_counts_as_absence: true, ..Flaws::default() });
+    assert_eq!(accepted, Some(Reply::Membership(Ok(()))), "the test has no teeth");
+}
+
+#[test]
+fn a_member_that_has_just_failed_does_not_count_for_a_removal() {
+    let mut world = published(5);
+    let (leader, [alive, failed]) = world.roles();
+    world.crash(failed);
+    assert_eq!(world.change(leader, MembershipAction::Remove(alive)), refused(MembershipRefusal::Unhealthy));
+}
+
+#[test]
+fn a_removed_voter_stays_while_the_others_have_no_majority() {
+    let mut world = published(6);
+    let (leader, [removed, failed]) = world.roles();
+    world.cluster.command(leader, removal(Caller::Nobody, removed));
+    let logged = world.shard(leader).raft().last_index();
+    while world.shard(leader).raft().last_index() == logged {
+        assert!(world.cluster.advance());
+    }
+    world.crash(failed);
+    world.cluster.step(leader, Input::Link { peer: failed, up: false });
+    world.put(leader, "meanwhile".to_owned());
+    world.put(leader, "later".to_owned());
+    assert_eq!(world.acknowledged.len(), 2);
+    world.start(failed);
+    world.cluster.step(leader, Input::Link { peer: failed, up: true });
+    world.settle(&[leader, failed].into());
+}
+
+#[test]
+fn members_and_alarms_are_changed_only_by_a_caller_that_is_root_when_it_is_applied() {
+    let mut world = published(7);
+    let (leader, [through, other]) = world.roles();
+    for node in FOUNDERS.map(NodeId) {
+        world.hears_level(node, Level::NEWEST);
+    }
+    let root = || ROOT.to_owned();
+    let enabling = [
+        AuthChange::AddUser { name: root(), password: None },
+        AuthChange::GrantRole { user: root(), role: root() },
+        AuthChange::Enable,
+    ];
+    for change in enabling {
+        assert_eq!(world.ask(leader, Command::Auth(Caller::Nobody, change)), Some(Reply::Completed));
+    }
+    let alarm = AuthChange::Alarm(MemberChange::Raise(Alarm { member: other, kind: AlarmKind::Corrupt }));
+    for command in [removal(Caller::Nobody, other), Command::Auth(Caller::Nobody, alarm)] {
+        assert_eq!(world.ask(through, command), Some(Reply::Denied(AuthError::NoUser)));
+    }
+    assert!(
+        world.replica(leader).member_list().is_none() && world.replica(leader).cluster().alarms.is_empty()
+    );
+    assert_eq!(world.ask(through, removal(Caller::certified(ROOT), other)), Some(Reply::Membership(Ok(()))));
+}
+
+#[test]
+fn a_change_of_members_goes_without_its_caller_while_an_older_member_is_left() {
+    let mut world = published(8);
+    let (leader, [through, other]) = world.roles();
+    world.hears_level(leader, Level::LEASE_CHECKPOINTS);
+    assert_eq!(world.ask(through, removal(Caller::Nobody, other)), Some(Reply::Membership(Ok(()))));
+    assert_eq!(world.replica(leader).cluster().level, Level::MEMBERS);
+}
+
+#[test]
+fn a_removed_member_raises_no_alarm() {
+    let mut world = published(9);
+    let (leader, [full, _]) = world.roles();
+    assert_eq!(world.ask(leader, removal(Caller::Nobody, full)), Some(Reply::Membership(Ok(()))));
+    let raise = MemberChange::Raise(Alarm { member: full, kind: AlarmKind::NoSpace });
+    assert_eq!(world.ask(leader, Command::Member(raise)), Some(Reply::Completed));
+    assert!(world.replica(leader).cluster().alarms.is_empty());
+}

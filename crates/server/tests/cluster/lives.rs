@@ -1,0 +1,151 @@
+//! Members after crashes, on copies of their directories, and after restores.
+
+use std::fs;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use synod_server::backend::Backend as _;
+use synod_server::engine::{Membership, force_new_cluster, restore, serving_member};
+use synod_server::proto::etcdserverpb as pb;
+use synod_transport::TlsOptions;
+
+use super::backups::copy;
+use super::support::{Cluster, get, put, soon, value, wait_for};
+
+fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let to = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy_directory(&entry.path(), &to);
+        } else {
+            fs::copy(entry.path(), to).unwrap();
+        }
+    }
+}
+
+/// Three members that have all met each other and published themselves.
+async fn acquainted() -> Cluster {
+    let cluster = Cluster::start(3).await;
+    for member in cluster.members() {
+        wait_for_all_names(&cluster, member).await;
+    }
+    cluster
+}
+
+async fn wait_for_all_names(cluster: &Cluster, member: usize) {
+    let backend = cluster.running(member).backend();
+    wait_for("all names", async || {
+        let members = backend.members(synod_server::backend::Consistency::Linearizable).await.ok()?;
+        members.iter().all(|member| !member.name.is_empty()).then_some(())
+    })
+    .await;
+}
+
+/// Waits until a member has noted its present commit index for its next start.
+pub async fn wait_until_noted(cluster: &Cluster, member: usize) {
+    let committed = cluster.running(member).backend().status().await.unwrap().committed_index;
+    let file = cluster.directory(member).join("member/lives.recent");
+    wait_for("a noted commit index", async || {
+        let bytes = STANDARD.decode(fs::read_to_string(&file).ok()?.split(' ').next()?).ok()?;
+        // Behind the version, the life's tag and the term.
+        (u64::from_le_bytes(*bytes.get(17..)?.first_chunk()?) >= committed).then_some(())
+    })
+    .await;
+}
+
+async fn assert_ends(cluster: &mut Cluster, member: usize, words: &str) {
+    let reason = soon(cluster.running(member).failure()).await;
+    assert!(reason.contains(words) && reason.contains("synod member remove"), "{reason}");
+    cluster.kill(member);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_disk_gets_no_vote_of_a_member_that_has_crashed() {
+    let mut cluster = acquainted().await;
+    cluster.kill(1);
+    soon(cluster.kv(0).await.put(put("paid", "yes"))).await.unwrap();
+    cluster.kill(0);
+    cluster.kill(2);
+    fs::remove_dir_all(cluster.directory(2)).unwrap();
+    cluster.restart(1).await;
+    cluster.restart(2).await;
+    assert_ends(&mut cluster, 2, "another data directory").await;
+    cluster.restart(0).await;
+    assert_eq!(value(&mut cluster.kv(1).await, "paid").await.unwrap(), "yes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_is_admitted() {
+    let mut cluster = acquainted().await;
+    let directory = cluster.directory(2);
+    let (older, newest) = (directory.with_extension("older"), directory.with_extension("newest"));
+    cluster.stop(2).await;
+    copy_directory(&directory, &older);
+    // With member 0 away, the two have to meet.
+    cluster.stop(0).await;
+    cluster.restart(2).await;
+    soon(cluster.kv(2).await.put(put("k", "v"))).await.unwrap();
+    cluster.restart(0).await;
+    cluster.kill(1);
+    soon(cluster.kv(2).await.put(put("paid", "yes"))).await.unwrap();
+    cluster.stop(2).await;
+    cluster.stop(0).await;
+    copy_directory(&directory, &newest);
+    fs::remove_dir_all(&directory).unwrap();
+    fs::rename(&older, &directory).unwrap();
+    cluster.restart(1).await;
+    for _ in 0..3 {
+        cluster.restart(2).await;
+        assert_ends(&mut cluster, 2, "older copy").await;
+    }
+    fs::remove_dir_all(&directory).unwrap();
+    fs::rename(&newest, &directory).unwrap();
+    cluster.restart(2).await;
+    assert_eq!(value(&mut cluster.kv(1).await, "paid").await.unwrap(), "yes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_survivor_of_a_crash_shows_its_keys_and_has_them_in_its_snapshot() {
+    let mut cluster = acquainted().await;
+    soon(cluster.kv(0).await.put(put("paid", "yes"))).await.unwrap();
+    // With its leader gone, nothing is added to its log any more.
+    cluster.kill(1);
+    cluster.kill(2);
+    wait_until_noted(&cluster, 0).await;
+    cluster.kill(0);
+    cluster.restart(0).await;
+    let read = pb::RangeRequest { serializable: true, ..get("paid") };
+    assert_eq!(soon(cluster.kv(0).await.range(read)).await.unwrap().into_inner().count, 1);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), copy(&cluster, 0).await).unwrap();
+    assert_eq!(restore(&Cluster::down(1).config(0), file.path()).unwrap().revision, 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_cluster_is_not_forced_and_not_ended_by_an_old_member_with_its_id() {
+    let mut cluster = acquainted().await;
+    soon(cluster.kv(0).await.put(put("base", "yes"))).await.unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), copy(&cluster, 0).await).unwrap();
+    soon(cluster.kv(2).await.put(put("old", "yes"))).await.unwrap();
+    let serving = serving_member(&cluster.config(0), &TlsOptions::default()).await;
+    assert!(serving.is_some(), "a forced start must learn that the others have a leader");
+    for member in [0, 1] {
+        cluster.kill(member);
+        fs::remove_dir_all(cluster.directory(member)).unwrap();
+        restore(&cluster.config(member), file.path()).unwrap();
+    }
+    assert!(!force_new_cluster(&cluster.config(0)).unwrap(), "the flag was left in a unit file");
+    assert_eq!(Membership::read(&cluster.directory(0)).unwrap().unwrap().members.len(), 3);
+    cluster.restart(0).await;
+    cluster.restart(1).await;
+    for member in [0, 1] {
+        let mut kv = cluster.kv(member).await;
+        soon(kv.put(put("new", "yes"))).await.unwrap();
+        assert_eq!(value(&mut kv, "old").await, None);
+    }
+    let read = pb::RangeRequest { serializable: true, ..get("new") };
+    assert_eq!(soon(cluster.kv(2).await.range(read)).await.unwrap().into_inner().count, 0);
+}
