@@ -21,6 +21,7 @@ mod process;
 mod program;
 
 use std::ffi::OsString;
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -172,14 +173,24 @@ impl Cluster {
         self.members.iter().map(Member::endpoint).collect()
     }
 
-    /// Starts a member, and does not wait until it is ready.
-    pub fn start(&mut self, index: usize) -> anyhow::Result<()> {
+    /// The value of `--initial-cluster` with which the present members would found a cluster.
+    pub fn initial_cluster(&self) -> String {
         let founders = self.members.iter().filter(|member| member.is_member);
         let founders: Vec<String> =
             founders.map(|member| format!("{}={}", member.name, member.place.peer_url())).collect();
+        founders.join(",")
+    }
+
+    /// The flags that describe a member, as `snapshot restore` takes them.
+    pub fn flags(&self, index: usize, origin: &Origin) -> Vec<OsString> {
+        Program::flags(&self.members[index], origin, &self.token)
+    }
+
+    /// Starts a member, and does not wait until it is ready.
+    pub fn start(&mut self, index: usize) -> anyhow::Result<()> {
+        let founded = Origin { initial_cluster: self.initial_cluster(), joined: false };
         let member = &mut self.members[index];
-        let founded = || Origin { initial_cluster: founders.join(","), joined: false };
-        let origin = member.origin.get_or_insert_with(founded).clone();
+        let origin = member.origin.get_or_insert(founded).clone();
         let mut arguments = member.program.serve_arguments(member, &origin, &self.token);
         arguments.extend(self.extra_arguments.iter().chain(&member.arguments).cloned());
         if member.process.is_some() {
@@ -277,9 +288,13 @@ impl Member {
 
     /// The output of its current process, or of the last one.
     pub fn output(&self) -> String {
-        let bytes = std::fs::read(&self.log).unwrap_or_default();
-        let start = usize::try_from(self.log_start).unwrap_or(usize::MAX).min(bytes.len());
-        String::from_utf8_lossy(&bytes[start..]).into_owned()
+        // It is asked for many times a second, and the log of a long run is large.
+        let read = || {
+            let (mut log, mut bytes) = (std::fs::File::open(&self.log)?, Vec::new());
+            log.seek(SeekFrom::Start(self.log_start))?;
+            log.read_to_end(&mut bytes).map(|_| bytes)
+        };
+        String::from_utf8_lossy(&read().unwrap_or_default()).into_owned()
     }
 
     /// The last lines of its log, for error messages.

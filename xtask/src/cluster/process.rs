@@ -43,6 +43,15 @@ impl Process {
         self.child.try_wait().ok().flatten()
     }
 
+    /// Whether all its threads have stopped. After SIGSTOP each finishes its system call first.
+    pub fn is_stopped(&self) -> bool {
+        let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.id())) else { return false };
+        threads.flatten().all(|thread| {
+            let status = std::fs::read_to_string(thread.path().join("status"));
+            status.is_ok_and(|status| status.contains("State:\tT"))
+        })
+    }
+
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         kill_process(self.pid()?, signal).context("a process could not be signalled")
     }

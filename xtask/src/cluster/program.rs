@@ -55,13 +55,16 @@ impl Program {
 
     /// The arguments that run a member: etcd's, after `serve` for Synod.
     pub fn serve_arguments(&self, member: &Member, origin: &Origin, token: &str) -> Vec<OsString> {
+        let command = (self.kind == ServerKind::Synod).then(|| "serve".into());
+        command.into_iter().chain(Self::flags(member, origin, token)).collect()
+    }
+
+    /// The flags that describe a member.
+    pub fn flags(member: &Member, origin: &Origin, token: &str) -> Vec<OsString> {
         let client = format!("http://{}", member.place.client);
         let peer = format!("http://{}", member.place.peer);
         let advertised_peer = member.place.peer_url();
         let mut arguments: Vec<OsString> = Vec::new();
-        if self.kind == ServerKind::Synod {
-            arguments.push("serve".into());
-        }
         let flags = [
             ("--name", member.name.as_str()),
             ("--listen-client-urls", &client),

@@ -1,6 +1,7 @@
 //! A run: windows with faults under load. After each window the cluster is healed, and everything
 //! that the clients saw is judged.
 
+mod epochs;
 mod replicas;
 
 use std::sync::Arc;
@@ -18,11 +19,12 @@ use super::journal::Shared;
 use super::judge::{KvOperation, Observations, Verdict, judge};
 use super::large_writer;
 use super::lease_holder::{self, LeaseHolder};
-use super::nemesis::{Nemesis, Pace};
+use super::nemesis::{Nemesis, Pace, Restored};
 use super::proxy::Traffic;
 use super::replay::Replay;
 use super::rng::Rng;
 use super::stop_flag::StopFlag;
+use super::stranger;
 use super::testbed::Testbed;
 use super::users::{self, Guest, login};
 use super::watcher::Watcher;
@@ -43,8 +45,8 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 /// How long after the last renewal all leases must have expired: their time to live, the same again
 /// for an election, and slack.
 const LEASES_END_MAX: Duration = Duration::from_secs(20);
-/// After every so many windows the majority is lost, first after the third.
-const MAJORITY_EVERY: u128 = 8;
+/// Within so many windows the majority is lost once, and the cluster is restored once.
+const DISASTERS_EVERY: u128 = 8;
 
 /// Parameters of a run.
 #[derive(Clone, Debug)]
@@ -68,6 +70,8 @@ pub struct Plan {
 pub enum Action {
     /// Faults are injected.
     InjectFaults,
+    /// The faults for a young cluster are injected, and no large values are written.
+    InjectEarlyFaults,
     /// Members are replaced one by one.
     Replace {
         /// The members and their new programs.
@@ -79,6 +83,10 @@ pub enum Action {
     LoseMajority,
     /// Others join the member that is left.
     Refill,
+    /// A snapshot is saved.
+    SaveSnapshot,
+    /// A restored cluster meets a member of the old one.
+    MeetOldMember(Restored),
 }
 
 /// A run in progress.
@@ -124,13 +132,22 @@ impl Campaign {
     /// Runs all windows, or those that begin before `stop` is set. The error lists every violation.
     pub async fn run(&mut self, stop: &StopFlag) -> anyhow::Result<()> {
         let windows = self.plan.time.as_millis().div_ceil(self.plan.window.as_millis()).max(1);
-        for number in 1..=windows {
+        // Late if there is time, so that most faults meet a cluster that was founded.
+        let restore_after = if windows < DISASTERS_EVERY { 1 } else { 6 };
+        if !self.nemesis.early_faults().is_empty() {
+            self.window(&Action::InjectEarlyFaults).await?;
+        }
+        for number in 1.. {
             self.window(&Action::InjectFaults).await?;
-            if self.plan.kinds.contains(&FaultKind::LostMajority) && number % MAJORITY_EVERY == 3 {
+            if self.plan.kinds.contains(&FaultKind::LostMajority) && number % DISASTERS_EVERY == 3 {
                 self.window(&Action::LoseMajority).await?;
                 self.window(&Action::Refill).await?;
             }
-            if stop.is_set() {
+            if self.plan.kinds.contains(&FaultKind::Restore) && number % DISASTERS_EVERY == restore_after {
+                self.restore().await?;
+            }
+            // On a slow machine a few faults can use up the time.
+            if stop.is_set() || (number >= windows && self.nemesis.has_injected_all_kinds()) {
                 break;
             }
         }
@@ -159,7 +176,7 @@ impl Campaign {
         let began = Instant::now();
         let before = self.shared.journal().counts;
         let stop = StopFlag::default();
-        let mut clients = self.start_clients(&stop);
+        let mut clients = self.start_clients(action, &stop);
         let (watchers, mut watcher) = self.start_watchers();
 
         self.shared.journal().writes_begin();
@@ -169,6 +186,9 @@ impl Campaign {
             Action::Replace { programs, between } => self.replace(programs, *between).await?,
             Action::LoseMajority => survivor = Some(self.nemesis.lose_majority(&mut self.cluster).await?),
             Action::Refill => self.nemesis.refill(&mut self.cluster).await?,
+            Action::InjectEarlyFaults => self.nemesis.inject_early_faults(&mut self.cluster).await?,
+            Action::SaveSnapshot => self.nemesis.save_snapshot(&mut self.cluster).await?,
+            Action::MeetOldMember(old) => self.nemesis.meet_old_member(&mut self.cluster, *old).await?,
         }
         let gap = self.shared.journal().longest_gap();
         if survivor.is_none() {
@@ -258,7 +278,7 @@ impl Campaign {
         );
     }
 
-    fn start_clients(&self, stop: &StopFlag) -> JoinSet<()> {
+    fn start_clients(&self, action: &Action, stop: &StopFlag) -> JoinSet<()> {
         let mut clients = JoinSet::new();
         let rng = |number| Rng::new(self.plan.seed, self.windows * 1_000 + number);
         let shared = self.shared.as_user(login(&self.plan.kinds, users::APPLICATION));
@@ -268,12 +288,21 @@ impl Campaign {
         for number in 0..HOLDERS {
             clients.spawn(LeaseHolder::new(shared.clone(), rng(100 + number)).run(stop.clone()));
         }
-        for number in 0..BULK_WRITERS {
+        let bulk_writers = if matches!(action, Action::InjectEarlyFaults) { 0 } else { BULK_WRITERS };
+        for number in 0..bulk_writers {
             clients.spawn(large_writer::write(shared.clone(), rng(150 + number), stop.clone()));
         }
         if self.plan.kinds.contains(&FaultKind::Users) {
             let machines = self.cluster.endpoints();
             clients.spawn(Guest::new(self.shared.clone(), machines, rng(160)).run(stop.clone()));
+            for (number, member) in (170..).zip(&self.cluster.members) {
+                clients.spawn(stranger::run(
+                    self.shared.clone(),
+                    member.place.client,
+                    rng(number),
+                    stop.clone(),
+                ));
+            }
         }
         clients.spawn(compact(shared, self.base.revision, rng(200), stop.clone()));
         clients

@@ -119,12 +119,20 @@ pub fn copy_directory(from: &Path, to: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Makes a directory durable, with everything in it.
+pub fn sync_below(root: &Path) -> anyhow::Result<()> {
+    for path in walk(root)?.iter().map(|path| root.join(path)).chain([root.to_owned()]) {
+        fs::File::open(path)?.sync_all()?;
+    }
+    Ok(())
+}
+
 /// The files below a directory, as sorted relative paths.
-fn files_below(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub fn files_below(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(walk(root)?.into_iter().filter(|path| root.join(path).is_file()).collect())
 }
 
-fn directories_below(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub fn directories_below(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(walk(root)?.into_iter().filter(|path| root.join(path).is_dir()).collect())
 }
 

@@ -39,8 +39,20 @@ pub enum FaultKind {
     Members,
     /// Destroy the data of a majority, and go on with `--force-new-cluster`
     LostMajority,
-    /// Let users count: clients log in, and one may not touch most keys (in a third of the runs
-    /// where nobody asks for it)
+    /// Kill all members, and start one of them alone for a while
+    Outage,
+    /// Kill all members, and start one on an empty disk while the other with all writes is down
+    WipedDisk,
+    /// Copy a member's directory, stopped or frozen, and put the copy back at once or later
+    OldCopy,
+    /// Remove a file of a member's store, flip a bit in a small one, or add a foreign one
+    DamagedStore,
+    /// Replace all members in turn
+    RollingReplacement,
+    /// Restore the cluster from a snapshot, while an old member runs or turns up again
+    Restore,
+    /// Let users count: clients log in, one may not touch most keys, and one without a login gets
+    /// nothing (in a third of the runs where nobody asks for it)
     Users,
 }
 
@@ -61,8 +73,24 @@ impl FaultKind {
             Self::LostDisk => "lost-disk",
             Self::Members => "members",
             Self::LostMajority => "lost-majority",
+            Self::Outage => "outage",
+            Self::WipedDisk => "wiped-disk",
+            Self::OldCopy => "old-copy",
+            Self::DamagedStore => "damaged-store",
+            Self::RollingReplacement => "rolling-replacement",
+            Self::Restore => "restore",
             Self::Users => "users",
         }
+    }
+
+    /// Whether it takes too long for a short run.
+    pub fn is_slow(self) -> bool {
+        self.needs_synod() || matches!(self, Self::Members | Self::LostMajority | Self::RollingReplacement)
+    }
+
+    /// Whether it relies on Synod's files, commands or promises.
+    pub fn needs_synod(self) -> bool {
+        matches!(self, Self::Outage | Self::WipedDisk | Self::OldCopy | Self::DamagedStore | Self::Restore)
     }
 
     /// Whether members need disks of their own for it.
@@ -124,6 +152,24 @@ pub enum Fault {
     RemoveLeader,
     /// Gives a member other peer addresses.
     Move,
+    /// Removes each member in turn, and adds another on its machine.
+    ReplaceAll,
+    /// Kills all processes, and starts one alone.
+    StartAlone,
+    /// Kills all processes, and starts a member without its data beside one that lags.
+    WipeAfterOutage,
+    /// Copies a stopped member's directory, and puts the copy back after the member has run again.
+    StoppedCopy,
+    /// The same with a copy of a paused member.
+    FrozenCopy,
+    /// Copies a stopped member's directory, and puts the copy back at once.
+    LatestCopy,
+    /// Removes a file of the store.
+    MissingFile,
+    /// Flips a bit in a small file of the store.
+    FlippedBit,
+    /// Adds a foreign file or folder among the store's tables.
+    Leftover,
 }
 
 impl Fault {
@@ -148,6 +194,11 @@ impl Fault {
         (FaultKind::FewFiles, &[Self::FewFiles]),
         (FaultKind::LostDisk, &[Self::ReplaceByVoter, Self::ReplaceByLearner]),
         (FaultKind::Members, &[Self::RemoveFollower, Self::RemoveLeader, Self::Move]),
+        (FaultKind::RollingReplacement, &[Self::ReplaceAll]),
+        (FaultKind::Outage, &[Self::StartAlone]),
+        (FaultKind::WipedDisk, &[Self::WipeAfterOutage]),
+        (FaultKind::OldCopy, &[Self::StoppedCopy, Self::FrozenCopy, Self::LatestCopy]),
+        (FaultKind::DamagedStore, &[Self::MissingFile, Self::MissingFile, Self::FlippedBit, Self::Leftover]),
     ];
 
     /// Whether members need disks of their own for it.
@@ -176,7 +227,24 @@ impl Fault {
                 | Self::RemoveFollower
                 | Self::RemoveLeader
                 | Self::Move
+                | Self::ReplaceAll
         )
+    }
+
+    pub fn is_copy(self) -> bool {
+        matches!(self, Self::StoppedCopy | Self::FrozenCopy | Self::LatestCopy)
+    }
+
+    pub fn is_damage(self) -> bool {
+        matches!(self, Self::MissingFile | Self::FlippedBit | Self::Leftover)
+    }
+
+    /// Whether all members must serve when it begins.
+    pub fn needs_all_members(self) -> bool {
+        self.is_change()
+            || self.is_copy()
+            || self.is_damage()
+            || matches!(self, Self::StartAlone | Self::WipeAfterOutage)
     }
 
     /// Whether it shows its effect late.
@@ -212,6 +280,15 @@ impl Fault {
             Self::RemoveFollower => "remove a follower",
             Self::RemoveLeader => "remove the leader",
             Self::Move => "move",
+            Self::ReplaceAll => "replace all in turn",
+            Self::StartAlone => "kill all, start one alone",
+            Self::WipeAfterOutage => "kill all, wipe one",
+            Self::StoppedCopy => "older copy of a stopped member",
+            Self::FrozenCopy => "older copy of a frozen member",
+            Self::LatestCopy => "latest copy",
+            Self::MissingFile => "missing file",
+            Self::FlippedBit => "flipped bit",
+            Self::Leftover => "leftover",
         }
     }
 }

@@ -40,6 +40,11 @@ impl Shared {
         Self { login, ..self.clone() }
     }
 
+    /// This client's user.
+    pub fn login(&self) -> Option<Login> {
+        self.login
+    }
+
     /// The client URLs of the members at present.
     pub fn endpoints(&self) -> Arc<[String]> {
         Arc::clone(&self.endpoints.lock().unwrap_or_else(PoisonError::into_inner))
@@ -90,6 +95,8 @@ pub struct Counts {
     /// Requests of the guest that were answered, and those that it was denied.
     pub guest_allowed: u64,
     pub guest_refused: u64,
+    /// Requests without a login that were denied.
+    pub stranger_refused: u64,
 }
 
 /// The records of one window.
@@ -205,6 +212,11 @@ impl Journal {
         self.window.findings.push(message);
     }
 
+    /// The violations that were recorded in this window.
+    pub fn findings(&self) -> &[String] {
+        &self.window.findings
+    }
+
     /// Records that a lease is about to be requested. From then on it may expire at any time.
     pub fn lease_begins(&mut self, lease: LeaseId) {
         let client = self.new_client();
@@ -249,8 +261,8 @@ impl Journal {
         ended
     }
 
-    /// Goes back to a revision, since later ones were lost with the majority. What becomes of
-    /// earlier leases is not judged any more.
+    /// Goes back to a revision, since later ones were lost with the majority or by a restore. What
+    /// becomes of earlier leases is not judged any more.
     pub fn rewind(&mut self, revision: u64) {
         self.latest_revision = revision;
         self.leases.clear();

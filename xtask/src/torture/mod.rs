@@ -4,12 +4,15 @@
 //! Three `serve` processes run on this machine. Many clients read, write, compare and swap, watch
 //! and hold leases, while the faults of `fault.rs` are injected: processes are killed and paused,
 //! disks are full, slow and broken, file descriptors run out, other clients are idle or misbehave,
-//! lost disks are replaced, members leave, join and move, now and then the majority is lost, and
-//! with `--partitions` the network is cut. Everything that the clients saw is recorded and
-//! judged: answers are linearizable, no acknowledged write is lost, revisions are dense, watchers
-//! see every event once and in order, leases do not end early, reads of old revisions are stable,
-//! and the members hold the same data. `supervisor.rs` checks that members never hang, and do only
-//! what they may when their machine fails. A run in which too little happened fails.
+//! lost disks are replaced, members leave, join and move, or come back on older copies, empty disks
+//! and damaged stores, now and then the majority is lost or the cluster is restored from a
+//! snapshot, and with `--partitions` the network is cut.
+//!
+//! Everything that the clients saw is recorded and judged: answers are linearizable, no
+//! acknowledged write is lost, revisions are dense, watchers see every event once and in order,
+//! leases do not end early, reads of old revisions are stable, and the members hold the same data.
+//! `supervisor.rs` checks that members never hang, and do only what they may when their machine
+//! fails. A run in which too little happened fails.
 //!
 //! # Requirements
 //! As root, each member gets a network and a disk of its own, which are removed with the processes
@@ -18,7 +21,8 @@
 //! `--corrupt` is a separate run: it damages the files of a stopped member, which must then refuse
 //! them with a clear message or serve the right data.
 //!
-//! In a third of the runs users count (`users.rs`): clients log in, and one is denied most keys.
+//! In a third of the runs users count (`users.rs`): clients log in, one is denied most keys, and
+//! one without a login everything (`stranger.rs`).
 //!
 //! # Limits
 //! Power loss is left out (files survive their process here; the storage crate's tests truncate
@@ -45,6 +49,8 @@ mod replay;
 mod report;
 mod rng;
 mod stop_flag;
+mod store_damage;
+mod stranger;
 mod supervisor;
 mod testbed;
 mod upgrade;
@@ -74,6 +80,8 @@ pub use upgrade::Upgrade;
 const MEMBERS: usize = 3;
 /// Users count in one of so many runs.
 const USERS_EVERY: u64 = 3;
+/// So many violations of a window that was not judged are shown.
+const FINDINGS_MAX: usize = 10;
 /// How long faults are injected in the short form, which takes less than 90 seconds in all.
 const SHORT_TIME: Duration = Duration::from_secs(48);
 const SHORT_WINDOW: Duration = Duration::from_secs(12);
@@ -93,7 +101,8 @@ const PACE: Pace = Pace {
 /// its clients saw.
 #[derive(Args, Clone, Debug)]
 pub struct Torture {
-    /// How long trouble is made. Healing and judging take about half as long again
+    /// How long trouble is made. Healing and judging take about half as long again, and the run
+    /// goes on until each kind of trouble has had its turn
     #[arg(long, default_value_t = 5)]
     minutes: u64,
     /// A run of less than 90 seconds
@@ -126,6 +135,11 @@ impl Torture {
     /// Runs the command.
     pub fn run(mut self) -> anyhow::Result<()> {
         self.seed = Some(self.seed());
+        if self.server == ServerKind::Etcd
+            && let Some(kind) = self.only.iter().find(|kind| kind.needs_synod())
+        {
+            bail!("--only {} works with --server synod only", kind.name());
+        }
         let program = Program::find_checked(self.server, self.program.clone())?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         if let Some(id) = self.inside {
@@ -152,7 +166,8 @@ impl Torture {
         let is_possible = |kind: &FaultKind| match kind {
             FaultKind::Cut => self.partitions,
             FaultKind::Users => !self.only.is_empty() || self.seed().is_multiple_of(USERS_EVERY),
-            FaultKind::Members | FaultKind::LostMajority => !self.short || !self.only.is_empty(),
+            _ if kind.needs_synod() && self.server == ServerKind::Etcd => false,
+            _ if kind.is_slow() => !self.short || !self.only.is_empty(),
             _ => true,
         };
         all.iter().copied().filter(is_possible).collect()
@@ -246,6 +261,15 @@ impl Torture {
         report(&campaign, &left_out);
         if outcome.is_err() {
             eprintln!("{}", campaign.log_tails());
+            // They may be the cause of an error that ended the window before it was judged.
+            campaign
+                .shared
+                .journal()
+                .findings()
+                .iter()
+                .take(FINDINGS_MAX)
+                .for_each(|found| eprintln!("{found}"));
+            eprintln!("The last window: {}", campaign.nemesis.timeline.join("; "));
         }
         outcome?;
         check_coverage(&campaign, &kinds)

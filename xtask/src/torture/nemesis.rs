@@ -1,13 +1,19 @@
 //! Injects faults into a cluster while clients use it.
 
 mod changes;
+mod damaged_store;
 mod lost_majority;
 mod operator;
+mod outage;
+mod refusal;
+mod restore;
+mod stale_data;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 
 use super::disks::Disks;
 use super::fault::{Fault, FaultKind, Schedule};
@@ -18,18 +24,16 @@ use super::supervisor::Supervisor;
 use crate::cluster::{Cluster, Resource, leader};
 use changes::Changes;
 pub use changes::list;
+pub use restore::Restored;
 
-/// Interval between two checks of the members.
-const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// The most free space on a disk that the member then fills by itself.
 const LITTLE_ROOM_BYTES: u64 = 24 << 20;
 /// The limit of file sizes: less than a segment of the log, or a table.
 const FILE_BYTES_MAX: u64 = 3 << 20;
 /// How many more files a member may open at most when descriptors run out.
 const FILES_LEFT_MAX: u64 = 6;
-
-/// How long writes may fail while a majority has no fault.
-const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+/// Enough revisions to tell two states of a member apart.
+const SOME_WRITES: u64 = 50;
 
 /// How long faults last.
 #[derive(Clone, Copy, Debug)]
@@ -119,17 +123,24 @@ impl Nemesis {
         self.schedule.kinds()
     }
 
+    /// Whether a fault of each kind was injected.
+    pub fn has_injected_all_kinds(&self) -> bool {
+        self.kinds()
+            .values()
+            .all(|faults| faults.iter().any(|fault| self.fault_counts.faults.contains_key(fault)))
+    }
+
     /// Injects faults until a time.
     pub async fn run(&mut self, cluster: &mut Cluster, until: Instant) -> anyhow::Result<()> {
         while Instant::now() < until {
             let Some(fault) = self.schedule.next(&mut self.rng) else {
                 return self.wait(cluster, until.saturating_duration_since(Instant::now())).await;
             };
-            if fault.is_long() || fault.is_change() {
+            if fault.is_long() || fault.needs_all_members() {
                 // Alone, so that the other members have no reason to fail.
                 self.heal(cluster).await?;
             }
-            if fault.is_change() {
+            if fault.needs_all_members() {
                 self.supervisor.wait_until_ready(cluster, &mut self.timeline).await?;
             }
             let hit = self.inject(cluster, fault).await?;
@@ -187,36 +198,6 @@ impl Nemesis {
         self.shared.set_endpoints(present.collect());
     }
 
-    /// Waits, and checks the members meanwhile.
-    async fn wait(&mut self, cluster: &mut Cluster, time: Duration) -> anyhow::Result<()> {
-        let end = Instant::now() + time;
-        while Instant::now() < end {
-            self.supervisor.reap(cluster, &mut self.timeline)?;
-            self.check_progress(cluster)?;
-            if self.is_changing {
-                self.crash_others(cluster)?;
-            }
-            tokio::time::sleep(WATCH_INTERVAL.min(time)).await;
-        }
-        Ok(())
-    }
-
-    /// Fails if clients cannot write although most members have no fault.
-    fn check_progress(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
-        let latest = self.shared.journal().latest_revision;
-        let sound = cluster.running().into_iter().filter(|index| !self.faulty.contains(index)).count();
-        let is_cut = self.cuts.as_ref().is_some_and(Cuts::any);
-        let members = cluster.present().len() + usize::from(self.is_changing);
-        if latest != self.progress.0 || sound * 2 <= members || is_cut {
-            self.progress = (latest, Instant::now());
-        }
-        ensure!(
-            self.progress.1.elapsed() < STANDSTILL_MAX,
-            "No client could write for {STANDSTILL_MAX:?}, though {sound} members had no trouble."
-        );
-        Ok(())
-    }
-
     /// Injects one fault. Returns the members that it hit.
     async fn inject(&mut self, cluster: &mut Cluster, fault: Fault) -> anyhow::Result<Vec<usize>> {
         let running = cluster.running();
@@ -263,6 +244,10 @@ impl Nemesis {
             }
             Fault::Terminate => self.supervisor.terminate(cluster, one)?,
             Fault::PauseOne | Fault::PauseLeader => cluster.members[one].pause()?,
+            Fault::StartAlone => self.start_alone(cluster, one).await?,
+            Fault::WipeAfterOutage => self.wipe_after_outage(cluster, one).await?,
+            _ if fault.is_copy() => self.put_copy_back(cluster, fault, one).await?,
+            _ if fault.is_damage() => self.damage_store(cluster, fault, one).await?,
             _ if fault.is_cut() => self.cut(&cluster.present(), one, fault)?,
             _ if fault.is_change() => self.change_members(cluster, fault, one).await?,
             _ => {
@@ -272,6 +257,23 @@ impl Nemesis {
             }
         }
         Ok(hit)
+    }
+
+    /// Kills members whose disks work.
+    fn kill(&mut self, cluster: &mut Cluster, members: &[usize]) {
+        for &index in members {
+            cluster.members[index].kill();
+            self.fault_counts.kills += 1;
+        }
+    }
+
+    /// Ends a member either way: only after a stop has its store everything that was applied.
+    async fn stop_or_kill(&mut self, cluster: &mut Cluster, one: usize) -> anyhow::Result<()> {
+        if self.rng.percent(50) {
+            return self.supervisor.stop(cluster, one).await;
+        }
+        self.kill(cluster, &[one]);
+        Ok(())
     }
 
     /// Lets a part of a member's machine fail.

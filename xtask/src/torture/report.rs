@@ -58,6 +58,7 @@ pub fn report(campaign: &Campaign, left_out: &[String]) {
     );
     if counts.guest_refused > 0 {
         println!("  guest        {} allowed, {} denied", counts.guest_allowed, counts.guest_refused);
+        println!("  stranger     {} denied", counts.stranger_refused);
     }
     println!("  proxies      {} connections, {} MB", of(&traffic.connections), of(&traffic.bytes) >> 20);
     for message in left_out {
@@ -93,6 +94,8 @@ pub fn check_coverage(campaign: &Campaign, kinds: &[FaultKind]) -> anyhow::Resul
         (FaultKind::RudeClients, "connections left without a word", of(&background.left), 10),
         (FaultKind::Users, "requests of the guest allowed", counts.guest_allowed, 5),
         (FaultKind::Users, "requests of the guest denied", counts.guest_refused, 50),
+        (FaultKind::Users, "requests without a login denied", counts.stranger_refused, 20),
+        (FaultKind::Restore, "clusters restored", changed("clusters restored"), 1),
         (FaultKind::LostDisk, "lost disks replaced", changed("lost disks replaced"), 1),
         (
             FaultKind::Members,

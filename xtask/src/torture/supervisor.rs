@@ -120,11 +120,16 @@ impl Supervisor {
     /// Starts all members that do not run.
     pub fn restart(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
         for index in cluster.down() {
-            self.forget(index);
-            cluster.start(index)?;
-            self.restarts += 1;
+            self.start(cluster, index)?;
         }
         Ok(())
+    }
+
+    /// Starts one member again.
+    pub fn start(&mut self, cluster: &mut Cluster, index: usize) -> anyhow::Result<()> {
+        self.forget(index);
+        self.restarts += 1;
+        cluster.start(index)
     }
 
     /// Stops a member with SIGTERM, and waits until it has exited.

@@ -1,4 +1,4 @@
-//! What each member says after a window: its history, its keys and hash, and large answers.
+//! What each member says after a window: its history, its keys, hash and alarms, and large answers.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use crate::torture::convert::{ends, pair, signed};
 use crate::torture::replay::{Replay, list};
 use crate::torture::users::{self, login};
 use crate::torture::watcher::history_of;
+use wire::alarm_request::AlarmAction;
 
 /// How long a healthy member may take for an answer with all keys, and how long it may pause in it.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
@@ -63,6 +64,11 @@ impl Campaign {
             }
             let hash = connection.maintenance.hash_kv(wire::HashKvRequest { revision }).await?.into_inner();
             hashes.push((hash.compact_revision, hash.hash, &member.name));
+            let get = wire::AlarmRequest { action: AlarmAction::Get.into(), ..Default::default() };
+            let alarms = connection.maintenance.alarm(get).await?.into_inner().alarms;
+            if let Some(alarm) = alarms.iter().find(|alarm| alarm.alarm() == wire::AlarmType::Corrupt) {
+                messages.push(format!("{} has the alarm CORRUPT for {:x}.", member.name, alarm.member_id));
+            }
         }
         // A hash covers what is not compacted, so it can be compared only for equal compactions.
         for (compacted, hash, name) in &hashes[1..] {

@@ -1,5 +1,5 @@
 //! Changes of the members under load: lost disks are replaced, members that are well leave and
-//! others join, and some move.
+//! others join, some move, and all are replaced in turn.
 //!
 //! Each step is done as the manual says, and tried again as an operator would while the cluster
 //! refuses it. Meanwhile other members are killed now and then. A step that does not succeed in
@@ -11,34 +11,21 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use tokio::task::JoinHandle;
 
 use super::Nemesis;
 use super::operator::{self, Change};
+use super::refusal::{LOST_ITS_DATA, REFUSAL_MAX, WAS_REMOVED};
 use crate::cluster::api::etcdserverpb as wire;
 use crate::cluster::{Cluster, Origin, POLL};
 use crate::torture::fault::Fault;
 use crate::torture::rng::Rng;
-use crate::torture::supervisor::probe;
 
 /// How long a step may take, on a busy machine and while others crash.
-const STEP_MAX: Duration = Duration::from_secs(60);
-/// How long a member that must not serve may take to end.
-const REFUSAL_MAX: Duration = Duration::from_secs(20);
+pub const STEP_MAX: Duration = Duration::from_secs(60);
 /// The wait between two attempts.
-const RETRY: Duration = Duration::from_millis(300);
-
-/// Why a member refuses to start, in the words of Synod and of etcd.
-const LOST_ITS_DATA: [&str; 4] = [
-    "with another data directory",
-    "has already been bootstrapped",
-    // Its first flags do not fit any more, since it has moved.
-    "make them equal",
-    // The others have moved, too, so that its flags lead to nobody.
-    "none of the other members in --initial-cluster answers",
-];
-const WAS_REMOVED: [&str; 2] = ["was removed from the cluster", "removed from the cluster"];
+pub const RETRY: Duration = Duration::from_millis(300);
 
 /// The changes so far.
 #[derive(Clone, Debug, Default)]
@@ -75,6 +62,7 @@ impl Nemesis {
             Fault::ReplaceByVoter => self.replace_lost(cluster, one, false).await?,
             Fault::ReplaceByLearner => self.replace_lost(cluster, one, true).await?,
             Fault::Move => self.relocate(cluster, one).await?,
+            Fault::ReplaceAll => self.replace_all(cluster, one).await?,
             _ => self.exchange(cluster, one).await?,
         }
         self.changes.crashes = 0;
@@ -124,10 +112,32 @@ impl Nemesis {
             self.changes.count("starts without the data refused");
             wipe(cluster, one)?;
         }
+        self.replace(cluster, one, is_learner).await?;
+        self.changes.count("lost disks replaced");
+        Ok(())
+    }
+
+    /// Removes a member that is down, and adds another on the same machine.
+    pub(super) async fn replace(
+        &mut self,
+        cluster: &mut Cluster,
+        one: usize,
+        is_learner: bool,
+    ) -> anyhow::Result<()> {
         let url = cluster.members[one].place.peer_url();
         self.carry_out(cluster, Change::Remove { url }).await?;
-        self.add(cluster, one, is_learner).await?;
-        self.changes.count("lost disks replaced");
+        self.add(cluster, one, is_learner).await
+    }
+
+    /// Replaces every member in turn, so that the last one to join meets nobody of the old ones.
+    async fn replace_all(&mut self, cluster: &mut Cluster, first: usize) -> anyhow::Result<()> {
+        let others = cluster.present().into_iter().filter(|&index| index != first);
+        for one in [first].into_iter().chain(others) {
+            self.remove(cluster, one).await?;
+            let is_learner = self.rng.percent(30);
+            self.add(cluster, one, is_learner).await?;
+        }
+        self.changes.count("rolling replacements");
         Ok(())
     }
 
@@ -235,7 +245,7 @@ impl Nemesis {
     }
 
     /// Clients use a member from now on, and it must not end.
-    fn enter(&mut self, cluster: &mut Cluster, one: usize) {
+    pub(super) fn enter(&mut self, cluster: &mut Cluster, one: usize) {
         cluster.members[one].is_member = true;
         self.supervisor.forget(one);
         self.tell_clients(cluster);
@@ -251,7 +261,12 @@ impl Nemesis {
 
     /// Waits until a member is ready. One that joins may end because nobody answers it, and is
     /// started again then.
-    async fn starts(&mut self, cluster: &mut Cluster, one: usize, joins: bool) -> anyhow::Result<()> {
+    pub(super) async fn starts(
+        &mut self,
+        cluster: &mut Cluster,
+        one: usize,
+        joins: bool,
+    ) -> anyhow::Result<()> {
         let began = Instant::now();
         let mut failed_starts = 0;
         while !cluster.members[one].is_ready() {
@@ -275,38 +290,6 @@ impl Nemesis {
             self.wait(cluster, RETRY).await?;
         }
         Ok(())
-    }
-
-    /// Waits until a member that must not serve has ended with one of these reasons.
-    async fn refuses(&mut self, cluster: &mut Cluster, one: usize, reasons: &[&str]) -> anyhow::Result<()> {
-        let began = Instant::now();
-        loop {
-            let member = &mut cluster.members[one];
-            let status = member.process.as_mut().context("it was started")?.exit_status();
-            if let Some(status) = status {
-                let output = member.output();
-                ensure!(
-                    !status.success() && reasons.iter().any(|reason| output.contains(reason)),
-                    "{} ended with {status}, expected it to refuse with {:?}; {}",
-                    member.name,
-                    reasons[0],
-                    member.log_tail()
-                );
-                member.kill();
-                return Ok(());
-            }
-            let health = tokio::time::timeout(RETRY, probe(member.place.client, "/health")).await;
-            if member.is_ready() || matches!(health, Ok(Ok(200))) || began.elapsed() > REFUSAL_MAX {
-                bail!(
-                    "{} must refuse with {:?}; after {:.1?} its health is {health:?}, and {}",
-                    member.name,
-                    reasons[0],
-                    began.elapsed(),
-                    member.log_tail()
-                );
-            }
-            self.wait(cluster, RETRY).await?;
-        }
     }
 
     /// Makes a change as soon as the cluster accepts it. Returns the members then.
@@ -337,7 +320,11 @@ impl Nemesis {
     }
 
     /// Watches the members until a task has ended.
-    async fn meanwhile<T>(&mut self, cluster: &mut Cluster, task: JoinHandle<T>) -> anyhow::Result<T> {
+    pub(super) async fn meanwhile<T>(
+        &mut self,
+        cluster: &mut Cluster,
+        task: JoinHandle<T>,
+    ) -> anyhow::Result<T> {
         while !task.is_finished() {
             self.wait(cluster, POLL).await?;
         }

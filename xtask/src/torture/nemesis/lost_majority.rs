@@ -14,7 +14,7 @@ use crate::torture::MEMBERS;
 use crate::torture::convert::unsigned;
 use crate::torture::supervisor::probe;
 
-const FLAG: &str = "--force-new-cluster";
+pub const FLAG: &str = "--force-new-cluster";
 /// How long a member may take to notice that it has no majority, and to say so.
 const NOTICE_MAX: Duration = Duration::from_secs(15);
 
@@ -39,10 +39,7 @@ impl Nemesis {
             self.wait(cluster, lag).await?;
         }
         let lost: Vec<usize> = cluster.present().into_iter().filter(|&index| index != survivor).collect();
-        for &one in &lost {
-            cluster.members[one].kill();
-            self.fault_counts.kills += 1;
-        }
+        self.kill(cluster, &lost);
         for one in lost {
             self.leave(cluster, one);
             wipe(cluster, one)?;
