@@ -42,10 +42,10 @@ enum Role {
 impl Role {
     fn of(file: &Path) -> Self {
         match file.file_name().and_then(|name| name.to_str()).unwrap_or_default() {
+            _ if version_number(file).is_some() => Self::Version,
             _ if file.extension().is_some_and(|extension| extension == "jnl") => Self::Journal,
             _ if file.parent().is_some_and(|parent| parent.ends_with("tables")) => Self::Table,
             "current" => Self::Pointer,
-            name if name.strip_prefix('v').is_some_and(|rest| rest.parse::<u64>().is_ok()) => Self::Version,
             _ => Self::Other,
         }
     }
@@ -74,7 +74,7 @@ impl fmt::Display for StoreDamage {
 impl StoreDamage {
     /// Chooses a file to remove.
     pub fn missing_file(data: &Path, rng: &mut Rng) -> anyhow::Result<Self> {
-        let file = pick_by_role(files_below(&data.join(STORE))?, rng)?;
+        let file = pick_by_role(files_in_use(&data.join(STORE))?, rng)?;
         Ok(Self { data: data.to_owned(), file, harm: Harm::Remove })
     }
 
@@ -82,7 +82,7 @@ impl StoreDamage {
     pub fn flipped_bit(data: &Path, rng: &mut Rng) -> anyhow::Result<Self> {
         let store = data.join(STORE);
         let size = |file: &Path| fs::metadata(store.join(file)).map_or(0, |metadata| metadata.len());
-        let mut files = files_below(&store)?;
+        let mut files = files_in_use(&store)?;
         files.retain(|file| (1..=SMALL_BYTES).contains(&size(file)));
         let file = pick_by_role(files, rng)?;
         let harm = Harm::Flip { offset: rng.below(size(&file)), bit: rng.below(8) };
@@ -131,6 +131,21 @@ impl StoreDamage {
     }
 }
 
+/// The store's files without the older versions of its trees, which no start reads.
+fn files_in_use(store: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let files = files_below(store)?;
+    let is_superseded = |file: &Path| {
+        let is_newer =
+            |other: &PathBuf| other.parent() == file.parent() && version_number(other) > version_number(file);
+        version_number(file).is_some() && files.iter().any(is_newer)
+    };
+    Ok(files.iter().filter(|file| !is_superseded(file)).cloned().collect())
+}
+
+fn version_number(file: &Path) -> Option<u64> {
+    file.file_name()?.to_str()?.strip_prefix('v')?.parse().ok()
+}
+
 /// Picks a role first, or the many tables would hide the few other files.
 fn pick_by_role(mut files: Vec<PathBuf>, rng: &mut Rng) -> anyhow::Result<PathBuf> {
     let mut roles: Vec<Role> = files.iter().map(|file| Role::of(file)).collect();
@@ -163,7 +178,7 @@ mod tests {
         let data = directory.path().join("data");
         let store = data.join(STORE);
         fs::create_dir_all(store.join("tree/tables")).unwrap();
-        for file in ["CURRENT", "0.jnl", "tree/current", "tree/v7", "tree/tables/1", "tree/tables/2"] {
+        for file in ["CURRENT", "0.jnl", "tree/current", "tree/v9", "tree/v10", "tree/tables/1"] {
             fs::write(store.join(file), file).unwrap();
         }
         let content = || {
@@ -176,6 +191,7 @@ mod tests {
             for choose in [StoreDamage::missing_file, StoreDamage::flipped_bit, StoreDamage::leftover] {
                 let damage = choose(&data, &mut rng).unwrap();
                 removed.extend((damage.harm == Harm::Remove).then(|| Role::of(&damage.file)));
+                assert!(!damage.file.ends_with("v9"), "no start reads it");
                 damage.apply().unwrap();
                 assert_ne!(content(), whole, "{damage}");
                 damage.undo().unwrap();
