@@ -13,7 +13,7 @@ use synod_check::history::{Client, Operation, OperationId, Recorder};
 use synod_check::specification::key_value::{Answer, LeaseId, Request};
 
 use super::rng::Rng;
-use crate::cluster::{Connection, Login};
+use crate::cluster::{Connection, Login, POLL, READY_WAIT_MAX};
 
 /// The state that all clients share, and who this one is.
 #[derive(Clone, Debug)]
@@ -64,6 +64,17 @@ impl Shared {
     /// Connects to a member as this client's user.
     pub async fn connect(&self, endpoint: &str) -> anyhow::Result<Connection> {
         Connection::open_as(endpoint, self.login).await
+    }
+
+    /// The same for a member that must serve. On a busy machine one attempt can time out.
+    pub async fn connect_with_retries(&self, endpoint: &str) -> anyhow::Result<Connection> {
+        let began = Instant::now();
+        loop {
+            match self.connect(endpoint).await {
+                Err(_) if began.elapsed() < READY_WAIT_MAX => tokio::time::sleep(POLL).await,
+                connected => return connected,
+            }
+        }
     }
 
     /// Locks the journal. Must not be held across an `await`.

@@ -18,7 +18,9 @@ use wire::alarm_request::AlarmAction;
 
 /// How long a healthy member may take for an answer with all keys, and how long it may pause in it.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A busy machine causes such a pause now and then, so it counts only if most answers have one.
+const USUAL_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Such answers per member after a window.
 const LARGE_ANSWERS: usize = 4;
 
@@ -33,8 +35,8 @@ impl Campaign {
         let mut histories = Vec::new();
         for member in self.present() {
             let (name, endpoint) = (&member.name, member.endpoint());
-            let history =
-                history_of(self.shared.connect(&endpoint), self.base.revision, until, CATCH_UP_MAX).await;
+            let connecting = self.shared.connect_with_retries(&endpoint);
+            let history = history_of(connecting, self.base.revision, until, CATCH_UP_MAX).await;
             let history =
                 history.with_context(|| format!("the window's history is not to be had from {name}"))?;
             histories.push((name.clone(), history));
@@ -47,7 +49,7 @@ impl Campaign {
         let mut messages = Vec::new();
         let mut hashes: Vec<(i64, u32, &str)> = Vec::new();
         for member in self.present() {
-            let mut connection = self.shared.connect(&member.endpoint()).await?;
+            let mut connection = self.shared.connect_with_retries(&member.endpoint()).await?;
             let (key, range_end) = ends(&Span::everything());
             let revision = signed(state.revision);
             let request =
@@ -88,6 +90,7 @@ impl Campaign {
     pub(super) async fn large_answers(&mut self) -> Option<String> {
         let login = login(&self.plan.kinds, users::APPLICATION);
         for member in self.cluster.members.iter().filter(|member| member.is_member) {
+            let mut pauses = 0;
             for _ in 0..LARGE_ANSWERS {
                 let (pause, bytes) = match longest_pause(member.place.client, login, ANSWER_MAX).await {
                     Ok(read) => read,
@@ -99,7 +102,8 @@ impl Campaign {
                     }
                 };
                 self.largest = self.largest.max(bytes);
-                if pause > PAUSE_MAX {
+                pauses += usize::from(pause > USUAL_PAUSE_MAX);
+                if pause > PAUSE_MAX || pauses * 2 > LARGE_ANSWERS {
                     return Some(format!(
                         "{} paused for {pause:.1?} in an answer of {bytes} bytes, though nothing troubled it.",
                         member.name

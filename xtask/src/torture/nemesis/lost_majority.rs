@@ -82,7 +82,7 @@ impl Nemesis {
         cluster.members[survivor].arguments.push(FLAG.into());
         self.supervisor.restart(cluster)?;
         self.supervisor.wait_until_ready(cluster, &mut self.timeline).await?;
-        let listed = members(&mut self.shared.connect(&endpoint).await?).await?;
+        let listed = members(&mut self.shared.connect_with_retries(&endpoint).await?).await?;
         ensure!(
             listed.len() == 1,
             "after {FLAG} the cluster has {} members, expected one: {listed:?}",
