@@ -14,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::task::Poll;
 
+use futures_util::FutureExt as _;
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_server::engine::{
@@ -149,6 +150,16 @@ pub async fn start_all(configs: &[ServeConfig], threads: Threads) -> Result<Vec<
     }
     members.sort_by(|one, other| one.0.cmp(&other.0));
     Ok(members)
+}
+
+/// Waits until all members answer linearizable reads; for ever if one fails first.
+pub async fn until_ready(members: &[(String, Running)]) {
+    for (_, running) in members {
+        running.backend().ready().await;
+        if running.failure().now_or_never().is_some() {
+            std::future::pending::<()>().await;
+        }
+    }
 }
 
 /// Waits until the process is told to stop or a member fails.

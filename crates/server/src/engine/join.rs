@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::config::{MemberConfig, StartError};
 use super::membership::{self, KnownMember, Membership};
 use super::peer_url;
+use super::requests::MemberBackend;
 
 /// How long the other members are asked while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -104,13 +105,48 @@ pub async fn join(
 /// # Errors
 /// [`JoinError::StartedBefore`].
 pub async fn check_founder(config: &MemberConfig, tls: &TlsOptions) -> Result<(), JoinError> {
+    check_unknown(config, tls, |_| true).await
+}
+
+/// Ends a founder that turns out to be the empty disk of a member of a restored cluster, whose
+/// other members were down at its start. Their cluster has another id, so they never greet it.
+pub(super) async fn watch_founder(backend: MemberBackend, tls: TlsOptions) {
+    let (config, shared) = (&backend.config, &backend.shared);
+    // Members of the cluster that it was restored from may still run.
+    if shared.lives.record().is_restored {
+        return;
+    }
+    let watch = async {
+        tokio::time::sleep(FOUNDING_PATIENCE).await;
+        while shared.members.is_new() && !shared.freshness.was_confirmed() {
+            if let Err(error) = check_unknown(config, &tls, |told| told.cluster_id != config.cluster_id).await
+            {
+                return shared.fail(error.to_string());
+            }
+            tokio::time::sleep(FOUNDING_PATIENCE).await;
+        }
+    };
+    tokio::select! {
+        () = watch => {}
+        () = shared.clients.closed() => {}
+    }
+}
+
+/// Checks that no other member whose answer `counts` has seen this one start. A restore changes
+/// the cluster's id, and keeps those of the members.
+async fn check_unknown(
+    config: &MemberConfig,
+    tls: &TlsOptions,
+    counts: impl Fn(&Membership) -> bool,
+) -> Result<(), JoinError> {
     let others = config.members.iter().filter(|member| member.id != config.member_id);
     for url in others.flat_map(|member| &member.urls) {
         let asking = ask(url, config.peer_tls.as_ref().map(|files| (files, tls)));
         let Ok(Ok(told)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
         let is_own = |known: &&KnownMember| known.id == config.member_id && known.has_started;
-        // The cluster's id is not compared: a restore changes it, and keeps those of the members.
-        if let Some(KnownMember { id, name, .. }) = told.members.iter().find(is_own) {
+        if counts(&told)
+            && let Some(KnownMember { id, name, .. }) = told.members.iter().find(is_own)
+        {
             return Err(JoinError::StartedBefore { id: *id, name: name.clone() });
         }
     }

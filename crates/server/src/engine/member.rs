@@ -28,7 +28,7 @@ use super::members::Members;
 use super::requests::MemberBackend;
 use super::shared::{Engine, Shared, panic_text};
 use super::watchdog::Watchdog;
-use super::{alarm_task, leader_log, members};
+use super::{alarm_task, join, leader_log, members};
 use crate::backend::BackendError;
 use crate::metrics::Metrics;
 
@@ -142,13 +142,13 @@ impl Member {
         shared.members.publish(&replica);
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
-        let transport = Arc::new(start_transport(&config, tls, directory_id, &shared, runtime)?);
+        let transport = Arc::new(start_transport(&config, tls.clone(), directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), watchdog: None };
         let mut member = Member { config, shared, transport, threads };
         let segment_progress = Arc::clone(log.preparation());
         member.start_threads(node, saved, log, replica)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
-        member.start_tasks(directory_id, runtime);
+        member.start_tasks(directory_id, tls, runtime);
         if opened.may_be_behind {
             tracing::info!("{}", freshness::BEHIND);
         }
@@ -215,7 +215,8 @@ impl Member {
         Ok(())
     }
 
-    fn start_tasks(&self, directory_id: u64, runtime: &Handle) {
+    fn start_tasks(&self, directory_id: u64, tls: TlsOptions, runtime: &Handle) {
+        runtime.spawn(self.essential("asking for its cluster", join::watch_founder(self.backend(), tls)));
         runtime.spawn(self.essential("publishing the member", publish(self.backend(), directory_id)));
         runtime.spawn(self.essential("seeing to alarms", alarm_task::run(self.backend())));
         runtime.spawn(self.essential("following the members", members::run(self.backend())));

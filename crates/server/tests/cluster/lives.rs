@@ -6,7 +6,8 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use synod_server::backend::Backend as _;
-use synod_server::engine::{Membership, force_new_cluster, restore, serving_member};
+use synod_server::engine::{Member, MemberConfig, Membership, force_new_cluster, restore, serving_member};
+use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_transport::TlsOptions;
 
@@ -148,4 +149,24 @@ async fn a_restored_cluster_is_not_forced_and_not_ended_by_an_old_member_with_it
     }
     let read = pb::RangeRequest { serializable: true, ..get("new") };
     assert_eq!(soon(cluster.kv(2).await.range(read)).await.unwrap().into_inner().count, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_disk_ends_though_its_flags_give_another_cluster_id_than_the_restore_did() {
+    let mut cluster = Cluster::down(3);
+    for member in cluster.members() {
+        let config = MemberConfig { cluster_id: 0xc2, ..cluster.config(member) };
+        let runtime = tokio::runtime::Handle::current();
+        // This leaves a directory that knows its cluster.
+        let found = move || Member::start(config, Metrics::new().into(), &runtime).unwrap();
+        tokio::task::spawn_blocking(found).await.unwrap().stop().await;
+    }
+    for member in cluster.members() {
+        cluster.restart(member).await;
+    }
+    wait_for_all_names(&cluster, 0).await;
+    cluster.kill(2);
+    fs::remove_dir_all(cluster.directory(2)).unwrap();
+    cluster.restart(2).await;
+    assert_ends(&mut cluster, 2, "another data directory").await;
 }

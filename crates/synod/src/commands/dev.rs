@@ -75,12 +75,9 @@ fn start(config: DevConfig) -> Result<Exit, Failure> {
             started = serving::start_all(&config.members, threads) => started?,
             () = shutdown.requested() => return Ok(Exit::Fine),
         };
-        let backends: Vec<_> = members.iter().map(|(_, running)| running.backend()).collect();
         // A member is ready when it answers a linearizable read, not when its ports are open.
         let welcomed = async {
-            for backend in &backends {
-                backend.ready().await;
-            }
+            serving::until_ready(&members).await;
             print!("{}", welcome(&config, began.elapsed()));
             std::io::stdout().flush()?;
             std::future::pending().await

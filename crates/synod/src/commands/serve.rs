@@ -77,7 +77,7 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
         let members = vec![(name.clone(), member)];
         let ready = async {
             // Supervisors wait for this line, so the member must answer requests, not only listen.
-            members[0].1.backend().ready().await;
+            serving::until_ready(&members).await;
             tracing::info!(
                 name,
                 urls = serving::client_urls([&config]),
