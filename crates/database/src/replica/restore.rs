@@ -23,6 +23,7 @@ use crate::level::too_new;
 pub struct Restoring<K: Kv> {
     store: Store<K>,
     installer: Installer<K::Staging>,
+    ends_logins: bool,
 }
 
 /// The result of [`Restoring::finish`].
@@ -42,7 +43,13 @@ impl<K: Kv> Restoring<K> {
     pub fn begin(engine: K) -> Result<Self, StoreError> {
         let mut store = Store::open(engine)?;
         let installer = store.begin_install()?;
-        Ok(Restoring { store, installer })
+        Ok(Restoring { store, installer, ends_logins: true })
+    }
+
+    /// A known bug, switched on by tests: logins of the original count in the new group.
+    #[doc(hidden)]
+    pub fn keep_logins(&mut self) {
+        self.ends_logins = false;
     }
 
     /// Adds the next chunk of [`View::snapshot_chunk`](synod_storage::mvcc::View::snapshot_chunk);
@@ -63,7 +70,7 @@ impl<K: Kv> Restoring<K> {
     }
 
     fn complete(self, configuration: raft::Configuration) -> Result<(Restored, Store<K>), StoreError> {
-        let Restoring { mut store, installer } = self;
+        let Restoring { mut store, installer, ends_logins } = self;
         let revision = store.install(installer)?;
         let point = store.meta(META_POINT)?.and_then(metadata::decode_point);
         let Some((SnapshotMeta { index, term, .. }, level)) = point else {
@@ -78,7 +85,9 @@ impl<K: Kv> Restoring<K> {
         // store.
         let mut auth = auth_of(&store.view())?;
         let has_users = auth.users().chain(auth.roles()).next().is_some();
-        auth.end_logins_of_original();
+        if ends_logins {
+            auth.end_logins_of_original();
+        }
         store.set_meta(META_VERSION, Some(auth.version().encode()));
         store.set_meta(META_STATE, Some(auth.encode()));
         let has_checkpoints = !store.view().lease_checkpoints()?.is_empty();
@@ -169,7 +178,7 @@ impl<K: Kv> Importing<K> {
         let point = SnapshotMeta { index, term, ..SnapshotMeta::default() };
         self.importer.set_meta(META_POINT, metadata::encode_point(&point, Level::FIRST));
         let installer = self.importer.finish(revision, index.0)?;
-        Restoring { store: self.store, installer }.finish(configuration)
+        Restoring { store: self.store, installer, ends_logins: true }.finish(configuration)
     }
 }
 
