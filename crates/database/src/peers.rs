@@ -132,7 +132,9 @@ impl Peers {
         let Some(list) = list else { return };
         self.removed.clone_from(&list.removed);
         let members = list.members.iter().map(|(id, member)| (*id, member.peer_urls.clone()));
-        if list.version >= self.newest.version {
+        // A member whose log lagged behind its roster may be forced to be a cluster alone.
+        let is_forced = list.members.keys().eq([&self.me]) && !list.lost.is_subset(&self.newest.lost);
+        if list.version >= self.newest.version || is_forced {
             self.adopt(Roster { version: list.version, members: members.collect(), lost: list.lost.clone() });
         } else {
             for (id, urls) in members {
@@ -262,6 +264,14 @@ mod tests {
         assert_eq!(peers.members(), moved.members);
         apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1]) }, &[1]);
         assert!(!peers.learn(roster(99, &[1, 2, 3, 4])));
+        assert_eq!(peers.members(), roster(0, &[1]).members);
+    }
+
+    #[test]
+    fn a_forced_member_gives_up_peers_that_it_knows_from_a_roster_ahead_of_its_log() {
+        let mut peers = Peers::new(NodeId(1), roster(900, &[1, 2, 4]), &[]);
+        apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1]) }, &[1]);
+        assert!(!peers.learn(roster(950, &[1, 2, 4])));
         assert_eq!(peers.members(), roster(0, &[1]).members);
     }
 
