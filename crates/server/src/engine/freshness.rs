@@ -1,18 +1,22 @@
 //! Whether the state that this member has applied is known to be the cluster's present one.
 //!
-//! It is from a successful linearizable read until the member loses its leader. In between, the
-//! entries that it applies may be of any age, and the users that it knows may have changed. So:
+//! It is from a successful linearizable read until the member loses its leader, or finds that its
+//! process has stood still. Otherwise the entries that it applies may be of any age, and the users
+//! that it knows may have changed. So:
 //!
 //! - After a crash, clients wait if the log has changes that the member may have shown already.
 //! - A login counts as made when the member was last current; before the first time, as too old.
 //! - Watch streams end when the users turn out to have changed. Their clients are checked again.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use super::requests::MemberBackend;
-use crate::backend::{BackendError, Consistency};
+use crate::backend::Consistency;
+
+/// How often the member notes that it is current. A token may die this much early.
+const TICK: Duration = Duration::from_millis(250);
 
 /// The sentence for an operator while [`Freshness::may_be_behind`].
 pub const BEHIND: &str = "this member's store may be behind its log, and clients have to wait until a leader says which \
@@ -20,25 +24,20 @@ pub const BEHIND: &str = "this member's store may be behind its log, and clients
     keeps every entry";
 
 pub struct Freshness {
-    /// Counts the losses of a leader, from 1.
+    /// Counts the losses of a leader and the pauses, from 1.
     epoch: AtomicU64,
     /// The newest epoch in which a linearizable read has begun and succeeded.
     confirmed: AtomicU64,
     /// The store may lack changes that were applied before a crash.
     may_be_behind: AtomicBool,
-    /// The end of the last confirmed epoch.
-    lost_at: Mutex<Option<Instant>>,
+    /// When the member was last found to be current.
+    current_at: Mutex<Option<Instant>>,
 }
 
 impl Freshness {
     pub fn new(may_be_behind: bool) -> Freshness {
         let (epoch, confirmed) = (AtomicU64::new(1), AtomicU64::new(0));
-        Freshness {
-            epoch,
-            confirmed,
-            may_be_behind: AtomicBool::new(may_be_behind),
-            lost_at: Mutex::default(),
-        }
+        Freshness { epoch, confirmed, may_be_behind: may_be_behind.into(), current_at: Mutex::default() }
     }
 
     /// To be read before a linearizable read, for [`Freshness::confirm`].
@@ -49,16 +48,24 @@ impl Freshness {
     /// Records that a linearizable read of this epoch has succeeded.
     pub fn confirm(&self, epoch: u64) {
         if self.confirmed.load(Ordering::Relaxed) < epoch {
+            *self.current_at() = Some(Instant::now());
             self.may_be_behind.store(false, Ordering::Release);
             self.confirmed.fetch_max(epoch, Ordering::AcqRel);
         }
     }
 
     pub fn lose_leader(&self) {
-        if self.is_current() {
-            *self.lost_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-        }
         self.epoch.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// To be called every [`TICK`]. After a longer gap than `pause_max` the member is out of date.
+    fn tick(&self, now: Instant, pause_max: Duration) {
+        let mut current_at = self.current_at();
+        match *current_at {
+            _ if !self.is_current() => {}
+            Some(last) if now.duration_since(last) > pause_max => self.lose_leader(),
+            _ => *current_at = Some(now),
+        }
     }
 
     pub fn is_current(&self) -> bool {
@@ -77,28 +84,48 @@ impl Freshness {
 
     /// The earliest time at which an entry that is applied now can have been made, if it is known.
     pub fn entries_since(&self) -> Option<Instant> {
-        match self.is_current() {
-            true => Some(Instant::now()),
-            false => *self.lost_at.lock().unwrap_or_else(PoisonError::into_inner),
+        *self.current_at()
+    }
+
+    fn current_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.current_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Confirms the member's state after its start, with each new leader and after a pause, until it
+/// stops.
+pub async fn confirm(backend: MemberBackend) {
+    let (freshness, mut leaders) = (&backend.shared.freshness, backend.shared.leader.subscribe());
+    loop {
+        freshness.tick(Instant::now(), TICK + backend.config.election);
+        let has_leader = leaders.borrow_and_update().is_some();
+        if has_leader && !freshness.is_current() {
+            // It is tried again with the next tick.
+            let _ = backend.wait_for(Consistency::Linearizable).await;
+        }
+        tokio::select! {
+            () = tokio::time::sleep(TICK) => {}
+            _ = leaders.changed() => {}
+            () = backend.shared.clients.closed() => return,
         }
     }
 }
 
-/// Confirms the member's state after its start and with each new leader, until it stops.
-pub async fn confirm(backend: MemberBackend) {
-    let mut leaders = backend.shared.leader.subscribe();
-    let follow = async {
-        loop {
-            drop(leaders.wait_for(|leader| leader.is_some() && !backend.shared.freshness.is_current()).await);
-            match backend.wait_for(Consistency::Linearizable).await {
-                Err(BackendError::Stopped) => return,
-                Err(BackendError::TooManyRequests) => tokio::time::sleep(backend.config.heartbeat).await,
-                _ => {}
-            }
-        }
-    };
-    tokio::select! {
-        () = follow => {}
-        () = backend.shared.clients.closed() => {}
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_are_as_old_as_the_last_moment_at_which_the_member_was_current() {
+        let (freshness, pause_max) = (Freshness::new(false), Duration::from_secs(60));
+        freshness.tick(Instant::now(), pause_max);
+        assert_eq!(freshness.entries_since(), None, "the log may have entries of any age");
+        freshness.confirm(freshness.epoch());
+        let later = Instant::now() + TICK;
+        freshness.tick(later, pause_max);
+        assert_eq!((freshness.entries_since(), freshness.is_current()), (Some(later), true));
+        freshness.tick(later + pause_max * 2, pause_max);
+        freshness.tick(later + pause_max * 2 + TICK, pause_max);
+        assert_eq!((freshness.entries_since(), freshness.is_current()), (Some(later), false));
     }
 }
