@@ -84,7 +84,7 @@ pub enum StartError {
         path: PathBuf,
     },
     /// The directory's identity file is damaged.
-    #[error("{} is damaged, it says {found:?}; check the disk, then restore this member from a snapshot or replace it", path.display())]
+    #[error("{} is damaged, it says {found:?}; check the disk, then replace this member, or restore the whole cluster from a snapshot", path.display())]
     IdentityDamaged {
         /// The file.
         path: PathBuf,

@@ -19,7 +19,7 @@ pub enum LogError {
     /// A segment has damage that no crash explains. No record of the log is returned.
     #[error(
         "{file} is corrupt at offset {offset}, where record {record} is expected: {evidence}. \
-         Check the disk, then restore this member from a snapshot or replace it"
+         Check the disk, then replace this member, or restore the whole cluster from a snapshot"
     )]
     Corrupt {
         /// The name of the segment file in the log directory.
@@ -34,7 +34,7 @@ pub enum LogError {
     /// A segment file does not belong to this log or this place.
     #[error(
         "{file} is unusable at offset {offset}: {reason}. \
-         Check the disk, then restore this member from a snapshot or replace it"
+         Check the disk, then replace this member, or restore the whole cluster from a snapshot"
     )]
     Unusable {
         /// The name of the segment file in the log directory.

@@ -87,6 +87,6 @@ mod tests {
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), None, "expected a signal: {said}");
         assert!(said.contains(&format!("{} is damaged", path.display())), "{said}");
-        assert!(said.contains("restore the data directory"), "{said}");
+        assert!(said.contains("replace this member"), "{said}");
     }
 }

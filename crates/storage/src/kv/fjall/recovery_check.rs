@@ -336,15 +336,16 @@ fn number(name: &str) -> Option<u64> {
 pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
     KvError::Damaged {
         what: path.display().to_string(),
-        cause: format!("{evidence}; restore the data directory from a backup, or replace the member"),
+        cause: format!("{evidence}; replace this member, or restore the whole cluster from a snapshot"),
     }
 }
 
 fn missing(path: &Path) -> KvError {
     KvError::Damaged {
         what: path.display().to_string(),
-        cause: "it is missing; put it back, restore the data directory from a backup, or replace the member"
-            .to_owned(),
+        cause:
+            "it is missing; put it back, replace this member, or restore the whole cluster from a snapshot"
+                .to_owned(),
     }
 }
 
