@@ -7,6 +7,7 @@
 //!
 //! - [`Subject`]: what a test author writes: how nodes start, what clients do, what must hold.
 //!   [`Ensemble`] is the simpler form for most mechanisms.
+//!   It can also play the drivers of its nodes and their operator ([`Intervention`]).
 //! - [`Plan`]: the description of a run: network, disks, clocks, and faults as data ([`Script`]).
 //! - [`Swarm`]: draws a plan from a seed. [`Hunt`]: runs many seeds; [`Findings`]: saves what they
 //!   found.
@@ -43,6 +44,7 @@ pub mod explore;
 mod fault;
 mod findings;
 mod hunt;
+mod intervention;
 pub mod manual;
 mod network;
 mod panics;
@@ -70,6 +72,7 @@ pub use explain::{ExplainedHunt, hunt_and_explain};
 pub use fault::{Fault, FaultError, FaultKind, Script, Seconds, parse_duration, parse_odds};
 pub use findings::{Finding, Findings};
 pub use hunt::{Hunt, Report};
+pub use intervention::{Intervention, LogSource, SavedLog};
 pub use plan::{ClockShape, NODES_MAX, NetworkShape, Plan, PlanError, Sabotage, Tolerance};
 pub use renamed::*;
 pub use run::{Found, Phase, Run, run, run_twice};

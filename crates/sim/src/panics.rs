@@ -18,7 +18,11 @@ pub(crate) fn catch_panic<T>(act: impl FnOnce() -> T) -> Result<T, String> {
     // State left half changed by the panic is not used again: the run ends with the violation.
     let result = catch_unwind(AssertUnwindSafe(act));
     INSIDE.set(outside);
-    result.map_err(|_| MESSAGE.take())
+    // Code that ends its process with `resume_unwind` passes the hook by.
+    result.map_err(|payload| match MESSAGE.take() {
+        message if message.is_empty() => payload.downcast::<String>().map_or(message, |text| *text),
+        message => message,
+    })
 }
 
 /// Installs the hook that keeps the messages of caught panics.

@@ -7,7 +7,7 @@ use synod_machine::{Effect, Input, Machine, Mono, NodeId, RequestId, SendId, Tic
 use thiserror::Error;
 
 use crate::world::Node;
-use crate::{LogFormat, PlainFormat, Stream};
+use crate::{Intervention, LogFormat, PlainFormat, SavedLog, Stream};
 
 /// A mechanism with its clients and its properties. One value serves a whole run, and it alone sees
 /// all nodes.
@@ -26,6 +26,54 @@ pub trait Subject: Sized {
     /// Returns the machine and the worker of a node that starts. The machine gets its log as
     /// `Input::Start`.
     fn boot(&mut self, boot: Boot<Self::Persisted>) -> (Self::Machine, Self::Worker);
+
+    /// As [`Subject::boot`], for a driver that reads or extends the log before the machine starts.
+    ///
+    /// # Errors
+    /// The reason why the process refuses to start. The node is then
+    /// [retired](Intervention::Retire).
+    fn open(
+        &mut self,
+        boot: Boot<Self::Persisted>,
+        log: &mut SavedLog<<Self::Machine as Machine>::Write>,
+    ) -> Result<(Self::Machine, Self::Worker), String> {
+        Ok(self.boot(boot))
+    }
+
+    /// Whether the drivers of two nodes have a connection, which is asked when a message leaves and
+    /// before a link is reported up. They can make a new one only if `is_reachable`: both are up,
+    /// and the network is open in both directions.
+    fn connects(
+        &mut self,
+        view: &ClusterView<'_, Self>,
+        from: NodeId,
+        to: NodeId,
+        is_reachable: bool,
+    ) -> bool {
+        true
+    }
+
+    /// Whether the driver of `to` takes a message of `from` that arrives. Either may have crashed
+    /// since it left.
+    fn accepts(&self, from: NodeId, to: NodeId) -> bool {
+        true
+    }
+
+    /// Whether a node's driver keeps a command from its machine, until [`Intervention::Release`].
+    /// A crash drops it.
+    fn holds(&self, node: NodeId, id: RequestId) -> bool {
+        false
+    }
+
+    /// The next action of drivers or operators. It is asked for after every event, until there is
+    /// none.
+    fn intervene(
+        &mut self,
+        view: &ClusterView<'_, Self>,
+        clients: &mut Clients<Self::Machine>,
+    ) -> Result<Option<Intervention>, Violation> {
+        Ok(None)
+    }
 
     /// A node's process has ended. Returns what remains of the worker's storage; what a crash may
     /// leave either way is drawn from `draw`.

@@ -67,7 +67,7 @@ pub(crate) enum RecoveryError {
     Broken(String),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Segment {
     sequence: u64,
     first: u64,
@@ -75,7 +75,7 @@ struct Segment {
     synced: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Disk {
     segments: Vec<Segment>,
     waiting: Vec<u8>,
@@ -171,6 +171,23 @@ impl Disk {
         let segment = self.segments.last_mut().expect("what was synced lies in a segment");
         segment.synced = segment.bytes.len();
         self.durable
+    }
+
+    /// Makes what waits in memory durable, for a process that has not started yet.
+    pub(crate) fn sync_at_once(&mut self, shape: &DiskShape, format: &dyn LogFormat) {
+        // At that time every fault of the disk is over.
+        if self.start_sync(shape, format, SimTime(u64::MAX)) != SyncStart::Idle {
+            self.end_sync();
+        }
+    }
+
+    /// A disk without faults that has the durable records of this one.
+    pub(crate) fn durable_copy(&self) -> Disk {
+        let mut copy = self.clone();
+        copy.kill();
+        copy.calm();
+        copy.segments.iter_mut().for_each(|segment| segment.bytes[segment.synced..].fill(0));
+        copy
     }
 
     /// Deletes segments whose records are all before `before`.
@@ -352,6 +369,19 @@ mod tests {
             lengths.insert(found.payloads.len());
         }
         assert_eq!(lengths.into_iter().collect::<Vec<_>>(), [3, 4, 5, 6, 7, 8, 9]);
+    }
+
+    #[test]
+    fn a_copy_has_the_records_that_were_durable() {
+        let mut disk = disk(1);
+        write(&mut disk, 1..=3, 600);
+        disk.sync_at_once(&DiskShape::default(), &PlainFormat::default());
+        write(&mut disk, 4..=9, 600);
+        start(&mut disk);
+        let mut copy = disk.durable_copy();
+        disk.end_sync();
+        let next = |disk: &mut Disk| disk.recover(&PlainFormat::default()).expect("nothing is damaged").next;
+        assert_eq!((next(&mut copy), next(&mut disk)), (4, 10));
     }
 
     #[test]

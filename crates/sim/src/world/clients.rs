@@ -1,6 +1,6 @@
 //! Clients: their commands, the replies, and their timers.
 
-use synod_machine::{Input, Machine, RequestId};
+use synod_machine::{Machine, RequestId};
 
 use super::{Event, World};
 use crate::stream::nanos;
@@ -36,7 +36,7 @@ impl<S: Subject> World<S> {
         let (id, to, command) = self.commands.take(slot);
         self.counters.add("client.commands", 1);
         match self.index(to).filter(|index| self.nodes[*index].up()) {
-            Some(index) => self.step(index, Input::Command { id, command }, None),
+            Some(index) => self.offer(index, id, command),
             None => {
                 self.counters.add("client.commands lost", 1);
                 Ok(())

@@ -15,6 +15,7 @@
 
 mod clients;
 mod faults;
+mod interventions;
 mod node;
 mod phases;
 mod process_lifecycle;

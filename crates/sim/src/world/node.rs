@@ -28,6 +28,8 @@ pub(crate) struct Process<S: Subject> {
     pub timers: Timers<<S::Machine as Machine>::Timer>,
     /// Held effects with their tickets, in order.
     pub held: VecDeque<(u64, Held<S::Machine>)>,
+    /// Commands that the subject keeps from the machine, in order.
+    pub held_commands: Vec<(RequestId, <S::Machine as Machine>::Command)>,
     pub jobs: VecDeque<<S::Machine as Machine>::Job>,
     pub output: Output<S::Machine>,
     /// The worker has an event in the queue.
@@ -40,6 +42,8 @@ pub(crate) struct Node<S: Subject> {
     pub id: NodeId,
     pub process: Option<Process<S>>,
     pub disk: Disk,
+    /// An earlier state of its disk.
+    pub copy: Option<Disk>,
     pub persisted: Option<S::Persisted>,
     pub clock: Clock,
     /// The number of earlier processes. Events of those are ignored.
@@ -50,6 +54,8 @@ pub(crate) struct Node<S: Subject> {
     pub wiped: bool,
     /// Its disk is lost, and it never returns.
     pub lost: bool,
+    /// The subject has ended it for good.
+    pub retired: bool,
     /// Its log is corrupted, which the next start finds.
     pub rotten: bool,
     pub crash_at_sync: bool,
@@ -74,6 +80,7 @@ impl<S: Subject> Node<S> {
             id,
             process: None,
             disk: Disk::new(draw("disk")),
+            copy: None,
             persisted: None,
             clock,
             life: 0,
@@ -81,6 +88,7 @@ impl<S: Subject> Node<S> {
             blank: true,
             wiped: false,
             lost: false,
+            retired: false,
             rotten: false,
             crash_at_sync: false,
             back_after: None,

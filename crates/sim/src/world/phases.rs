@@ -42,7 +42,8 @@ impl<S: Subject> World<S> {
         let (at, event) = self.events.pop().expect("the queue has a next event, as checked above");
         assert!(at >= self.now, "time went back from {:?} to {at:?}", self.now);
         self.now = at;
-        self.dispatch(event)
+        self.dispatch(event)?;
+        self.intervene()
     }
 
     /// Handles an event. Events of a paused node wait.

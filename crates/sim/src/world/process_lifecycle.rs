@@ -10,13 +10,13 @@ use crate::disk::{Disk, Recovered, RecoveryError};
 use crate::stream::{NodeChoices, nanos};
 use crate::subject::{Boot, BootKind};
 use crate::timers::{Expiry, Timers};
-use crate::{Crash, Stream, Subject, Violation};
+use crate::{Crash, SavedLog, Stream, Subject, Violation};
 
 impl<S: Subject> World<S> {
     /// Starts a process from its node's disk, unless the node is up or lost.
     pub(super) fn boot(&mut self, index: usize) -> Result<(), Violation> {
         let node = &mut self.nodes[index];
-        if node.up() || node.lost {
+        if node.up() || node.lost || node.retired {
             return Ok(());
         }
         let id = node.id;
@@ -66,15 +66,30 @@ impl<S: Subject> World<S> {
         (node.blank, node.wiped) = (false, false);
         let life = u64::from(node.life);
         let persisted = node.persisted.take();
-        let (machine, worker) =
-            self.subject.boot(Boot { node: id, kind, version: node.version, life, persisted });
+        let boot = Boot { node: id, kind, version: node.version, life, persisted };
+        let mut log = SavedLog { writes: saved, records: recovered.next - 1 };
+        let (machine, worker) = match self.subject.open(boot, &mut log) {
+            Ok(opened) => opened,
+            Err(reason) => {
+                node.retired = true;
+                self.counters.add("node.start refused", 1);
+                self.tracer.world(self.now.mono(), "lost", Some(id), || reason);
+                return Ok(());
+            }
+        };
+        let SavedLog { writes: saved, records } = log;
+        for (number, write) in (recovered.next..).zip(&saved[recovered.payloads.len()..]) {
+            node.disk.append(number, |out| self.subject.encode(write, out));
+        }
+        node.disk.sync_at_once(&self.plan.disk, &*self.format);
         let choices = NodeChoices::new(self.plan.seed, id.0, life);
         node.process = Some(Process {
             machine,
             worker,
-            buffer: Buffer::new(choices, Ticket(recovered.next)),
+            buffer: Buffer::new(choices, Ticket(records + 1)),
             timers: Timers::new(),
             held: VecDeque::new(),
+            held_commands: Vec::new(),
             jobs: VecDeque::new(),
             output: Output::default(),
             working: false,
@@ -206,7 +221,8 @@ impl<S: Subject> World<S> {
         }
         let up = self.nodes[to].up()
             && self.network.open(from, to, self.now)
-            && self.network.open(to, from, self.now);
+            && self.network.open(to, from, self.now)
+            && self.connects(from, to);
         if !self.network.report(from, to, up) {
             return Ok(());
         }

@@ -134,6 +134,11 @@ impl<S: Subject> World<S> {
             self.settle(id, from, to, &Fate::Dropped(Loss::ReceiverDown));
             return;
         };
+        if !self.connects(index, target) {
+            let loss = if self.nodes[target].up() { Loss::LinkDown } else { Loss::ReceiverDown };
+            self.settle(id, from, to, &Fate::Dropped(loss));
+            return;
+        }
         let bytes = self.subject.message_bytes(&message);
         let kind = self.subject.message_kind(&message);
         match self.network.send(self.now, (index, target), (id, kind, bytes), message) {
@@ -152,6 +157,9 @@ impl<S: Subject> World<S> {
             (NodeId(u64::from(packet.from) + 1), NodeId(u64::from(packet.to) + 1), packet.to as usize);
         if fate.is_none() && !self.nodes[index].up() {
             fate = Some(Fate::Dropped(Loss::ReceiverDown));
+        }
+        if fate.is_none() && !self.subject.accepts(from, to) {
+            fate = Some(Fate::Dropped(Loss::LinkDown));
         }
         let received = fate.is_none();
         let fate = fate.unwrap_or(Fate::Delivered(self.records));

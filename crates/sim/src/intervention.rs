@@ -1,0 +1,59 @@
+//! The part of a subject in the life of its nodes: the log at a start, and the actions of an
+//! operator that depend on the state of the run, which a plan cannot foresee.
+
+use synod_machine::NodeId;
+
+/// An action that a subject [asks](crate::Subject::intervene) of the world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Intervention {
+    /// The node loses power if it is up, and starts at once on this log.
+    Restart(NodeId, LogSource),
+    /// The node's process ends, and never starts again. Unlike a lost disk, this does not count
+    /// against the majority that the heal needs: the subject knows its members.
+    Retire(NodeId),
+    /// The durable part of the node's log is copied, for [`LogSource::Copy`].
+    CopyLog(NodeId),
+    /// The node's commands that were [held](crate::Subject::holds) are offered again, in order.
+    Release(NodeId),
+    /// The answers of [`Subject::connects`](crate::Subject::connects) may have changed, so nodes
+    /// get notices about their links.
+    Reconnect,
+}
+
+/// The log on which a node is restarted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LogSource {
+    /// Its own.
+    Own,
+    /// An empty one. What remains of the worker is lost too.
+    Empty,
+    /// Its last [copy](Intervention::CopyLog).
+    Copy,
+}
+
+/// The log of a node that starts, before its machine gets it.
+#[derive(Debug)]
+pub struct SavedLog<W> {
+    pub(crate) writes: Vec<W>,
+    pub(crate) records: u64,
+}
+
+impl<W> SavedLog<W> {
+    /// The writes that the log still has, oldest first.
+    pub fn writes(&self) -> &[W] {
+        &self.writes
+    }
+
+    /// The number of records that the log was ever given, forgotten ones included.
+    pub fn records(&self) -> u64 {
+        self.records
+    }
+
+    /// Appends a write, which is durable before the machine starts.
+    pub fn append(&mut self, write: W) {
+        self.writes.push(write);
+        self.records += 1;
+    }
+}
