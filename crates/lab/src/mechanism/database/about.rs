@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::answers::PROGRESS;
+use super::driver::ADMISSION;
 use super::guarded_reads::AUTHORIZATION;
 use super::{LENGTH, planted};
 use crate::entry::{About, Family, Parameter, Property};
@@ -18,6 +20,8 @@ pub(super) static ABOUT: About = About {
         "pauses, drift within the stated bound, jumps of wall clocks, upgrades",
         "a minority of disks lost or rotten for good",
         "members that are added, promoted and removed meanwhile",
+        "members that come back on an empty disk, an older copy or a damaged store, if peers can know",
+        "a forced new cluster, and a restore, beside old members that run on",
         "permissions that are granted and revoked meanwhile",
     ],
     parameters: &[
@@ -25,7 +29,7 @@ pub(super) static ABOUT: About = About {
             "nodes",
             3,
             1..=9,
-            "Nodes of the cluster; a hunt draws 1, 3 or 5 if it is not set.",
+            "Nodes of the cluster; a hunt draws 1, 3, 5 or 7 if it is not set.",
         ),
         Parameter::duration(
             LENGTH,
@@ -59,6 +63,12 @@ pub(super) static ABOUT: About = About {
         "client.answers judged",
         "client.abandoned",
         "store.compared with the oracle",
+        "start.entries replayed",
+        "start.clients wait for a leader",
+        "start.forced",
+        "start.restored",
+        "peers.members refused",
+        "peers.rosters learned",
         "users.changes",
         "users.requests denied",
         "watch.outputs",
@@ -128,9 +138,14 @@ const PROPERTIES: &[Property] = &[
         "etcd data model",
     ),
     Property::new(
-        "a node's state does not go back",
-        "What a node once showed as applied it shows after a restart.",
+        PROGRESS,
+        "What a node once showed as applied, and had in its log, it shows after a restart.",
         "etcd API guarantees",
+    ),
+    Property::new(
+        ADMISSION,
+        "Peers admit every member that has all its data, however often it has crashed.",
+        "the lives of members",
     ),
     Property::new(
         "watchers see every event once, in order, without a gap",

@@ -3,7 +3,7 @@
 //! What can be checked when an answer arrives is checked at once, so that a violation is reported
 //! near its cause. An acknowledged change must be the one that the oracle applied. A linearizable
 //! read must include everything that any client knew when it was sent. The state of a node must not
-//! go back between its restarts. All answers together are given to the checkers, which have a model
+//! go back, even by a restart. All answers together are given to the checkers, which have a model
 //! of the store of their own, in windows while the run continues ([`synod_check::etcd::Windows`]).
 //! So a long run needs no more memory than a short one. This is exact, because the oracle reports
 //! when a change is decided whose client has given up.
@@ -25,6 +25,9 @@ use super::leases::Leases;
 use super::model;
 use super::oracle::Oracle;
 
+/// The property that a node never shows older data than before.
+pub const PROGRESS: &str = "a node's state does not go back";
+
 /// The client of the changes that expired leases make.
 const EXPIRY: Client = Client(u64::MAX);
 /// The process of these changes in histories that are written to files.
@@ -43,9 +46,15 @@ impl ClientPool {
         leases: &mut Leases,
     ) -> Result<bool, Violation> {
         if let Command::Read { query, consistency } = &pending.command {
-            let (caller, committed) = (&pending.caller, pending.committed);
-            let read = UserRead { caller, query, consistency: *consistency, committed };
-            guarded_reads::judge(from, &read, reply, oracle)?;
+            let since = match consistency {
+                Consistency::Linearizable => pending.committed,
+                Consistency::Serializable if self.applied.contains_key(&from) => {
+                    judge_memory(from, pending.applied, reply, oracle)?;
+                    pending.applied
+                }
+                Consistency::Serializable => 0,
+            };
+            guarded_reads::judge(from, &UserRead { caller: &pending.caller, query, since }, reply, oracle)?;
         }
         let answer = match reply {
             Reply::Applied { revision, outcome } => {
@@ -73,7 +82,7 @@ impl ClientPool {
                 }
                 return Ok(false);
             }
-            Reply::Completed if matches!(pending.command, Command::Auth(..)) => {
+            Reply::Completed | Reply::Membership(_) if matches!(pending.command, Command::Auth(..)) => {
                 judge_applied(from, id, reply, oracle)?;
                 None
             }
@@ -254,7 +263,7 @@ impl ClientPool {
             let sentence = format!(
                 "{from} answered at revision {revision}, after it had shown {shown} in the same life"
             );
-            return Err(Violation::new("a node's state does not go back", [from], sentence));
+            return Err(Violation::new(PROGRESS, [from], sentence));
         }
         if let Some((present, shown)) = self.shown.get_mut(&from)
             && life == Some(*present)
@@ -265,6 +274,9 @@ impl ClientPool {
     }
 
     fn note_old_read(&mut self, span: Span, at: Revision, answer: OldReadAnswer) -> Result<(), Violation> {
+        if !self.keeps_history {
+            return Ok(());
+        }
         self.old_reads += 1;
         let read = OldRead {
             id: OperationId(self.old_reads),
@@ -291,6 +303,9 @@ impl ClientPool {
     /// An expired lease deleted keys. No client asked for this change, and nobody could see it
     /// before it was committed.
     pub fn lease_expired(&mut self, lease: LeaseId, revision: u64, now: Duration) -> Result<(), Violation> {
+        if !self.keeps_history {
+            return Ok(());
+        }
         let request = Request::Revoke { lease };
         // This is not the number of any client's request.
         let number = u64::MAX - lease.unsigned_abs();
@@ -303,6 +318,9 @@ impl ClientPool {
 
     /// Checks the remaining answers at the end of the run.
     pub fn judge_remaining(&mut self, now: Duration) -> Result<(), Violation> {
+        if !self.keeps_history {
+            return Ok(());
+        }
         // A change that was never committed never took effect.
         for (id, change) in std::mem::take(&mut self.abandoned_changes) {
             self.client_history.fails(now, id.0);
@@ -330,6 +348,8 @@ pub(super) fn judge_applied(
     };
     match oracle.answer(id) {
         Some(answer) if answer == reply => Ok(()),
+        // The oracle knows whether the caller may change the members, not whether that is wise.
+        Some(Reply::Completed) if matches!(reply, Reply::Membership(_)) => Ok(()),
         Some(answer) => {
             let sentence = format!(
                 "{from} answered request {} with {}; what was committed gives {}",
@@ -344,6 +364,20 @@ pub(super) fn judge_applied(
                 format!("{from} acknowledged request {} with {reply:?}, and it was never committed", id.0);
             Err(Violation::new(property, [from], sentence))
         }
+    }
+}
+
+/// Checks that a node's keys include the entries that it had `applied`, in whichever life.
+fn judge_memory(from: NodeId, applied: u64, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
+    match (reply, oracle.view(applied)) {
+        (Reply::Read { revision, .. }, Some(view)) if *revision < view.revision() => {
+            let sentence = format!(
+                "{from} answered at revision {revision}, after it had shown {} with entry {applied} in its log",
+                view.revision()
+            );
+            Err(Violation::new(PROGRESS, [from], sentence))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -14,7 +14,7 @@ use synod_check::history::{Client, OperationId};
 use synod_check::linearizability::Limits;
 use synod_check::specification::key_value::{Answer as ModelAnswer, Request};
 use synod_database::auth::Caller;
-use synod_database::{Answer, Command, Consistency, Node, Query, Refusal, Reply};
+use synod_database::{Answer, Command, Consistency, ListedMember, Node, Query, Refusal, Reply};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Violation};
 use synod_storage::mvcc::Revision;
@@ -43,6 +43,13 @@ pub struct ClientPool {
     clients: Vec<ClientState>,
     /// The nodes that clients ask.
     pub members: Vec<NodeId>,
+    /// The members with which the cluster began.
+    pub founders: BTreeMap<NodeId, ListedMember>,
+    /// Whether all answers are checked together, which ends with the first cluster.
+    pub(super) keeps_history: bool,
+    /// The last entry that each node has applied and had in its log, in all its lives. A node that
+    /// has lost its data is missing.
+    pub applied: BTreeMap<NodeId, u64>,
     owners: BTreeMap<RequestId, usize>,
     newest_request: RequestId,
     /// Checks all answers together.
@@ -100,6 +107,8 @@ pub(super) struct Pending {
     pub floor: Revision,
     /// The last entry that was known to be committed when it was sent.
     pub committed: u64,
+    /// The node's place in [`ClientPool::applied`] when it was sent.
+    pub applied: u64,
     /// The number of the node's start when it was sent, and the newest revision that the node had
     /// shown since.
     pub shown: Option<(u64, Revision)>,
@@ -126,6 +135,9 @@ impl ClientPool {
             judges_at_once,
             clients: (0..load.clients).map(|_| ClientState::default()).collect(),
             members,
+            founders: BTreeMap::new(),
+            keeps_history: true,
+            applied: BTreeMap::new(),
             owners: BTreeMap::new(),
             newest_request: RequestId::default(),
             windows: Windows::new(WINDOW_OPERATIONS, LIMITS),
@@ -206,8 +218,11 @@ impl ClientPool {
                 if client.home == NodeId::default() || clients.draw.below(8) == 0 {
                     client.home = *clients.draw.pick(&self.members);
                 }
-                match self.logins.choose(index, permissions, &mut clients.draw) {
-                    Some(login) => vec![login],
+                let login = self.logins.choose(index, permissions, &mut clients.draw);
+                match login
+                    .or_else(|| self.logins.administer(index, &self.founders, client.home, &mut clients.draw))
+                {
+                    Some(command) => vec![command],
                     None => {
                         let count = clients.draw.between(1, load.batch_max);
                         let draw = |_| draw_command(load, &mut self.known, nodes, &mut clients.draw);
@@ -265,7 +280,7 @@ impl ClientPool {
         self.newest_request = envelope;
         for (slot, command) in (0..).zip(commands) {
             let id = RequestId(envelope.0 + slot);
-            let recorded = model_of(&command).map(|request| {
+            let recorded = model_of(&command).filter(|_| self.keeps_history).map(|request| {
                 self.client_history.asks(now, index as u64, id.0, || asked(&request));
                 // Each operation has a client of its own in the history, because the operations of
                 // a batch are concurrent, and also concurrent with abandoned ones.
@@ -281,6 +296,7 @@ impl ClientPool {
                 sent: now,
                 floor: self.known.revision,
                 committed,
+                applied: self.applied.get(&node).copied().unwrap_or_default(),
                 shown: self.shown.get(&node).copied(),
                 process_ends: self.process_ends.get(&node).copied().unwrap_or_default(),
                 envelope,
@@ -367,6 +383,18 @@ impl ClientPool {
             }
             !is_over
         });
+    }
+
+    /// Makes all clients start afresh with a new cluster. They keep their tokens.
+    pub fn begin_epoch(&mut self) {
+        self.keeps_history = false;
+        for client in &mut self.clients {
+            *client = ClientState { round: client.round + 1, ..ClientState::default() };
+        }
+        self.owners.clear();
+        self.hashes.clear();
+        self.applied.clear();
+        self.known = Knowledge { revision: 1, leases: Vec::new(), compaction: 0, ..self.known };
     }
 
     /// A client's current round.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use synod_database::auth::{AuthError, Caller, auth_of};
-use synod_database::{Consistency, Job, Node, Query, Replicas, Reply};
+use synod_database::{Job, Node, Query, Replicas, Reply};
 use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
@@ -92,22 +92,20 @@ pub struct UserRead<'r> {
     pub caller: &'r Caller,
     /// For what.
     pub query: &'r Query,
-    /// How fresh the answer must be.
-    pub consistency: Consistency,
-    /// The last entry that was known to be committed when it was asked.
-    pub committed: u64,
+    /// The last entry that the answer must include.
+    pub since: u64,
 }
 
 /// Checks that a read was answered, or denied, by permissions that held between question and
-/// answer. A serializable read may use older ones, but they must be of the same view as the keys.
+/// answer. A serializable read may use older ones, back to those that its node has shown before,
+/// but they must be of the same view as the keys.
 pub fn judge(from: NodeId, read: &UserRead<'_>, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
-    let UserRead { caller, query, consistency, committed } = read;
+    let UserRead { caller, query, since } = *read;
     let (expected, revision) = match reply {
         Reply::Read { revision, .. } => (Ok(()), Some(*revision)),
         Reply::Denied(error) => (Err(*error), None),
         _ => return Ok(()),
     };
-    let since = if *consistency == Consistency::Linearizable { *committed } else { 0 };
     let mut views = oracle.permissions().in_views(since, revision);
     if views.any(|permissions| permissions.check_read(caller, query) == expected) {
         return Ok(());

@@ -41,6 +41,11 @@ impl Leases {
         self.forgotten + self.runs.len()
     }
 
+    /// Forgets the promises of a cluster that has ended.
+    pub fn begin_epoch(&mut self) {
+        self.forgotten += std::mem::take(&mut self.runs).len();
+    }
+
     /// A client that sent a request at `sent` was promised this time to live.
     pub fn promised(
         &mut self,

@@ -3,17 +3,22 @@
 //! While users count, a client logs in as one of them, and then asks as that user until its login
 //! does not count any more. Sometimes it asks as nobody, or as a user that a certificate names.
 //! While users do not count, everybody is nobody. A request may be on its way when that changes.
+//! Every kind of caller sometimes asks for a change that needs the role root.
 
 use std::collections::BTreeMap;
 
 use synod_database::auth::{AuthChange, AuthError, Caller, ROOT};
-use synod_database::{Command, Reply};
-use synod_machine::RequestId;
+use synod_database::{Alarm, AlarmKind, Command, ListedMember, MemberChange, MembershipAction, Reply};
+use synod_machine::{NodeId, RequestId};
 use synod_sim::Stream;
 
 use super::guarded_reads::Readers;
+use super::operator;
 use super::permissions::Permissions;
 use super::users::USERS;
+
+/// One in this many requests needs the role root.
+const ADMINISTRATION_BETWEEN: u64 = 20;
 
 /// The logins of all clients, by their index.
 #[derive(Default)]
@@ -56,12 +61,40 @@ impl Logins {
                 Some((name, revision)) => Caller::User { name: name.clone(), revision: *revision },
                 None => {
                     self.set(client, Caller::Nobody);
+                    let user = if draw.below(8) == 0 { ROOT } else { user };
                     return Some(log_in(client, user, permissions.revision));
                 }
             },
         };
         self.set(client, caller);
         None
+    }
+
+    /// Sometimes draws a change that needs the role root, for a cluster with these `founders`. It
+    /// does no harm if it is made.
+    pub fn administer(
+        &self,
+        client: usize,
+        founders: &BTreeMap<NodeId, ListedMember>,
+        member: NodeId,
+        draw: &mut Stream,
+    ) -> Option<Command> {
+        if !self.has_users || draw.below(ADMINISTRATION_BETWEEN) > 0 {
+            return None;
+        }
+        // An alarm of member 0 outlasts every change of the members.
+        let alarm = Alarm { member: NodeId(0), kind: *draw.pick(&[AlarmKind::NoSpace, AlarmKind::Corrupt]) };
+        let change = match draw.below(6) {
+            0 => AuthChange::Alarm(MemberChange::Raise(alarm)),
+            1 => AuthChange::Alarm(MemberChange::Lower(alarm)),
+            2 => AuthChange::AddRole("spare".to_owned()),
+            3 => AuthChange::DeleteRole("spare".to_owned()),
+            _ => {
+                let urls = vec![format!("http://{member}:{}", draw.between(2_380, 2_389))];
+                operator::change(founders, MembershipAction::Update(member, urls))
+            }
+        };
+        Some(Command::Auth(self.caller(client), change))
     }
 
     fn set(&mut self, client: usize, caller: Caller) {

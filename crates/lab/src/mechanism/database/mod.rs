@@ -18,23 +18,33 @@
 //!   at once;
 //! - replicas hold the same at the same applied index, after restarts and installed snapshots too;
 //! - a change is made, and a read answered, exactly if its user may do so at that place in the log;
+//!   that includes changes of members and alarms, and no login survives a restore;
+//! - a node never answers with older keys or users than it has shown and had in its own log;
+//! - a member on an empty disk or an older copy takes no part, and no other member is refused;
+//! - a forced new cluster has all that its member had, and a restored one all of its backup;
 //! - what is written to the log and sent on the wire reads back as it was;
 //! - when the faults are over: every survivor answers a write and a read, all replicas become
 //!   equal, all watches catch up, all leases that nobody renews end, within the bound of the plan.
 //!
-//! In half of the worlds of five nodes an operator adds, promotes and removes members meanwhile. In
-//! a quarter of all worlds an administrator changes users, roles and permissions.
+//! In half of the worlds of five or seven nodes an operator adds, promotes and removes members. In
+//! a quarter of all worlds an administrator changes users, roles and permissions. Nearly half have
+//! incidents: members lose data and are replaced in turn, a member is lost while removals arrive at
+//! new leaders, or a new cluster is forced or restored beside the old members.
 //!
 //! # What is left out
-//! A removed member's process does not end. A wiped disk never comes back under the same name,
-//! since a voter that forgets its vote is not a fault that Raft survives. Permissions
-//! of watches are not checked: the server does that before the database gets them.
+//! A loss of data that no peer has witnessed, since nobody can notice it. The work of the server
+//! alone: the expiry of tokens, and the permissions of watches. The checksums of the engine on
+//! disk, for which one hash stands in.
 
 mod about;
+mod administration;
 mod answers;
+mod checks;
 mod clients;
 mod disk;
+mod driver;
 mod guarded_reads;
+mod incidents;
 mod leases;
 mod logins;
 mod model;
@@ -45,7 +55,9 @@ pub mod planted;
 mod recovery;
 mod replicas;
 mod run_config;
+mod scenario;
 mod subject;
+mod timers;
 mod users;
 mod watchers;
 mod workload;
@@ -58,6 +70,7 @@ use synod_sim::{Delay, Plan, Swarm, Tolerance};
 use crate::client_history::ClientHistory;
 use crate::entry::{About, Mechanism, Settings};
 use planted::Planted;
+use scenario::Scenario;
 
 pub use disk::WalFormat;
 pub use run_config::{Load, Mix, RunConfig};
@@ -70,6 +83,9 @@ pub const DRIFT_PPM_BOUND: u32 = 500;
 const LENGTH: &str = "length";
 /// The longest first phase that a hunt draws.
 const USUAL_LENGTH_MAX: Duration = Duration::from_secs(20);
+
+/// In a world without incidents, one disk may be lost for good.
+const TOLERANCE: Tolerance = Tolerance { wipes_max: 0, lost_max: 1 };
 
 /// The catalogue entry.
 pub struct DatabaseEntry;
@@ -98,7 +114,9 @@ impl DatabaseEntry {
         if let Some(bug) = bug {
             (bug.setting)(&mut config);
         }
-        Database::new(plan, config)
+        let mut database = Database::new(plan, config);
+        database.driver.flaw = bug.and_then(Planted::driver_flaw);
+        database
     }
 }
 
@@ -141,11 +159,11 @@ impl Mechanism for DatabaseEntry {
         };
         Swarm {
             needs: synod_database::Node::NEEDS,
-            nodes: settings.sizes(&[1, 3, 3, 3, 3, 3, 5, 5, 5]),
+            nodes: settings.sizes(&[1, 3, 3, 3, 3, 3, 5, 5, 5, 7]),
             safety,
             faults_max,
             heal: Duration::from_secs(60),
-            tolerance: Tolerance { wipes_max: 0, lost_max: 1 },
+            tolerance: TOLERANCE,
             drift_ppm_bound: DRIFT_PPM_BOUND,
             ..usual
         }
@@ -154,6 +172,10 @@ impl Mechanism for DatabaseEntry {
     fn shape(&self, plan: &mut Plan, settings: &Settings) {
         if let Some(length) = length_of(settings) {
             plan.records_max = scaled(plan.records_max, length);
+        }
+        // Known bugs choose their own scenario, and incidents are a kind of wipe to `--faults`.
+        if length_of(settings).is_none() && settings.weakness().is_none() && settings.keeps("wipe") {
+            Scenario::drawn(plan).impose(plan);
         }
         if operator::changes_members(plan) {
             // A group of three does not survive two.
@@ -169,6 +191,8 @@ impl Mechanism for DatabaseEntry {
 
     fn stage(&self, plan: &mut Plan, settings: &Settings) {
         plan.safety = settings.duration(LENGTH);
+        // A story has no incidents.
+        plan.tolerance = TOLERANCE;
     }
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Database {

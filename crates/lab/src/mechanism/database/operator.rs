@@ -1,13 +1,15 @@
 //! [`Operator`]: adds, promotes and removes members while clients work and nodes fail.
 //!
-//! Half of the worlds with at least five nodes have one. Some of their nodes found the group, and
-//! the others are up without being members. The operator makes one change after the other, and
-//! repeats each until it was made, as people do. Three voters always stay, so the one node that a
-//! plan may lose for good leaves a majority.
+//! In half of the worlds with at least five nodes it has a list of changes from the beginning. Some
+//! of their nodes found the group, and the others wait to be added. Three voters always stay, so
+//! the one node that a plan may lose for good leaves a majority. [Incidents](super::incidents) give
+//! it further changes. It makes one after the other, as root, and repeats each until it was made,
+//! as people do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use synod_database::auth::{AuthChange, Caller, ROOT};
 use synod_database::{
     Attributes, Command, ListedMember, MembershipAction, MembershipChange, MembershipRefusal, Node, Observed,
     Reply, raft,
@@ -15,61 +17,85 @@ use synod_database::{
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
 
+use super::scenario::Scenario;
 use super::workload::LANE;
 
 /// The least number of voters.
-const VOTERS_MIN: u64 = 3;
+pub const VOTERS_MIN: u64 = 3;
 /// The least number of nodes of a world whose members change.
 const NODES_MIN: u64 = 5;
 /// How long the operator waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How often a change is refused before the operator gives up. Going on to the next one could leave
 /// too few voters.
-const REFUSALS_MAX: u32 = 20;
+const REFUSALS_MAX: u32 = 40;
 
 /// Changes the members of the group.
 pub struct Operator {
-    founders: BTreeMap<NodeId, ListedMember>,
-    /// The members, as far as the operator knows.
+    /// The members with which the cluster began.
+    pub founders: BTreeMap<NodeId, ListedMember>,
+    /// The members that can be asked, as far as the operator knows, the oldest first.
     pub members: Vec<NodeId>,
-    /// What is left to do, the next one last.
-    tasks: Vec<Command>,
+    /// What is left to do.
+    tasks: VecDeque<Task>,
     waiting: Option<(RequestId, Duration)>,
     refusals: u32,
+    /// The nodes whose addition was asked for.
+    asked_to_add: BTreeSet<NodeId>,
     /// The number of changes made.
     pub changes: u64,
 }
 
-/// Whether the members change in the run of a plan.
+enum Task {
+    Publish(NodeId),
+    Change(MembershipAction),
+    /// A change that is asked for only once.
+    Attempt(MembershipAction),
+}
+
+/// Whether the operator of a plan has a list of changes from the beginning.
 pub fn changes_members(plan: &Plan) -> bool {
-    plan.nodes >= NODES_MIN && plan.workload.is_multiple_of(2)
+    let has_incidents = matches!(Scenario::of(plan), Scenario::Replacement | Scenario::LostMember);
+    plan.nodes >= NODES_MIN && plan.workload.is_multiple_of(2) && !has_incidents
 }
 
 impl Operator {
     /// The operator of a plan. In a world whose members do not change, it has nothing to do.
     pub fn new(plan: &Plan) -> Self {
         let mut draw = Stream::named(plan.workload, "members");
-        let founders = match changes_members(plan) {
-            true => draw.between(VOTERS_MIN, plan.nodes),
-            false => plan.nodes,
+        let scenario = Scenario::of(plan);
+        let founders = match scenario {
+            _ if changes_members(plan) => draw.between(VOTERS_MIN, plan.nodes),
+            Scenario::Replacement => VOTERS_MIN,
+            Scenario::ForcedNewCluster if plan.nodes > VOTERS_MIN => plan.nodes - 1,
+            _ => plan.nodes,
         };
         let mut operator = Operator {
             founders: (1..=founders).map(|id| (NodeId(id), listed(NodeId(id), false))).collect(),
             members: (1..=founders).map(NodeId).collect(),
-            tasks: Vec::new(),
+            tasks: VecDeque::new(),
             waiting: None,
             refusals: 0,
+            asked_to_add: BTreeSet::new(),
             changes: 0,
         };
+        if changes_members(plan) || scenario != Scenario::Ordinary {
+            operator.tasks.extend(operator.members.iter().copied().map(Task::Publish));
+        }
         if changes_members(plan) {
-            operator.tasks = operator.draw_tasks(plan.nodes, &mut draw);
+            operator.draw_tasks(plan.nodes, &mut draw);
         }
         operator
     }
 
-    /// Whether the members change in this run.
+    /// Whether anything is left to do.
     pub fn has_work(&self) -> bool {
         !self.tasks.is_empty()
+    }
+
+    /// Whether the addition of a node may be in some log.
+    pub fn has_asked_to_add(&self, node: NodeId) -> bool {
+        self.asked_to_add.contains(&node)
     }
 
     /// The configuration of consensus at the beginning.
@@ -78,82 +104,110 @@ impl Operator {
     }
 
     /// Adds every node that is no member yet, and removes members while enough are left.
-    fn draw_tasks(&self, nodes: u64, draw: &mut Stream) -> Vec<Command> {
+    fn draw_tasks(&mut self, nodes: u64, draw: &mut Stream) {
         let mut members = self.members.clone();
-        let mut tasks: Vec<Command> = members.iter().map(|id| publish(*id)).collect();
         let mut outside = (members.len() as u64 + 1..=nodes).map(NodeId);
         loop {
             let joins = outside.next();
             if let Some(id) = joins {
-                let is_learner = draw.below(2) == 0;
-                tasks.push(self.change(MembershipAction::Add(id, listed(id, is_learner))));
-                tasks.push(publish(id));
-                if is_learner {
-                    tasks.push(self.change(MembershipAction::Promote(id)));
-                }
+                self.add(id, draw.below(2) == 0);
                 members.push(id);
             }
             let may_leave = members.len() as u64 > VOTERS_MIN;
             if may_leave && (joins.is_none() || draw.below(3) > 0) {
                 let leaves = members.remove(draw.below(members.len() as u64) as usize);
-                tasks.push(self.change(MembershipAction::Remove(leaves)));
+                self.tasks.push_back(Task::Change(MembershipAction::Remove(leaves)));
             } else if joins.is_none() {
-                tasks.reverse();
-                return tasks;
+                return;
             }
         }
     }
 
-    fn change(&self, action: MembershipAction) -> Command {
-        let founders = self.founders.clone();
-        Command::Membership(MembershipChange { founders, observed: Observed::default(), action })
+    /// Adds a voter, which may be a learner first.
+    pub fn add(&mut self, id: NodeId, is_learner: bool) {
+        self.tasks
+            .extend([Task::Change(MembershipAction::Add(id, listed(id, is_learner))), Task::Publish(id)]);
+        if is_learner {
+            self.tasks.push_back(Task::Change(MembershipAction::Promote(id)));
+        }
+    }
+
+    /// Removes a member, and asks it nothing any more.
+    pub fn remove(&mut self, id: NodeId) {
+        self.members.retain(|member| *member != id);
+        self.tasks.push_back(Task::Change(MembershipAction::Remove(id)));
+    }
+
+    /// Asks for a change once, whatever comes of it.
+    pub fn ask_once(&mut self, action: MembershipAction) {
+        self.tasks.push_back(Task::Attempt(action));
+    }
+
+    /// Turns to a new cluster of which these `members` run. A restored one has its own `founders`.
+    pub fn begin_anew(&mut self, members: Vec<NodeId>, founders: Option<&raft::Configuration>) {
+        (self.waiting, self.refusals) = (None, 0);
+        self.tasks.clear();
+        match founders {
+            Some(founders) => self.founders = founders.members().map(|id| (id, listed(id, false))).collect(),
+            None => self.tasks.extend(members.iter().copied().map(Task::Publish)),
+        }
+        self.members = members;
     }
 
     /// Asks for the next change, unless an answer is still expected. Returns the pause until the
-    /// next call; `None` if everything is done.
-    pub fn act(&mut self, clients: &mut Clients<Node>) -> Option<Duration> {
+    /// next call.
+    pub fn act(&mut self, clients: &mut Clients<Node>) -> Duration {
         let now = clients.now().since_start();
-        let task = self.tasks.last()?;
-        if self.waiting.is_none_or(|(_, since)| now > since + PATIENCE) {
-            let node = *clients.draw.pick(&self.members);
-            self.waiting = Some((clients.send(LANE, node, task.clone()), now));
+        if self.waiting.take_if(|(_, since)| now > *since + PATIENCE).is_some() {
+            self.tasks.pop_front_if(|task| matches!(task, Task::Attempt(_)));
         }
-        Some(Duration::from_millis(clients.draw.between(20, 400)))
+        if let Some(task) = self.tasks.front().filter(|_| self.waiting.is_none()) {
+            let command = match task {
+                Task::Publish(id) => publish(*id),
+                Task::Change(action) | Task::Attempt(action) => {
+                    Command::Auth(Caller::certified(ROOT), change(&self.founders, action.clone()))
+                }
+            };
+            if let Task::Change(MembershipAction::Add(id, _)) = task {
+                self.asked_to_add.insert(*id);
+            }
+            let node = *clients.draw.pick(&self.members);
+            self.waiting = Some((clients.send(LANE, node, command), now));
+        }
+        Duration::from_millis(clients.draw.between(10, 200))
     }
 
-    /// Takes an answer, if it is to the operator. Any other answer than a refusal of the change
-    /// itself leaves its outcome unknown, and it is asked for again.
-    pub fn answered(&mut self, id: RequestId, reply: &Reply) -> bool {
-        if self.waiting.is_none_or(|(waiting, _)| waiting != id) {
-            return false;
-        }
+    /// Whether an answer is to the operator.
+    pub fn awaits(&self, id: RequestId) -> bool {
+        self.waiting.is_some_and(|(waiting, _)| waiting == id)
+    }
+
+    /// Takes the answer that it waited for. Any other answer than a refusal of the change itself
+    /// leaves its outcome unknown, and it is asked for again.
+    pub fn answered(&mut self, reply: &Reply) {
         self.waiting = None;
-        let is_done = match reply {
-            Reply::Completed | Reply::Membership(Ok(())) => true,
+        match reply {
+            Reply::Completed | Reply::Membership(Ok(())) => self.done(),
             // An earlier question had its effect.
             Reply::Membership(Err(
                 MembershipRefusal::IdExists
                 | MembershipRefusal::UnknownMember
                 | MembershipRefusal::NotLearner,
-            )) => true,
+            )) => self.done(),
+            _ if matches!(self.tasks.front(), Some(Task::Attempt(_))) => drop(self.tasks.pop_front()),
             Reply::Membership(Err(_)) => {
                 self.refusals += 1;
                 if self.refusals > REFUSALS_MAX {
                     self.tasks.clear();
                 }
-                false
             }
-            _ => false,
-        };
-        if is_done {
-            self.refusals = 0;
-            self.done();
+            _ => {}
         }
-        true
     }
 
     fn done(&mut self) {
-        let Some(Command::Membership(MembershipChange { action, .. })) = self.tasks.pop() else { return };
+        self.refusals = 0;
+        let Some(Task::Change(action) | Task::Attempt(action)) = self.tasks.pop_front() else { return };
         self.changes += 1;
         match action {
             MembershipAction::Add(id, _) => self.members.push(id),
@@ -163,7 +217,17 @@ impl Operator {
     }
 }
 
-fn listed(id: NodeId, is_learner: bool) -> ListedMember {
+/// A change of the members of a cluster with these `founders`.
+pub fn change(founders: &BTreeMap<NodeId, ListedMember>, action: MembershipAction) -> AuthChange {
+    AuthChange::Membership(MembershipChange {
+        founders: founders.clone(),
+        observed: Observed::default(),
+        action,
+    })
+}
+
+/// A node as an entry of the list of members.
+pub fn listed(id: NodeId, is_learner: bool) -> ListedMember {
     ListedMember { peer_urls: vec![format!("http://{id}:2380")], is_learner }
 }
 

@@ -29,8 +29,9 @@ use synod_storage::mvcc::{
     View,
 };
 
+use super::administration::Administration;
 use super::model;
-use super::permissions::PermissionHistory;
+use super::permissions::{PermissionHistory, Permissions};
 
 /// Deletions of at least this many keys are carried out in steps. The number is small, so that this
 /// happens often.
@@ -48,6 +49,8 @@ pub struct Oracle {
     /// Requests whose clients were told that they had no effect.
     declined: BTreeSet<RequestId>,
     permissions: PermissionHistory,
+    /// Alarms and changes of members.
+    pub administration: Administration,
     /// The revision of the users and roles at each login.
     logins: BTreeMap<RequestId, u64>,
     history: StoreHistory,
@@ -105,6 +108,7 @@ impl Default for Oracle {
             answers: BTreeMap::new(),
             declined: BTreeSet::new(),
             permissions: PermissionHistory::default(),
+            administration: Administration::default(),
             logins: BTreeMap::new(),
             history: StoreHistory::new(Vec::new()),
             events: Vec::new(),
@@ -207,6 +211,14 @@ impl Oracle {
         self.horizon = horizon;
     }
 
+    /// The cluster was restored at the last entry. Its users have the revision `restored`, and the
+    /// original had come to the permissions `last`.
+    pub fn restore(&mut self, restored: u64, last: &Permissions) {
+        self.sessions.clear();
+        self.administration = Administration::default();
+        self.permissions.restore(self.applied, self.store.revision(), restored, last);
+    }
+
     /// Whether a change will never take effect, because the node that proposed it has withdrawn it.
     pub fn is_over(&self, node: NodeId, id: RequestId) -> bool {
         // Ids of a node increase, so this also holds for the floor after a later start.
@@ -299,6 +311,7 @@ impl Oracle {
 
     fn change_users(&mut self, id: RequestId, caller: &Caller, change: &AuthChange) -> Reply {
         let reply = self.permissions.change(self.applied, self.store.revision(), caller, change);
+        self.administration.change(self.applied, change, reply == Reply::Completed);
         if reply == Reply::Completed && matches!(change, AuthChange::Login { .. }) {
             self.logins.insert(id, self.permissions.newest().revision);
         }

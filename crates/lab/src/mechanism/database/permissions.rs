@@ -121,6 +121,7 @@ impl Permissions {
         }
         let next = self.revision + 1;
         match change {
+            AuthChange::Membership(_) | AuthChange::Alarm(_) => return Ok(()),
             AuthChange::Enable => {
                 let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
                 self.enabled = root.roles.contains(ROOT);
@@ -275,6 +276,14 @@ impl PermissionHistory {
             self.changes.push(Changed { entry, revision, permissions });
         }
         Reply::Completed
+    }
+
+    /// The cluster was restored at an entry, and its users have the revision `restored` now. No
+    /// login of the original counts, which had come to the permissions `last`.
+    pub fn restore(&mut self, entry: u64, revision: Revision, restored: u64, last: &Permissions) {
+        let permissions =
+            Permissions { revision: restored, logins_since: last.revision + 1, ..self.newest().clone() };
+        self.changes.push(Changed { entry, revision, permissions });
     }
 
     /// The permissions in all views of the store that have at least the entries up to `since`, and

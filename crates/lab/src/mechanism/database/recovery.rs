@@ -9,6 +9,7 @@ use synod_sim::ClusterView;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
 use super::clients::ClientPool;
+use super::driver::Driver;
 use super::oracle::Oracle;
 use super::subject::Database;
 use super::watchers::Watchers;
@@ -17,9 +18,9 @@ use super::watchers::Watchers;
 pub struct Recovery {
     /// The members at the beginning.
     pub founders: raft::Configuration,
-    /// The nodes that are up.
+    /// The nodes that the world has restarted.
     pub up: Vec<NodeId>,
-    /// Those of them that are members.
+    /// Those of them that are running members of the present cluster.
     pub survivors: Vec<NodeId>,
     /// The time by which progress is required.
     pub ends: Duration,
@@ -43,11 +44,12 @@ impl Recovery {
     pub fn missing(
         &mut self,
         view: &ClusterView<'_, Database>,
+        driver: &Driver,
         pool: &ClientPool,
         oracle: &Oracle,
         watchers: &mut Watchers,
     ) -> Result<(), String> {
-        self.find_members(view, oracle)?;
+        self.find_members(view, driver, oracle)?;
         if !pool.probes_done(&self.survivors) {
             return Err("not every survivor has answered a write and a read".to_owned());
         }
@@ -67,16 +69,21 @@ impl Recovery {
     }
 
     /// Finds the members by the newest replicas. Consensus must have the same ones.
-    fn find_members(&mut self, view: &ClusterView<'_, Database>, oracle: &Oracle) -> Result<(), String> {
-        let replicas = self.up.iter().filter_map(|node| view.worker(*node)?.replicas.get(GroupId::default()));
+    fn find_members(
+        &mut self,
+        view: &ClusterView<'_, Database>,
+        driver: &Driver,
+        oracle: &Oracle,
+    ) -> Result<(), String> {
+        let up = || self.up.iter().copied().filter(|node| driver.is_current(*node));
+        let replicas = up().filter_map(|node| view.worker(node)?.replicas.get(GroupId::default()));
         let newest = replicas.max_by_key(|replica| replica.view().applied_index());
         if newest.is_none_or(|replica| replica.view().applied_index() < oracle.applied()) {
             return Err("no survivor has applied all entries".to_owned());
         }
         let list = newest.and_then(|replica| replica.member_list());
         let expected = list.map_or_else(|| self.founders.clone(), |list| list.configuration());
-        self.survivors =
-            self.up.iter().copied().filter(|node| expected.members().any(|member| member == *node)).collect();
+        self.survivors = up().filter(|node| expected.members().any(|member| member == *node)).collect();
         for node in &self.survivors {
             let shard = view.machine(*node).and_then(|machine| machine.shard(GroupId::default()));
             let found = shard.map(|shard| shard.raft().configuration());

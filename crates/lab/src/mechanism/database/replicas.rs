@@ -41,6 +41,11 @@ impl ReplicaComparison {
         self.hashes.retain(|applied, _| oracle.view(*applied).is_some());
     }
 
+    /// Forgets the hashes of a cluster that has ended.
+    pub fn begin_epoch(&mut self) {
+        self.hashes.clear();
+    }
+
     /// Compares a replica with the oracle.
     pub fn compare(
         &mut self,
@@ -59,6 +64,9 @@ impl ReplicaComparison {
         }
         let Some(truth) = oracle.view(applied) else { return Ok(()) };
         self.made += 1;
+        if let Err(difference) = oracle.administration.check(replica) {
+            return violation(format!("after entry {applied} {node} {difference}"));
+        }
         let whole = view.hash().expect("an engine in memory can be read");
         if self.hashes.get(&applied).is_some_and(|(_, known)| *known == whole) {
             // The first replica with this state was compared with the oracle.

@@ -3,7 +3,7 @@
 //!
 //! Limits are small on purpose: a store persists after twenty entries, a log keeps ten, a snapshot
 //! has chunks of a kilobyte. So what happens once a day in production happens several times a
-//! second here.
+//! second here. In some runs a store hardly ever persists, so that a crash sets it far back.
 
 use std::time::Duration;
 
@@ -87,6 +87,10 @@ impl Mix {
     }
 }
 
+/// In one of this many short runs, stores persist only when they are asked to.
+const LAZY_WORLDS_BETWEEN: u64 = 4;
+/// More entries than a short run has.
+pub(super) const NEVER: u64 = 100_000;
 /// From this length on, clients are active until the end of the run.
 const LONG: Duration = Duration::from_secs(60);
 /// The mean number of operations per second of all clients in a long run. It is low enough that no
@@ -110,6 +114,8 @@ impl RunConfig {
         let mut draw = Stream::named(plan.workload, "setting");
         let mut shard = draw_shard(plan, &mut draw);
         let persist_entries = *draw.pick(&[5, 20, 60, 200]);
+        let is_lazy = Stream::named(plan.workload, "lazy store").below(LAZY_WORLDS_BETWEEN) == 0;
+        let persist_entries = if is_lazy && plan.safety < LONG { NEVER } else { persist_entries };
         let compact_step_changes = *draw.pick(&[3, 20, 1_000]);
         let load = draw_load(&mut draw);
         // One chunk is sent at a time, which can take a slow worker a tenth of a second. So a

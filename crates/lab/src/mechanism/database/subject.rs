@@ -5,88 +5,68 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use synod_check::etcd::LeaseEnd;
 use synod_database::raft::{self, invariants};
 use synod_database::{
-    GroupId, Job, Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, Write, wire,
+    GroupId, Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, Write, wire,
 };
-use synod_machine::{Effect, NodeId, RequestId};
+use synod_machine::{NodeId, RequestId};
 use synod_sim::{
-    Boot, Clients, ClusterView, Crash, InputKind, LogFormat, Plan, RoleNames, Step, Stream, Subject,
-    Violation,
+    Boot, Clients, ClusterView, Crash, Intervention, LogFormat, Plan, RoleNames, SavedLog, Step, Stream,
+    Subject, Violation,
 };
 use synod_storage::kv::MemoryKv;
 
 use super::answers::judge_applied;
+use super::checks::NextHorizon;
 use super::clients::{ClientPool, NextTimer};
 use super::disk::WalFormat;
+use super::driver::Driver;
 use super::guarded_reads::GuardedReplicas;
+use super::incidents::Incidents;
 use super::leases::Leases;
-use super::model;
 use super::operator::Operator;
-use super::oracle::{Fact, Horizon, MARKED_KEYS_MIN, Oracle};
+use super::oracle::{MARKED_KEYS_MIN, Oracle};
 use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
+use super::scenario::Scenario;
 use super::users::Administrator;
 use super::watchers::Watchers;
 use crate::client_history::ClientHistory;
 
-const GROUP: GroupId = GroupId(0);
+/// The group that has all keys.
+pub(super) const GROUP: GroupId = GroupId(0);
 
-/// How often a client at least checks whether its connection is broken.
-const WAIT_MAX: Duration = Duration::from_millis(100);
-/// How often recovery is checked for its time limit.
-const RECOVERY_CHECK_EVERY: Duration = Duration::from_millis(500);
 /// How long before the end of the world's own time limit recovery counts as failed. This gives a
 /// better sentence.
-const BEFORE_THE_END: Duration = Duration::from_secs(2);
-/// At least this many operations are kept, and at most twice as many. Runs of most hunts have
-/// fewer.
-const OPERATIONS_REMEMBERED: u64 = 10_000;
-/// One in this many messages is encoded and decoded as a check.
-const MESSAGES_BETWEEN: u64 = 37;
-
-/// The kinds of client timers, in the upper bits of a token.
-mod token {
-    pub const THINK: u64 = 0;
-    pub const TIMEOUT: u64 = 1;
-    pub const STREAM: u64 = 2;
-    pub const RECOVERY: u64 = 3;
-    pub const OPERATOR: u64 = 4;
-    pub const ADMINISTRATOR: u64 = 5;
-
-    /// The token for number `index` in its round.
-    pub fn of(kind: u64, index: usize, round: u32) -> u64 {
-        kind << 56 | (index as u64) << 32 | u64::from(round)
-    }
-}
+pub(super) const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// Several database nodes and their clients.
 pub struct Database {
-    config: RunConfig,
-    heal: Duration,
-    operator: Operator,
-    administrator: Administrator,
-    consensus: invariants::History,
-    oracle: Oracle,
-    comparison: ReplicaComparison,
-    pool: ClientPool,
-    watchers: Watchers,
-    leases: Leases,
+    pub(super) config: RunConfig,
+    pub(super) heal: Duration,
+    pub(super) driver: Driver,
+    /// Whether the timer of drivers and incidents has fired.
+    pub(super) is_tick_due: bool,
+    incidents: Incidents,
+    pub(super) operator: Operator,
+    pub(super) administrator: Administrator,
+    pub(super) consensus: invariants::History,
+    pub(super) oracle: Oracle,
+    /// All committed entries, if a new cluster will go on with some of them.
+    pub(super) log: Option<Vec<raft::Entry>>,
+    /// The number of entries that the present cluster has taken over from another.
+    pub(super) inherited: u64,
+    pub(super) comparison: ReplicaComparison,
+    pub(super) pool: ClientPool,
+    pub(super) watchers: Watchers,
+    pub(super) leases: Leases,
     lives: BTreeMap<NodeId, u64>,
-    recovery: Option<Recovery>,
-    messages: u64,
-    next_horizon: NextHorizon,
+    pub(super) recovery: Option<Recovery>,
+    pub(super) messages: u64,
+    pub(super) next_horizon: NextHorizon,
     /// The number of operations at the last mark.
-    marked_at: u64,
-}
-
-/// A point in the run that will become the [`Horizon`].
-#[derive(Clone, Copy, Default)]
-struct NextHorizon {
-    at: Duration,
-    horizon: Horizon,
+    pub(super) marked_at: u64,
 }
 
 impl Database {
@@ -101,7 +81,13 @@ impl Database {
         }
         let mut pool = ClientPool::new(&config.load, config.judges_at_once, operator.members.clone());
         pool.logins.has_users = config.has_users;
+        pool.founders.clone_from(&operator.founders);
         Database {
+            driver: Driver::new(plan, operator.bootstrap()),
+            is_tick_due: false,
+            inherited: 0,
+            incidents: Incidents::new(plan, operator.members.len()),
+            log: Scenario::of(plan).ends_cluster().then(Vec::new),
             heal: plan.heal,
             consensus: invariants::History::default(),
             oracle: Oracle::default(),
@@ -131,92 +117,34 @@ impl Database {
         self.client_history()
     }
 
-    fn act(&mut self, index: usize, clients: &mut Clients<Node>) {
-        let draining = self.recovery.is_some();
-        let timer = self.pool.act(index, &self.config.load, draining, &self.oracle, clients);
-        self.grant(index, timer, clients);
-    }
-
-    fn grant(&self, index: usize, timer: NextTimer, clients: &mut Clients<Node>) {
-        match timer {
-            NextTimer::Think(pause, round) => clients.after(pause, token::of(token::THINK, index, round)),
-            NextTimer::Wait(round) => {
-                let pause = self.config.load.patience.min(WAIT_MAX);
-                clients.after(pause, token::of(token::TIMEOUT, index, round));
-            }
-            NextTimer::Nothing => {}
+    fn replica_config(&self, me: NodeId) -> ReplicaConfig {
+        ReplicaConfig {
+            persist_entries: self.config.persist_entries,
+            compact_step_changes: self.config.compact_step_changes,
+            chunk_bytes: self.config.chunk_bytes,
+            marked_keys_min: MARKED_KEYS_MIN,
+            flaws: self.config.flaws,
+            ..ReplicaConfig::new(me, GROUP, self.driver.founders())
         }
     }
 
-    fn targets(&self) -> Vec<NodeId> {
-        match &self.recovery {
-            Some(recovery) => recovery.survivors.clone(),
-            None => self.operator.members.clone(),
-        }
+    /// Makes the node and the worker of a replica.
+    fn start(&mut self, replica: Replica<MemoryKv>) -> (Node, GuardedReplicas) {
+        let me = replica.node();
+        let shard = replica.boot().unwrap_or_else(|error| panic!("expected {me}'s leases, found: {error}"));
+        let life = self.lives.entry(me).or_default();
+        *life += 1;
+        self.pool.node_started(me, *life);
+        let mut node = Node::new(NodeConfig { me, groups: vec![(GROUP, self.config.shard.clone(), shard)] });
+        node.remember(GROUP, replica.remembered());
+        let replicas = Replicas::new([(GROUP, replica)]);
+        (node, GuardedReplicas::new(replicas, self.pool.logins.readers.clone()))
     }
 
-    /// Passes committed entries to the oracle, and checks what follows from them.
-    fn committed(&mut self, step: &Step<'_, Node>, entries: &[raft::Entry]) -> Result<(), Violation> {
-        let now = step.time.since_start();
-        self.forget(now)?;
-        let known = self.oracle.history().changes.len();
-        let facts = self.oracle.feed(step.node, entries)?;
-        let changes = &self.oracle.history().changes[known..];
-        changes.iter().for_each(|change| self.pool.windows.changed(change.clone()));
-        for fact in facts {
-            match fact {
-                Fact::Decided(id) => self.pool.decided(id, now, &self.oracle)?,
-                Fact::Ended { lease, revision, revoked } => {
-                    self.leases.ended(step.node, lease, LeaseEnd { at: now, revision, revoked })?;
-                    if let Some(revision) = revision.filter(|_| !revoked) {
-                        self.pool.lease_expired(lease, revision, now)?;
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Forgets what is so old that clients hardly ever ask for it.
-    fn forget(&mut self, now: Duration) -> Result<(), Violation> {
-        let asked = self.pool.known.operations;
-        if asked < self.marked_at + OPERATIONS_REMEMBERED {
-            return Ok(());
-        }
-        self.marked_at = asked;
-        let request = self.pool.newest_request();
-        let newest = NextHorizon { at: now, horizon: Horizon { revision: self.oracle.revision(), request } };
-        let NextHorizon { at, horizon } = std::mem::replace(&mut self.next_horizon, newest);
-        self.leases.judge_all(&self.oracle)?;
-        self.leases.forget(model::number(horizon.revision), at);
-        self.oracle.forget(horizon);
-        self.pool.forget(horizon, now, &self.oracle);
-        self.comparison.forget(&self.oracle);
-        Ok(())
-    }
-
-    /// Checks that messages are unchanged after encoding and decoding.
-    fn check_wire(&mut self, node: NodeId, message: &Message) -> Result<(), Violation> {
-        self.messages += 1;
-        if !self.messages.is_multiple_of(MESSAGES_BETWEEN) {
-            return Ok(());
-        }
-        let mut bytes = BytesMut::new();
-        wire::encode_message(message, &mut bytes);
-        match wire::decode_message(bytes.freeze()) {
-            Some(decoded) if decoded == *message => Ok(()),
-            decoded => {
-                let sentence = format!("{message:?} is read back as {decoded:?}");
-                Err(Violation::new("messages survive the wire", [node], sentence))
-            }
-        }
-    }
-
-    fn compare(&mut self, view: &ClusterView<'_, Self>, node: NodeId) -> Result<(), Violation> {
-        match view.worker(node) {
-            Some(worker) => self.comparison.compare(&self.oracle, node, &worker.replicas),
-            None => Ok(()),
-        }
+    /// Tells the clients the members that the operator knows.
+    fn follow_operator(&mut self) {
+        self.pool.members.clone_from(&self.operator.members);
+        self.pool.founders.clone_from(&self.operator.founders);
     }
 }
 
@@ -230,25 +158,57 @@ impl Subject for Database {
 
     fn boot(&mut self, boot: Boot<MemoryKv>) -> (Node, GuardedReplicas) {
         let me = boot.node;
-        let config = &self.config;
-        let config = ReplicaConfig {
-            persist_entries: config.persist_entries,
-            compact_step_changes: config.compact_step_changes,
-            chunk_bytes: config.chunk_bytes,
-            marked_keys_min: MARKED_KEYS_MIN,
-            flaws: config.flaws,
-            ..ReplicaConfig::new(me, GROUP, self.operator.bootstrap())
-        };
-        let replica = Replica::open(config, boot.persisted.unwrap_or_default())
-            .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
-        let shard = replica.boot().unwrap_or_else(|error| panic!("expected {me}'s leases, found: {error}"));
-        let life = self.lives.entry(me).or_default();
-        *life += 1;
-        self.pool.node_started(me, *life);
-        let mut node = Node::new(NodeConfig { me, groups: vec![(GROUP, self.config.shard.clone(), shard)] });
-        node.remember(GROUP, replica.remembered());
-        let replicas = Replicas::new([(GROUP, replica)]);
-        (node, GuardedReplicas::new(replicas, self.pool.logins.readers.clone()))
+        let replica = Replica::open(self.replica_config(me), boot.persisted.unwrap_or_default());
+        self.start(replica.unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}")))
+    }
+
+    fn open(
+        &mut self,
+        boot: Boot<MemoryKv>,
+        log: &mut SavedLog<Write>,
+    ) -> Result<(Node, GuardedReplicas), String> {
+        let replica =
+            self.driver.open(self.replica_config(boot.node), boot.persisted.unwrap_or_default(), log)?;
+        Ok(self.start(replica))
+    }
+
+    fn connects(
+        &mut self,
+        view: &ClusterView<'_, Self>,
+        from: NodeId,
+        to: NodeId,
+        is_reachable: bool,
+    ) -> bool {
+        self.driver.connects(view, from, to, is_reachable)
+    }
+
+    fn accepts(&self, from: NodeId, to: NodeId) -> bool {
+        self.driver.accepts(from, to)
+    }
+
+    fn holds(&self, node: NodeId, id: RequestId) -> bool {
+        self.driver.holds(node, id)
+    }
+
+    fn intervene(
+        &mut self,
+        view: &ClusterView<'_, Self>,
+        clients: &mut Clients<Node>,
+    ) -> Result<Option<Intervention>, Violation> {
+        let is_tick_due = std::mem::take(&mut self.is_tick_due);
+        if is_tick_due {
+            self.driver.tick(view);
+        }
+        if is_tick_due || self.driver.laggard.is_some() {
+            if self.recovery.is_none()
+                && self.incidents.act(view, &mut self.driver, &mut self.operator, clients)
+            {
+                self.begin_epoch(clients)?;
+            }
+            self.driver.laggard = None;
+            self.follow_operator();
+        }
+        self.driver.intervene(clients)
     }
 
     fn crash_worker(
@@ -258,6 +218,7 @@ impl Subject for Database {
         crash: Crash,
         draw: &mut Stream,
     ) -> MemoryKv {
+        self.driver.crashed(node);
         self.watchers.node_gone(node);
         self.pool.node_gone(node);
         let replica = worker.replicas.into_inner().remove(&GROUP).expect("every node has the group");
@@ -266,6 +227,7 @@ impl Subject for Database {
         // After a kill, the operating system may keep everything that the process wrote.
         let keep = match crash {
             Crash::Kill if draw.below(2) == 0 => pending,
+            _ if draw.below(3) == 0 => 0,
             _ => draw.between(0, pending),
         };
         engine.crash(keep as usize);
@@ -288,20 +250,7 @@ impl Subject for Database {
     }
 
     fn begin(&mut self, clients: &mut Clients<Node>) {
-        for index in 0..self.pool.len() {
-            let pause = Duration::from_millis(clients.draw.between(1, 500));
-            clients.after(pause, token::of(token::THINK, index, 0));
-        }
-        for index in 0..self.watchers.len() {
-            let pause = Duration::from_millis(clients.draw.between(1, 3_000));
-            clients.after(pause, token::of(token::STREAM, index, 0));
-        }
-        if self.operator.has_work() {
-            clients.after(Duration::from_millis(200), token::of(token::OPERATOR, 0, 0));
-        }
-        if self.administrator.has_work() {
-            clients.after(Duration::from_millis(50), token::of(token::ADMINISTRATOR, 0, 0));
-        }
+        self.start_timers(clients);
     }
 
     fn on_reply(
@@ -314,8 +263,15 @@ impl Subject for Database {
         if let Reply::Watch(output) = &reply {
             return self.watchers.output(from, id, output, &self.oracle);
         }
-        if self.operator.answered(id, &reply) {
-            self.pool.members.clone_from(&self.operator.members);
+        if self.driver.takes_reply(from, id) {
+            return Ok(());
+        }
+        if self.operator.awaits(id) {
+            if matches!(reply, Reply::Membership(_) | Reply::Denied(_)) {
+                judge_applied(from, id, &reply, &self.oracle)?;
+            }
+            self.operator.answered(&reply);
+            self.follow_operator();
             return Ok(());
         }
         if self.administrator.awaits(id) {
@@ -337,80 +293,13 @@ impl Subject for Database {
     }
 
     fn on_timer(&mut self, token: u64, clients: &mut Clients<Node>) -> Result<(), Violation> {
-        let (kind, index, round) = (token >> 56, (token >> 32 & 0xff_ffff) as usize, token as u32);
-        match kind {
-            token::THINK => {
-                if self.pool.round(index) == round {
-                    self.act(index, clients);
-                }
-            }
-            token::TIMEOUT => {
-                let patience = self.config.load.patience;
-                let timer = self.pool.check_timeout(index, round, patience, &self.oracle, clients)?;
-                self.grant(index, timer, clients);
-            }
-            token::STREAM => {
-                let targets = self.targets();
-                let next = self.watchers.tick(index, &self.oracle, &targets, clients);
-                clients.after(next, token);
-            }
-            token::OPERATOR => {
-                if self.recovery.is_none()
-                    && let Some(pause) = self.operator.act(clients)
-                {
-                    clients.after(pause, token);
-                }
-            }
-            token::ADMINISTRATOR => {
-                if self.recovery.is_none()
-                    && let Some(pause) = self.administrator.act(&self.operator.members, clients)
-                {
-                    clients.after(pause, token);
-                }
-            }
-            _ => {
-                if let Some(recovery) = &self.recovery
-                    && clients.now().since_start() >= recovery.ends
-                {
-                    let sentence = format!(
-                        "all faults ended {:?} ago, and {}",
-                        self.heal - BEFORE_THE_END,
-                        recovery.obstacle
-                    );
-                    return Err(Violation::new("liveness", recovery.survivors.clone(), sentence));
-                }
-                clients.after(RECOVERY_CHECK_EVERY, token);
-            }
-        }
-        Ok(())
+        self.fire(token, clients)
     }
 
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
-        let node = step.node;
-        let machine = view.machine(node).expect("a node that steps is up");
-        let raft = machine.shard(GROUP).expect("every node has the group").raft();
-        match step.given {
-            InputKind::Start => {
-                self.consensus.restarted(node);
-                self.compare(view, node)?;
-            }
-            InputKind::Command(id) => self.pool.request_received(node, id),
-            InputKind::Done if self.comparison.due(node) => self.compare(view, node)?,
-            _ => {}
-        }
-        self.consensus.observe(raft).map_err(|sentence| {
-            let (property, sentence) = sentence.split_once(": ").unwrap_or(("consensus", &sentence));
-            Violation::new(property, [node], sentence)
-        })?;
-        for effect in step.effects {
-            match effect {
-                Effect::Work(Job::Apply { entries, .. }) => self.committed(step, entries)?,
-                Effect::Send { message, .. } => self.check_wire(node, message)?,
-                Effect::Note { name: "raft.snapshot_installed", .. } => self.compare(view, node)?,
-                _ => {}
-            }
-        }
-        Ok(())
+        let replica = view.worker(step.node).and_then(|worker| worker.replicas.get(GROUP));
+        self.driver.stepped(replica.expect("a node that steps is up"), step);
+        if self.driver.is_in_epoch(step.node) { self.check_step(view, step) } else { Ok(()) }
     }
 
     fn heal(
@@ -422,24 +311,26 @@ impl Subject for Database {
         let now = clients.now().since_start();
         let ends = now + self.heal.saturating_sub(BEFORE_THE_END);
         let obstacle = "nothing was looked at".to_owned();
+        let current: Vec<NodeId> =
+            survivors.iter().copied().filter(|node| self.driver.is_current(*node)).collect();
         self.recovery = Some(Recovery {
             founders: self.operator.bootstrap(),
             up: survivors.to_vec(),
-            survivors: survivors.to_vec(),
+            survivors: current.clone(),
             ends,
             obstacle,
         });
-        for node in survivors {
-            let index = self.pool.add_probes(*node, probes(*node));
+        for node in current {
+            let index = self.pool.add_probes(node, probes(node));
             self.act(index, clients);
         }
-        clients.after(RECOVERY_CHECK_EVERY, token::of(token::RECOVERY, 0, 0));
+        Database::await_recovery(clients);
         Ok(())
     }
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, _: &[NodeId]) -> bool {
         let Some(recovery) = &mut self.recovery else { return true };
-        match recovery.missing(view, &self.pool, &self.oracle, &mut self.watchers) {
+        match recovery.missing(view, &self.driver, &self.pool, &self.oracle, &mut self.watchers) {
             Ok(()) => true,
             Err(obstacle) => {
                 recovery.obstacle = obstacle;
@@ -450,7 +341,9 @@ impl Subject for Database {
 
     fn check_end(&mut self, view: &ClusterView<'_, Self>) -> Result<(), Violation> {
         for node in view.nodes() {
-            self.compare(view, node)?;
+            if self.driver.is_current(node) {
+                self.compare(view, node)?;
+            }
         }
         self.leases.judge_all(&self.oracle)?;
         self.pool.judge_remaining(view.now().since_start())
@@ -459,7 +352,7 @@ impl Subject for Database {
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         let revisions = u64::try_from(self.oracle.revision()).unwrap_or(0);
         let judged = self.pool.windows.counts();
-        vec![
+        let mut counts = vec![
             ("client.operations", self.pool.known.operations),
             ("client.answers judged", self.pool.answers),
             ("client.abandoned", self.pool.abandoned),
@@ -478,7 +371,9 @@ impl Subject for Database {
             ("members.changes", self.operator.changes),
             ("users.changes", self.administrator.changes),
             ("users.requests denied", self.pool.logins.denied),
-        ]
+        ];
+        counts.extend(self.driver.counts.clone());
+        counts
     }
 
     fn message_bytes(&self, message: &Message) -> usize {

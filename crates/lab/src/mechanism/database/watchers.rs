@@ -91,6 +91,12 @@ impl Watchers {
         }
     }
 
+    /// Replaces all streams: the revisions that they wait for mean nothing in a new cluster.
+    pub fn begin_epoch(&mut self, load: &Load, draw: &mut Stream) {
+        self.by_id.clear();
+        self.streams.fill_with(|| draw_stream(load, self.keys, draw));
+    }
+
     /// The number of streams.
     pub fn len(&self) -> usize {
         self.streams.len()

@@ -1,17 +1,16 @@
 //! The known bugs, with the workloads and faults of their hunts.
 
-use std::time::Duration;
-
-use synod_machine::NodeId;
-use synod_sim::{Delay, Fault, FaultKind, NetworkShape, Plan, Script, Stream, Swarm};
+use synod_sim::{Delay, FaultKind};
 
 use super::Planted;
+use super::focus::{
+    busy_readers, contested, installing, isolated, leased_reads, ms, only, quiet, repeat_fault, replicated,
+};
+use crate::mechanism::database::answers::PROGRESS;
+use crate::mechanism::database::driver::{ADMISSION, DriverFlaw};
 use crate::mechanism::database::guarded_reads::AUTHORIZATION;
-use crate::mechanism::database::{Mix, RunConfig};
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::mechanism::database::run_config::NEVER;
+use crate::mechanism::database::scenario::Scenario;
 
 /// Every known bug.
 pub const BUGS: &[Planted] = &[
@@ -246,79 +245,80 @@ pub const BUGS: &[Planted] = &[
         plan: quiet,
         setting: |setting| setting.flaws.removed_voter_counts = true,
     },
+    Planted {
+        name: "peers-from-replayed-lists",
+        sentence: "A member that joins takes its peers from the old lists that it replays, and cuts off its leader.",
+        breaks: &["liveness"],
+        space: |space| space.nodes = vec![7],
+        plan: |plan| only(plan, Scenario::Replacement),
+        setting: |setting| {
+            // The whole log stays, and arrives in many pieces.
+            setting.persist_entries = NEVER;
+            setting.shard.raft.append_bytes_max = 500;
+            setting.load.mix.upkeep = 0;
+        },
+    },
+    Planted {
+        name: "start-from-store-alone",
+        sentence: "After a crash a member answers from its store, whose keys and users are far behind its log.",
+        breaks: &[PROGRESS, AUTHORIZATION],
+        space: replicated,
+        plan: |plan| repeat_fault(plan, ms(800), ms(300), FaultKind::Crash),
+        setting: |setting| {
+            setting.persist_entries = NEVER;
+            setting.load.mix.local_read = 30;
+        },
+    },
+    Planted {
+        name: "older-copy-admitted",
+        sentence: "A member on an empty disk or an older copy of its directory passes for the original.",
+        breaks: &["durability of entries", "durability of votes", "no panic"],
+        space: replicated,
+        plan: |plan| only(plan, Scenario::Replacement),
+        setting: |_| {},
+    },
+    Planted {
+        name: "restore-keeps-cluster-id",
+        sentence: "A restored cluster passes for the original, so one old member ends the restored ones.",
+        breaks: &[ADMISSION],
+        space: replicated,
+        plan: |plan| only(plan, Scenario::Restore),
+        setting: |_| {},
+    },
+    Planted {
+        name: "silence-counts-as-absence",
+        sentence: "A new leader takes members that it has not heard yet for absent, and removes one that the majority needs.",
+        breaks: &["liveness"],
+        space: replicated,
+        plan: |plan| only(plan, Scenario::LostMember),
+        setting: |setting| setting.flaws.silence_counts_as_absence = true,
+    },
+    Planted {
+        name: "restore-keeps-logins",
+        sentence: "Tokens of the original count in a cluster that is restored from its backup.",
+        breaks: &[AUTHORIZATION],
+        space: replicated,
+        plan: |plan| only(plan, Scenario::Restore),
+        setting: |setting| setting.has_users = true,
+    },
+    Planted {
+        name: "damaged-store-opened",
+        sentence: "A store that has lost a table is opened, and has old values without a sign.",
+        breaks: &["replicas are equal at equal applied index", "linearizability"],
+        space: replicated,
+        plan: |plan| only(plan, Scenario::Replacement),
+        setting: |_| {},
+    },
+];
+
+/// The bugs that are switched on in the driver.
+pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
+    ("peers-from-replayed-lists", DriverFlaw::PeersFromReplayedLists),
+    ("start-from-store-alone", DriverFlaw::StartsFromStoreAlone),
+    ("older-copy-admitted", DriverFlaw::AdmitsAnyDirectory),
+    ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),
+    ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
+    ("damaged-store-opened", DriverFlaw::OpensDamagedStore),
 ];
 
 const WATCHES: &str = "watchers see every event once, in order, without a gap";
-
-/// Three nodes, which are enough to disagree.
-fn replicated(space: &mut Swarm) {
-    space.nodes = vec![3];
-}
-
-/// Repeats one kind of fault at random nodes.
-fn repeat_fault(plan: &mut Plan, between: Duration, lasts: Duration, what: impl Fn(NodeId) -> FaultKind) {
-    let mut draw = Stream::named(plan.seed, "focus");
-    let mut at = draw.duration(Duration::ZERO, between * 2);
-    while at < plan.safety {
-        let lasts = Some(draw.duration(lasts / 4, lasts * 2));
-        plan.faults.faults.push(Fault { at, what: what(NodeId(draw.between(1, plan.nodes))), lasts });
-        at += draw.duration(between / 4, between * 2);
-    }
-    plan.faults.faults.sort_by_key(|fault| fault.at);
-}
-
-/// A partition that isolates one node.
-fn isolated(nodes: u64) -> impl Fn(NodeId) -> FaultKind {
-    move |node| {
-        let others = (1..=nodes).map(NodeId).filter(|other| *other != node).collect();
-        FaultKind::Partition(vec![vec![node], others])
-    }
-}
-
-/// Removes all other faults, and makes the world fast and the run long.
-fn quiet(plan: &mut Plan) {
-    plan.faults = Script::default();
-    plan.network = NetworkShape::default();
-    plan.disk.sync = Delay::micros(50, 300);
-    (plan.work, plan.client) = (Delay::micros(5, 50), Delay::micros(50, 500));
-    plan.safety = Duration::from_secs(15);
-}
-
-/// Makes elections fast and frequent, and entries go out one at a time, so that logs differ.
-fn contested(setting: &mut RunConfig) {
-    let raft = &mut setting.shard.raft;
-    (raft.pre_vote, raft.quiesce, raft.lease_drift_ppm) = (false, false, None);
-    (raft.election_least, raft.election_most) = (ms(150), ms(300));
-    (raft.heartbeat, raft.heartbeat_at_rest) = (ms(40), None);
-    raft.suspicion = None;
-    raft.append_bytes_max = 1;
-    setting.load.think = ms(10);
-}
-
-/// Makes clients write and read all the time, at all nodes.
-fn busy_readers(setting: &mut RunConfig) {
-    let load = &mut setting.load;
-    (load.clients, load.keys, load.batch_max) = (8, 4, 1);
-    // So short that no client waits long at an isolated node.
-    (load.think, load.patience) = (ms(10), ms(100));
-    load.mix = Mix { put: 30, read: 50, delete: 0, local_read: 0, lease: 0, ..load.mix };
-}
-
-/// Enables lease reads, which are safe up to this drift.
-fn leased_reads(setting: &mut RunConfig, drift_ppm: u32) {
-    let raft = &mut setting.shard.raft;
-    (raft.check_quorum, raft.quiesce) = (true, false);
-    raft.lease_drift_ppm = Some(drift_ppm);
-    (raft.election_least, raft.election_most) = (ms(600), ms(700));
-    (raft.heartbeat, raft.heartbeat_at_rest) = (ms(50), None);
-    raft.suspicion = None;
-    busy_readers(setting);
-}
-
-/// Makes logs so short that a node that was down for a moment needs a snapshot.
-fn installing(setting: &mut RunConfig) {
-    let raft = &mut setting.shard.raft;
-    (raft.retained_entries_max, raft.retained_bytes_max, raft.catch_up_bytes_max) = (0, 1_000, 0);
-    setting.persist_entries = 5;
-    setting.load.think = ms(10);
-}

@@ -7,9 +7,11 @@
 use synod_sim::{Plan, Run, Swarm};
 
 use super::RunConfig;
+use super::driver::DriverFlaw;
 use crate::entry::{Origin, Weakness};
 
 mod catalogue;
+mod focus;
 
 pub use catalogue::BUGS;
 
@@ -38,6 +40,11 @@ impl Planted {
 }
 
 impl Planted {
+    /// The switch in the driver, if the bug is there.
+    pub(super) fn driver_flaw(&self) -> Option<DriverFlaw> {
+        catalogue::DRIVER_FLAWS.iter().find(|(name, _)| *name == self.name).map(|(_, flaw)| *flaw)
+    }
+
     /// The bug as a weakness of the catalogue. Its `setting` is looked up by name.
     const fn weakness(&self) -> Weakness {
         Weakness {

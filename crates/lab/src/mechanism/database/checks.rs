@@ -1,0 +1,189 @@
+//! The checks after each step, and their new beginning when another cluster replaces the first.
+//!
+//! A forced or restored cluster breaks with the history of its original on purpose. So the checks
+//! of the original end there. A new oracle is given the entries that the new cluster must have, and
+//! members of the original that run on are not observed any more.
+
+use std::time::Duration;
+
+use bytes::BytesMut;
+use synod_check::etcd::LeaseEnd;
+use synod_database::raft::{self, invariants};
+use synod_database::{Job, Message, Node, Shard, wire};
+use synod_machine::{Effect, NodeId};
+use synod_sim::{Clients, ClusterView, InputKind, Step, Violation};
+
+use super::driver::Inheritance;
+use super::model;
+use super::oracle::{Fact, Horizon};
+use super::subject::{Database, GROUP};
+
+/// The operations that clients may add in a new cluster.
+const OPERATIONS_OF_NEW_CLUSTER: u64 = 1_000;
+/// At least this many operations are kept, and at most twice as many. Runs of most hunts have
+/// fewer.
+const OPERATIONS_REMEMBERED: u64 = 10_000;
+/// One in this many messages is encoded and decoded as a check.
+const MESSAGES_BETWEEN: u64 = 37;
+
+/// A point in the run that will become the [`Horizon`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct NextHorizon {
+    at: Duration,
+    horizon: Horizon,
+}
+
+impl Database {
+    /// Checks a step of a node of the present cluster.
+    pub(super) fn check_step(
+        &mut self,
+        view: &ClusterView<'_, Self>,
+        step: &Step<'_, Node>,
+    ) -> Result<(), Violation> {
+        let (node, now) = (step.node, step.time.since_start());
+        let shard = view.machine(node).and_then(|machine| machine.shard(GROUP)).expect("it has stepped");
+        match step.given {
+            InputKind::Start => {
+                if let Some(inheritance) = self.driver.take_inheritance() {
+                    self.inherit(node, now, inheritance)?;
+                }
+                self.consensus.restarted(node);
+                self.compare(view, node)?;
+            }
+            InputKind::Command(id) => self.pool.request_received(node, id),
+            InputKind::Done if self.comparison.due(node) => self.compare(view, node)?,
+            _ => {}
+        }
+        self.check_consensus(shard, step)?;
+        for effect in step.effects {
+            match effect {
+                Effect::Work(Job::Apply { entries, .. }) => self.committed(node, now, entries)?,
+                Effect::Send { message, .. } => self.check_wire(node, message)?,
+                Effect::Note { name: "raft.snapshot_installed", .. } => self.compare(view, node)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn check_consensus(&mut self, shard: &Shard, step: &Step<'_, Node>) -> Result<(), Violation> {
+        let (node, raft) = (step.node, shard.raft());
+        if self.driver.has_lost_data(node) {
+            self.pool.applied.remove(&node);
+            // Its broken promises do no harm until a member talks to it.
+            if !matches!(step.given, InputKind::Receive(from) if self.operator.members.contains(&from)) {
+                return Ok(());
+            }
+        } else {
+            // An entry that a majority has can be applied before this node's own disk has it.
+            let applied = self.pool.applied.entry(node).or_default();
+            *applied = shard.applied().min(raft.durable_index()).0.max(*applied);
+        }
+        let Err(sentence) = self.consensus.observe(raft) else { return Ok(()) };
+        match sentence.split_once(": ").unwrap_or(("consensus", &sentence)) {
+            // A member that joins a forced cluster replays entries whose majority is gone.
+            ("durability", _) if raft.commit().0 <= self.inherited => Ok(()),
+            (property, sentence) => Err(Violation::new(property, [node], sentence)),
+        }
+    }
+
+    /// Ends the checks of the first cluster, and turns the clients to the new one.
+    pub(super) fn begin_epoch(&mut self, clients: &mut Clients<Node>) -> Result<(), Violation> {
+        self.leases.judge_all(&self.oracle)?;
+        self.pool.judge_remaining(clients.now().since_start())?;
+        self.pool.begin_epoch();
+        self.leases.begin_epoch();
+        self.comparison.begin_epoch();
+        self.consensus = invariants::History::default();
+        let load = &mut self.config.load;
+        self.watchers.begin_epoch(load, &mut clients.draw);
+        load.operations_max = self.pool.known.operations + OPERATIONS_OF_NEW_CLUSTER;
+        // Clients would publish the ids of the original's directories.
+        load.mix.upkeep = 0;
+        self.start_clients(clients);
+        Ok(())
+    }
+
+    /// Makes the oracle of a new cluster, whose first member has started.
+    fn inherit(&mut self, node: NodeId, now: Duration, inheritance: Inheritance) -> Result<(), Violation> {
+        let mut entries = self.log.take().expect("the log is kept in a run whose cluster ends");
+        entries.truncate(inheritance.index.0 as usize);
+        entries.extend(inheritance.entries);
+        let original = std::mem::take(&mut self.oracle);
+        self.committed(node, now, &entries)?;
+        self.inherited = self.oracle.applied();
+        if let Some(revision) = inheritance.restored {
+            self.oracle.restore(revision, original.permissions().newest());
+        }
+        Ok(())
+    }
+
+    /// Passes committed entries to the oracle, and checks what follows from them.
+    fn committed(&mut self, node: NodeId, now: Duration, entries: &[raft::Entry]) -> Result<(), Violation> {
+        self.forget(now)?;
+        if let Some(log) = &mut self.log {
+            log.extend(entries.iter().filter(|entry| entry.index.0 > self.oracle.applied()).cloned());
+        }
+        let known = self.oracle.history().changes.len();
+        let facts = self.oracle.feed(node, entries)?;
+        if self.pool.keeps_history {
+            let changes = &self.oracle.history().changes[known..];
+            changes.iter().for_each(|change| self.pool.windows.changed(change.clone()));
+        }
+        for fact in facts {
+            match fact {
+                Fact::Decided(id) => self.pool.decided(id, now, &self.oracle)?,
+                Fact::Ended { lease, revision, revoked } => {
+                    self.leases.ended(node, lease, LeaseEnd { at: now, revision, revoked })?;
+                    if let Some(revision) = revision.filter(|_| !revoked) {
+                        self.pool.lease_expired(lease, revision, now)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets what is so old that clients hardly ever ask for it.
+    fn forget(&mut self, now: Duration) -> Result<(), Violation> {
+        let asked = self.pool.known.operations;
+        if asked < self.marked_at + OPERATIONS_REMEMBERED {
+            return Ok(());
+        }
+        self.marked_at = asked;
+        let request = self.pool.newest_request();
+        let newest = NextHorizon { at: now, horizon: Horizon { revision: self.oracle.revision(), request } };
+        let NextHorizon { at, horizon } = std::mem::replace(&mut self.next_horizon, newest);
+        self.leases.judge_all(&self.oracle)?;
+        self.leases.forget(model::number(horizon.revision), at);
+        self.oracle.forget(horizon);
+        self.pool.forget(horizon, now, &self.oracle);
+        self.comparison.forget(&self.oracle);
+        Ok(())
+    }
+
+    /// Checks that messages are unchanged after encoding and decoding.
+    fn check_wire(&mut self, node: NodeId, message: &Message) -> Result<(), Violation> {
+        self.messages += 1;
+        if !self.messages.is_multiple_of(MESSAGES_BETWEEN) {
+            return Ok(());
+        }
+        let mut bytes = BytesMut::new();
+        wire::encode_message(message, &mut bytes);
+        match wire::decode_message(bytes.freeze()) {
+            Some(decoded) if decoded == *message => Ok(()),
+            decoded => {
+                let sentence = format!("{message:?} is read back as {decoded:?}");
+                Err(Violation::new("messages survive the wire", [node], sentence))
+            }
+        }
+    }
+
+    /// Compares the replica of a node with the oracle, if it is up.
+    pub(super) fn compare(&mut self, view: &ClusterView<'_, Self>, node: NodeId) -> Result<(), Violation> {
+        match view.worker(node) {
+            Some(worker) => self.comparison.compare(&self.oracle, node, &worker.replicas),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Data directories: the files beside log and store, copies, damage, and restores from backups.
+
+use std::hash::{Hash, Hasher};
+
+use bytes::Bytes;
+use synod_database::Restoring;
+use synod_database::lives::{Lives, Sighting};
+use synod_database::peers::Roster;
+use synod_database::raft::{Configuration, EntryId, Index};
+use synod_machine::{Fingerprint, NodeId};
+use synod_sim::{ClusterView, Intervention};
+use synod_storage::kv::{
+    Batch, Direction, Entry, Kv, KvError, MemoryKv, MemorySnapshot, Reader, Space, Span,
+};
+use synod_storage::mvcc::{SnapshotCursor, Store, View};
+
+use super::Driver;
+use super::links::records;
+use crate::mechanism::database::Database;
+use crate::mechanism::database::operator::listed;
+
+const IN_MEMORY: &str = "an engine in memory does not fail";
+/// The id of the cluster that the founders make.
+const FIRST_CLUSTER: u64 = 1;
+
+/// The files of a data directory beside the log and the store.
+#[derive(Clone)]
+pub(super) struct Directory {
+    /// The id of its cluster; `None` until the node joins one.
+    pub cluster: Option<u64>,
+    pub lives: Lives,
+    pub roster: Roster,
+    /// The commit index that was noted last.
+    pub committed: EntryId,
+    /// The cluster that it truly belongs to. Only checks know this.
+    pub epoch: u32,
+    /// Whether it has replaced a newer directory of the same member. Only checks know this.
+    pub has_lost_data: bool,
+}
+
+impl Directory {
+    /// The first directory of a node. Its id is the node's, which is also published.
+    pub fn first(node: NodeId, founders: &Configuration) -> Directory {
+        let directory = Directory::founding(node.0, founders);
+        match founders.is_voter(node) {
+            true => directory,
+            false => Directory { cluster: None, roster: Roster::default(), ..directory },
+        }
+    }
+
+    /// An empty directory with this id, for a cluster that begins with these members.
+    pub fn founding(id: u64, founders: &Configuration) -> Directory {
+        let members = founders.members().map(|id| (id, listed(id, false).peer_urls));
+        Directory {
+            cluster: Some(FIRST_CLUSTER),
+            lives: Lives::new(id),
+            roster: Roster::new(Index(0), members.collect()),
+            committed: EntryId::default(),
+            epoch: 0,
+            has_lost_data: false,
+        }
+    }
+}
+
+/// A copy of the directory of a running member. The world has the copy of its log.
+pub struct DirectoryCopy {
+    pub(super) directory: Directory,
+    pub(super) engine: MemoryKv,
+    /// How far the member had come.
+    taken: Sighting,
+}
+
+impl Driver {
+    /// Copies the directory of a node whose store has this content.
+    pub fn copy(&mut self, view: &ClusterView<'_, Database>, node: NodeId, store: &Backup) -> DirectoryCopy {
+        self.interventions.push_back(Intervention::CopyLog(node));
+        let directory = self.directories[&node].clone();
+        DirectoryCopy {
+            taken: directory.lives.present(records(view, node)),
+            directory,
+            engine: store.engine(),
+        }
+    }
+
+    /// Whether a `witness` has seen a node come further than this copy of its directory.
+    pub fn has_seen_beyond(&self, witness: NodeId, node: NodeId, copy: &DirectoryCopy) -> bool {
+        let place = |sighting: &Sighting| (sighting.life.number, sighting.records);
+        self.directories[&witness]
+            .lives
+            .sightings()
+            .get(&node)
+            .is_some_and(|seen| place(seen) > place(&copy.taken))
+    }
+}
+
+/// The content of a store at one entry.
+#[derive(Clone)]
+pub struct Backup(pub View<MemorySnapshot>);
+
+impl Backup {
+    fn chunks(&self) -> impl Iterator<Item = Bytes> {
+        let chunk = |cursor: &SnapshotCursor| self.0.snapshot_chunk(cursor, 4_096).expect(IN_MEMORY);
+        let first = chunk(&SnapshotCursor::default());
+        std::iter::successors(Some(first), move |last| last.next.as_ref().map(chunk)).map(|chunk| chunk.bytes)
+    }
+
+    /// An engine with exactly this content.
+    fn engine(&self) -> MemoryKv {
+        let mut store = Store::open(MemoryKv::new()).expect(IN_MEMORY);
+        let mut installer = store.begin_install().expect(IN_MEMORY);
+        for chunk in self.chunks() {
+            installer.accept(&chunk).expect("the chunks are in order");
+        }
+        store.install(installer).expect("all chunks are there");
+        store.into_engine()
+    }
+
+    /// The engine of a member of a new cluster with this configuration.
+    pub(super) fn restore(&self, configuration: Configuration, keeps_logins: bool) -> MemoryKv {
+        let mut engine = MemoryKv::new();
+        let mut restoring = Restoring::begin(Borrowed(&mut engine)).expect(IN_MEMORY);
+        if keeps_logins {
+            restoring.keep_logins();
+        }
+        for chunk in self.chunks() {
+            restoring.accept(&chunk).expect("the chunks are in order");
+        }
+        restoring.finish(configuration).expect("the backup is of a replica that has applied entries");
+        engine
+    }
+}
+
+/// Gives keys the values that they have in an `older` engine, as the loss of a newer table does.
+pub(super) fn damage(engine: &mut MemoryKv, older: &MemoryKv) {
+    let mut batch = Batch::default();
+    for entry in older.scan(Space::Current, Span::ALL, Direction::Forward) {
+        let (key, value) = entry.expect(IN_MEMORY);
+        batch.push(Space::Current, key, Some(value));
+    }
+    engine.write(batch).and_then(|()| engine.persist()).expect(IN_MEMORY);
+}
+
+/// Stands in for the checksums and the list of tables of the engine on disk.
+pub(super) fn checksum(engine: &MemoryKv) -> u64 {
+    let mut hasher = Fingerprint::default();
+    for space in Space::ALL {
+        for entry in engine.scan(space, Span::ALL, Direction::Forward) {
+            entry.expect(IN_MEMORY).hash(&mut hasher);
+        }
+    }
+    hasher.finish()
+}
+
+/// An engine that outlives the [`Restoring`] that writes it, as one on a disk does.
+struct Borrowed<'e>(&'e mut MemoryKv);
+
+impl Reader for Borrowed<'_> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.0.get(space, key)
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Entry, KvError>> {
+        self.0.scan(space, span, direction)
+    }
+}
+
+impl Kv for Borrowed<'_> {
+    type Snapshot = MemorySnapshot;
+    type Staging = MemorySnapshot;
+
+    fn write(&mut self, batch: Batch) -> Result<(), KvError> {
+        self.0.write(batch)
+    }
+
+    fn snapshot(&self) -> MemorySnapshot {
+        self.0.snapshot()
+    }
+
+    fn persist(&mut self) -> Result<(), KvError> {
+        self.0.persist()
+    }
+
+    fn begin_persist(&mut self) -> Result<u64, KvError> {
+        self.0.begin_persist()
+    }
+
+    fn persisted(&mut self) -> Result<u64, KvError> {
+        self.0.persisted()
+    }
+
+    fn stage(&mut self) -> Result<MemorySnapshot, KvError> {
+        self.0.stage()
+    }
+
+    fn switch(&mut self, staged: MemorySnapshot) -> Result<(), KvError> {
+        self.0.switch(staged)
+    }
+
+    fn size_bytes(&self) -> u64 {
+        self.0.size_bytes()
+    }
+}

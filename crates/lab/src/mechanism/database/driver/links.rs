@@ -1,0 +1,139 @@
+//! Connections between drivers: which members are peers, and the handshake of two lives.
+//!
+//! A handshake takes no time. It is tried whenever a message or a link notice needs a connection.
+
+use std::time::Duration;
+
+use synod_database::lives::{Credentials, Estrangement};
+use synod_machine::NodeId;
+use synod_sim::{ClusterView, Intervention, Violation};
+
+use super::{Driver, DriverFlaw, NOTE_EVERY, Process};
+use crate::mechanism::database::Database;
+
+/// The property that the checks of lives raise no false alarm.
+pub const ADMISSION: &str = "only members that have lost data are refused";
+
+type View<'v> = ClusterView<'v, Database>;
+
+impl Driver {
+    /// Whether `to` has admitted `from` in its present life.
+    pub fn accepts(&self, from: NodeId, to: NodeId) -> bool {
+        self.processes.get(&to).is_some_and(|process| process.admitted.contains_key(&from))
+    }
+
+    /// Whether two nodes have a connection, or can make one now.
+    pub fn connects(&mut self, view: &View<'_>, from: NodeId, to: NodeId, is_reachable: bool) -> bool {
+        if !self.accepts(from, to) || !self.accepts(to, from) {
+            return is_reachable && self.shake_hands(view, from, to);
+        }
+        let now = view.now().since_start();
+        if is_reachable && self.processes[&to].admitted[&from] <= now {
+            self.process(to).admitted.insert(from, now + NOTE_EVERY);
+            let sighting = self.directories[&from].lives.present(records(view, from));
+            self.directory(to).lives.advance(from, sighting);
+        }
+        true
+    }
+
+    fn shake_hands(&mut self, view: &View<'_>, one: NodeId, other: NodeId) -> bool {
+        let directions = [(one, other), (other, one)];
+        let has_ended = self.retired.contains(&one) || self.retired.contains(&other);
+        if has_ended || !directions.iter().any(|(node, peer)| self.is_peer(*node, *peer)) {
+            return false;
+        }
+        directions.iter().for_each(|(node, peer)| self.introduce(*node, *peer));
+        if self.directories[&one].cluster != self.directories[&other].cluster {
+            return false;
+        }
+        for (node, peer) in directions {
+            let roster = self.processes[&peer].peers.roster();
+            if self.process(node).peers.learn(roster) {
+                self.count("peers.rosters learned");
+                self.laggard = Some(node);
+                self.update_links(node);
+            }
+        }
+        for (node, peer) in directions {
+            if self.ends_when_removed && self.processes[&peer].peers.removed().any(|id| id == node) {
+                self.count("peers.removed members ended");
+                self.retire(node);
+                return false;
+            }
+        }
+        if !directions.iter().all(|(node, peer)| self.is_peer(*node, *peer)) || !self.meet(view, one, other) {
+            return false;
+        }
+        for (node, peer) in directions {
+            self.process(node).admitted.insert(peer, Duration::ZERO);
+        }
+        true
+    }
+
+    /// A node that is no member yet joins the cluster of a member that expects it.
+    fn introduce(&mut self, node: NodeId, member: NodeId) {
+        if !self.has_joined(node) && self.is_current(member) && self.is_peer(member, node) {
+            let (cluster, epoch) = (self.directories[&member].cluster, self.epoch);
+            let directory = self.directory(node);
+            (directory.cluster, directory.epoch) = (cluster, epoch);
+        }
+    }
+
+    /// Has both check the other's credentials. A member that is refused ends.
+    fn meet(&mut self, view: &View<'_>, one: NodeId, other: NodeId) -> bool {
+        let shown = [self.credentials(view, other, one), self.credentials(view, one, other)];
+        let mut is_admitted = true;
+        for ((node, peer), theirs) in [(one, other), (other, one)].into_iter().zip(&shown) {
+            let published = self.processes[&node].peers.directory(peer);
+            let verdict = self.directory(node).lives.meet(peer, published, theirs);
+            if self.flaw == Some(DriverFlaw::AdmitsAnyDirectory) {
+                continue;
+            }
+            is_admitted &= verdict.is_ok();
+            if let Err(Estrangement::Own(mismatch)) = verdict {
+                if !self.has_lost_data(node) {
+                    let sentence = format!("{node} has all its data, and {peer} refuses it: {mismatch:?}");
+                    self.violation = Some(Violation::new(ADMISSION, [node, peer], sentence));
+                }
+                self.count("peers.members refused");
+                self.retire(node);
+            }
+        }
+        is_admitted
+    }
+
+    fn credentials(&self, view: &View<'_>, node: NodeId, peer: NodeId) -> Credentials {
+        let published = self.processes[&node].peers.directory(peer);
+        self.directories[&node].lives.credentials(peer, published, records(view, node))
+    }
+
+    /// Saves a node's roster, and closes its connections to nodes that are its peers no longer.
+    pub(super) fn update_links(&mut self, node: NodeId) {
+        let goes_by_list = self.flaw == Some(DriverFlaw::PeersFromReplayedLists);
+        let Process { peers, members, listed, admitted, .. } =
+            self.processes.get_mut(&node).expect("the node is up");
+        let directory = self.directories.get_mut(&node).expect("every node has a directory");
+        directory.roster = peers.roster();
+        directory.lives.forget(|peer| peers.is_former(peer));
+        let listed = listed.clone().filter(|listed| goes_by_list && !listed.contains(&node));
+        let now = listed.unwrap_or_else(|| peers.members().into_keys().collect());
+        if now != *members {
+            admitted.retain(|peer, _| now.contains(peer));
+            *members = now;
+            self.interventions.push_back(Intervention::Reconnect);
+        }
+    }
+
+    fn is_peer(&self, node: NodeId, peer: NodeId) -> bool {
+        self.processes[&node].members.contains(&peer)
+    }
+
+    fn process(&mut self, node: NodeId) -> &mut Process {
+        self.processes.get_mut(&node).expect("the node is up")
+    }
+}
+
+/// The number of durable records that a node's log was given.
+pub(super) fn records(view: &View<'_>, node: NodeId) -> u64 {
+    view.durable(node).map_or(0, |ticket| ticket.0)
+}

@@ -1,0 +1,185 @@
+//! The start of a node: from its directory to a replica that is as new as its log allows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_database::lives::Lives;
+use synod_database::peers::Peers;
+use synod_database::raft::{self, Configuration, Entry, EntryId, Index};
+use synod_database::{Replica, ReplicaConfig, Write};
+use synod_machine::NodeId;
+use synod_sim::SavedLog;
+use synod_storage::kv::MemoryKv;
+
+use super::directory::{Directory, checksum, damage};
+use super::{Backup, DirectoryCopy, Driver, DriverFlaw, Process};
+use crate::mechanism::database::operator::listed;
+
+/// The circumstances of a start.
+pub enum Start {
+    /// On the directory as the crash left it.
+    Ordinary,
+    /// On an empty disk, under the old name.
+    Wiped,
+    /// On an older copy of the directory.
+    Copied(DirectoryCopy),
+    /// With a store whose keys have gone back to their values in this copy.
+    Damaged(DirectoryCopy),
+    /// As the only member of a new cluster.
+    Forced,
+    /// On a directory that is made from a backup, for a new cluster with these members.
+    Restored(Backup, Configuration),
+}
+
+/// The part of the former cluster's history that a new cluster goes on with.
+pub struct Inheritance {
+    /// All committed entries up to this one.
+    pub index: Index,
+    /// The entries that follow in the log of a forced member.
+    pub entries: Vec<Entry>,
+    /// After a restore, the revision of the users.
+    pub restored: Option<u64>,
+}
+
+impl Driver {
+    /// The configuration with which the log begins.
+    pub fn founders(&self) -> Configuration {
+        self.founders.clone()
+    }
+
+    /// The history of a new cluster whose first member has just started.
+    pub fn take_inheritance(&mut self) -> Option<Inheritance> {
+        self.inheritance.take()
+    }
+
+    /// Opens a node's replica, and begins a life.
+    ///
+    /// # Errors
+    /// When the store is damaged.
+    pub fn open(
+        &mut self,
+        config: ReplicaConfig,
+        engine: MemoryKv,
+        log: &mut SavedLog<Write>,
+    ) -> Result<Replica<MemoryKv>, String> {
+        let me = config.me;
+        let start = self.starts.remove(&me).unwrap_or(Start::Ordinary);
+        let (is_forced, is_restored) = (matches!(start, Start::Forced), matches!(start, Start::Restored(..)));
+        let is_first = !self.directories.values().any(|directory| directory.epoch == self.epoch);
+        let engine = self.prepare(me, start, engine)?;
+        let mut replica = Replica::open(config, engine)
+            .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
+        let tag = self.draw.bits();
+        self.directory(me).lives.begin(tag, log.records());
+        if is_forced {
+            self.force(&replica, log);
+        }
+        if is_first && (is_forced || is_restored) {
+            let index = replica.point().index;
+            let restored = is_restored.then(|| replica.auth().version().revision);
+            self.inheritance =
+                Some(Inheritance { index, entries: entries_after(index, log.writes()), restored });
+        }
+        let is_behind = self.replay(&mut replica, log.writes());
+        let process = self.new_process(&replica, log.writes());
+        self.processes.insert(me, Process { is_behind, ..process });
+        self.update_links(me);
+        Ok(replica)
+    }
+
+    /// Makes the directory and the engine that a start finds.
+    fn prepare(&mut self, me: NodeId, start: Start, mut engine: MemoryKv) -> Result<MemoryKv, String> {
+        match start {
+            Start::Ordinary | Start::Forced => {}
+            Start::Wiped => {
+                self.count("start.on an empty disk");
+                let lives = Lives::new(self.draw.bits());
+                let directory = self.directory(me);
+                (directory.lives, directory.committed) = (lives, EntryId::default());
+                directory.has_lost_data = true;
+            }
+            Start::Copied(copy) => {
+                self.count("start.on an older copy");
+                *self.directory(me) = Directory { has_lost_data: true, ..copy.directory };
+                engine = copy.engine;
+            }
+            Start::Damaged(older) => {
+                let expected = checksum(&engine);
+                damage(&mut engine, &older.engine);
+                if checksum(&engine) != expected && self.flaw != Some(DriverFlaw::OpensDamagedStore) {
+                    self.count("start.on a damaged store");
+                    self.retired.insert(me);
+                    return Err("its store is damaged".to_owned());
+                }
+            }
+            Start::Restored(backup, members) => {
+                self.count("start.restored");
+                let mut directory = Directory::founding(self.draw.bits(), &members);
+                if self.flaw != Some(DriverFlaw::RestoreKeepsClusterId) {
+                    directory.cluster = directory.cluster.map(|id| id + u64::from(self.epoch));
+                }
+                *self.directory(me) = Directory { epoch: self.epoch, ..directory };
+                engine = backup.restore(members, self.flaw == Some(DriverFlaw::RestoreKeepsLogins));
+            }
+        }
+        Ok(engine)
+    }
+
+    /// Adds the entries that make a member the only one.
+    fn force(&mut self, replica: &Replica<MemoryKv>, log: &mut SavedLog<Write>) {
+        self.count("start.forced");
+        let me = replica.node();
+        let known = self.new_process(replica, log.writes()).peers.members().into_keys().chain([me]);
+        let (writes, last) = replica.force(log.writes(), known.map(|id| (id, listed(id, false))).collect());
+        writes.into_iter().for_each(|write| log.append(write));
+        let epoch = self.epoch;
+        let directory = self.directory(me);
+        (directory.committed, directory.epoch) = (last, epoch);
+    }
+
+    /// Brings a replica up to the noted commit index. Returns whether clients have to wait.
+    fn replay(&mut self, replica: &mut Replica<MemoryKv>, saved: &[Write]) -> bool {
+        if self.flaw == Some(DriverFlaw::StartsFromStoreAlone) {
+            return false;
+        }
+        let replayed = replica.replay(saved, self.directories[&replica.node()].committed);
+        *self.counts.entry("start.entries replayed").or_default() += replayed.entries as u64;
+        if replayed.may_be_behind {
+            self.count("start.clients wait for a leader");
+            self.readers.push(replica.node());
+        }
+        replayed.may_be_behind
+    }
+
+    fn new_process(&self, replica: &Replica<MemoryKv>, saved: &[Write]) -> Process {
+        let me = replica.node();
+        let mut process = Process {
+            peers: Peers::new(me, self.directories[&me].roster.clone(), saved),
+            members: BTreeSet::new(),
+            listed: None,
+            members_changed: 0,
+            admitted: BTreeMap::new(),
+            is_behind: false,
+            has_caught_up: false,
+        };
+        process.apply(replica);
+        process
+    }
+}
+
+/// The entries of a log after `index`. The oracle must not get them from the product.
+fn entries_after(index: Index, saved: &[Write]) -> Vec<Entry> {
+    let mut log = BTreeMap::new();
+    for write in saved {
+        match write {
+            Write::Raft { write: raft::Write::Append(entries), .. } => {
+                for entry in entries {
+                    log.split_off(&entry.index);
+                    log.insert(entry.index, entry.clone());
+                }
+            }
+            Write::Raft { write: raft::Write::Reset(_), .. } => log.clear(),
+            _ => {}
+        }
+    }
+    log.split_off(&index.next()).into_values().collect()
+}

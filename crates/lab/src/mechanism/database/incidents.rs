@@ -1,0 +1,240 @@
+//! [`Incidents`]: the mishaps of a [`Scenario`], and the operator's answers to them.
+//!
+//! Unlike the faults of a plan, they wait for the state of the cluster. A member loses data only
+//! while the others make a settled majority, and only after each of them has seen it later than its
+//! copy: nobody can notice a loss that no peer has witnessed.
+
+use std::time::Duration;
+
+use synod_database::raft::Configuration;
+use synod_database::{MembershipAction, Node, Replica};
+use synod_machine::NodeId;
+use synod_sim::{Clients, ClusterView, Plan, Stream};
+use synod_storage::kv::MemoryKv;
+
+use super::driver::{Backup, DirectoryCopy, Driver, Start};
+use super::operator::{Operator, VOTERS_MIN};
+use super::scenario::Scenario;
+use super::subject::{Database, GROUP};
+
+type View<'v> = ClusterView<'v, Database>;
+
+/// The incidents of a run.
+pub struct Incidents {
+    scenario: Scenario,
+    stage: Stage,
+    /// The next stage begins no earlier.
+    next_at: Duration,
+    /// The nodes that have not been members yet, the next one last.
+    spares: Vec<NodeId>,
+    draw: Stream,
+}
+
+/// How far an incident has come.
+enum Stage {
+    Calm,
+    /// The directory of this member was copied.
+    Copied(NodeId, Box<DirectoryCopy>),
+    /// This member runs without some of its data, until a peer refuses it.
+    Impostor(NodeId),
+    /// This member is lost, and the operator asks for so many more removals.
+    Lost(NodeId, u64),
+    BackedUp(Backup),
+    Over,
+}
+
+impl Incidents {
+    /// The incidents of a plan, whose cluster begins with this number of `founders`.
+    pub fn new(plan: &Plan, founders: usize) -> Self {
+        let mut draw = Stream::named(plan.workload, "incidents");
+        Incidents {
+            scenario: Scenario::of(plan),
+            stage: Stage::Calm,
+            next_at: draw.duration(Duration::from_millis(500), Duration::from_secs(4)),
+            spares: (founders as u64 + 1..=plan.nodes).rev().map(NodeId).collect(),
+            draw,
+        }
+    }
+
+    /// Goes on if the cluster is ready for it. Returns whether a new cluster has taken its place.
+    pub fn act(
+        &mut self,
+        view: &View<'_>,
+        driver: &mut Driver,
+        operator: &mut Operator,
+        clients: &mut Clients<Node>,
+    ) -> bool {
+        let now = view.now().since_start();
+        if now < self.next_at {
+            return false;
+        }
+        let stage = std::mem::replace(&mut self.stage, Stage::Over);
+        let was_over = matches!(stage, Stage::Over);
+        self.stage = match (self.scenario, stage) {
+            (Scenario::Replacement, Stage::Calm) => self.copy(view, driver, operator),
+            (Scenario::LostMember, Stage::Calm) => self.lose(driver, operator),
+            (Scenario::ForcedNewCluster, Stage::Calm) => self.force(view, driver, operator, clients),
+            (Scenario::Restore, Stage::Calm) => self.back_up(view, operator),
+            (_, Stage::Copied(node, copy)) => self.strike(node, copy, driver, operator),
+            (_, Stage::Impostor(node)) if driver.is_current(node) => Stage::Impostor(node),
+            (_, Stage::Impostor(node)) => self.replace(node, operator),
+            (_, Stage::Lost(node, left)) => self.remove_healthy(view, (node, left), driver, operator),
+            (_, Stage::BackedUp(backup)) => self.restore(&backup, driver, operator, clients),
+            (Scenario::Ordinary, Stage::Calm) | (_, Stage::Over) => Stage::Over,
+        };
+        self.scenario.ends_cluster() && !was_over && matches!(self.stage, Stage::Over)
+    }
+
+    /// Copies the directory of the oldest member, so that in the end no founder is left.
+    fn copy(&mut self, view: &View<'_>, driver: &mut Driver, operator: &Operator) -> Stage {
+        let members = Configuration::of(operator.members.iter().copied());
+        let is_settled = |node: &NodeId| {
+            let point = replica(view, *node).map(Replica::point);
+            point.is_some_and(|point| point.index.0 > 0 && point.configuration == members)
+        };
+        let are_enough = operator.members.len() as u64 >= VOTERS_MIN;
+        if operator.has_work() || !are_enough || !operator.members.iter().all(is_settled) {
+            return Stage::Calm;
+        }
+        let node = operator.members[0];
+        let store = Backup(replica(view, node).expect("a settled member is up").view());
+        Stage::Copied(node, Box::new(driver.copy(view, node, &store)))
+    }
+
+    fn strike(
+        &mut self,
+        node: NodeId,
+        copy: Box<DirectoryCopy>,
+        driver: &mut Driver,
+        operator: &mut Operator,
+    ) -> Stage {
+        let mut others = operator.members.iter().filter(|member| **member != node);
+        let is_witnessed = others.all(|witness| driver.has_seen_beyond(*witness, node, &copy));
+        if !is_witnessed || self.draw.below(4) == 0 {
+            // The member lives on for a while, sometimes in another life.
+            if self.draw.below(3) == 0 {
+                driver.restart(node, Start::Ordinary);
+            }
+            return Stage::Copied(node, copy);
+        }
+        match self.draw.below(6) {
+            0 => driver.restart(node, Start::Wiped),
+            1 | 2 => driver.restart(node, Start::Copied(*copy)),
+            3 => {
+                driver.restart(node, Start::Damaged(*copy));
+                return self.replace(node, operator);
+            }
+            // It is healthy, and may run on after its removal.
+            _ => return self.replace(node, operator),
+        }
+        Stage::Impostor(node)
+    }
+
+    fn replace(&mut self, node: NodeId, operator: &mut Operator) -> Stage {
+        operator.remove(node);
+        let Some(spare) = self.spares.pop() else { return Stage::Over };
+        operator.add(spare, self.draw.below(3) == 0);
+        Stage::Calm
+    }
+
+    fn lose(&mut self, driver: &mut Driver, operator: &mut Operator) -> Stage {
+        if operator.has_work() {
+            return Stage::Calm;
+        }
+        let node = operator.members.remove(self.draw.below(operator.members.len() as u64) as usize);
+        driver.retire(node);
+        driver.count("members.lost for good");
+        Stage::Lost(node, self.draw.between(2, 8))
+    }
+
+    /// Asks for the removal of a healthy member, mostly while a new leader has to be elected.
+    fn remove_healthy(
+        &mut self,
+        view: &View<'_>,
+        (lost, left): (NodeId, u64),
+        driver: &mut Driver,
+        operator: &mut Operator,
+    ) -> Stage {
+        if operator.has_work() {
+            return Stage::Lost(lost, left);
+        }
+        if left == 0 {
+            operator.remove(lost);
+            return Stage::Over;
+        }
+        let leads = |node: &NodeId| {
+            view.machine(*node).and_then(|machine| machine.shard(GROUP)?.leader()) == Some(*node)
+        };
+        if let Some(leader) = operator.members.iter().copied().find(leads)
+            && self.draw.below(4) > 0
+        {
+            driver.restart(leader, Start::Ordinary);
+        }
+        let healthy = *self.draw.pick(&operator.members);
+        operator.ask_once(MembershipAction::Remove(healthy));
+        Stage::Lost(lost, left - 1)
+    }
+
+    fn force(
+        &mut self,
+        view: &View<'_>,
+        driver: &mut Driver,
+        operator: &mut Operator,
+        clients: &mut Clients<Node>,
+    ) -> Stage {
+        // The hardest case is rare by chance: a member whose roster is ahead of its log.
+        if driver.laggard.is_none() && view.now().since_start() < self.next_at * 3 / 2 {
+            return Stage::Calm;
+        }
+        let survivor = driver.laggard.unwrap_or_else(|| *self.draw.pick(&operator.members));
+        if !driver.is_current(survivor) || !driver.has_joined(survivor) {
+            return Stage::Calm;
+        }
+        if self.draw.below(3) == 0 {
+            let others = view.nodes().filter(|node| *node != survivor && driver.has_joined(*node));
+            others.collect::<Vec<_>>().into_iter().for_each(|node| driver.retire(node));
+        }
+        driver.begin_epoch(survivor, clients);
+        driver.restart(survivor, Start::Forced);
+        operator.begin_anew(vec![survivor], None);
+        // A node that the former cluster may have been told to add has a used id.
+        let is_unused = |node: &&NodeId| !operator.has_asked_to_add(**node);
+        if let Some(spare) = self.spares.iter().find(is_unused) {
+            operator.add(*spare, self.draw.below(2) == 0);
+        }
+        Stage::Over
+    }
+
+    fn back_up(&mut self, view: &View<'_>, operator: &Operator) -> Stage {
+        let replica = replica(view, *self.draw.pick(&operator.members));
+        let Some(replica) = replica.filter(|replica| replica.point().index.0 > 0) else { return Stage::Calm };
+        self.next_at = view.now().since_start() + self.draw.duration(Duration::ZERO, Duration::from_secs(2));
+        Stage::BackedUp(Backup(replica.view()))
+    }
+
+    /// Restores a majority under the old names. The other members run on with their old data.
+    fn restore(
+        &mut self,
+        backup: &Backup,
+        driver: &mut Driver,
+        operator: &mut Operator,
+        clients: &mut Clients<Node>,
+    ) -> Stage {
+        let mut members = operator.members.clone();
+        members.retain(|node| driver.is_current(*node));
+        let configuration = Configuration::of(members.iter().copied());
+        self.draw.shuffle(&mut members);
+        members.truncate(members.len() / 2 + 1);
+        driver.begin_epoch(members[0], clients);
+        for node in &members {
+            driver.restart(*node, Start::Restored(backup.clone(), configuration.clone()));
+        }
+        operator.begin_anew(members, Some(&configuration));
+        Stage::Over
+    }
+}
+
+/// The replica of a node that is up.
+fn replica<'v>(view: &View<'v>, node: NodeId) -> Option<&'v Replica<MemoryKv>> {
+    view.worker(node)?.replicas.get(GROUP)
+}

@@ -1,0 +1,63 @@
+//! [`Scenario`]: the incidents of a run beside the faults of its plan.
+//!
+//! A cluster survives only so many losses for good. So a world with incidents loses no disk by its
+//! plan, and that is also how a plan says that it has them: its tolerance for lost nodes is 0.
+
+use std::time::Duration;
+
+use synod_sim::{FaultKind, Plan, Stream};
+
+/// The incidents of a run need this much time.
+const LENGTH_MIN: Duration = Duration::from_secs(8);
+
+/// The kind of a world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scenario {
+    /// No incidents.
+    Ordinary,
+    /// One member after the other loses data, and is replaced.
+    Replacement,
+    /// A member is lost, and the operator asks for the removal of healthy ones during elections.
+    LostMember,
+    /// One member is started as a new cluster.
+    ForcedNewCluster,
+    /// A majority is restored from a backup, and the other members run on.
+    Restore,
+}
+
+impl Scenario {
+    /// The scenario of a plan.
+    pub fn of(plan: &Plan) -> Scenario {
+        if plan.tolerance.lost_max == 0 { Scenario::drawn(plan) } else { Scenario::Ordinary }
+    }
+
+    /// The scenario that a hunt draws for a plan.
+    pub fn drawn(plan: &Plan) -> Scenario {
+        match Stream::named(plan.workload, "scenario").below(10) {
+            0 | 1 if plan.nodes >= 3 => Scenario::Replacement,
+            2 if plan.nodes >= 3 => Scenario::LostMember,
+            3 => Scenario::ForcedNewCluster,
+            4 => Scenario::Restore,
+            _ => Scenario::Ordinary,
+        }
+    }
+
+    /// Makes a plan one of this scenario, with another workload if necessary.
+    pub fn impose(self, plan: &mut Plan) {
+        if self == Scenario::Ordinary {
+            return;
+        }
+        assert!(plan.nodes >= 3 || self.ends_cluster(), "expected three nodes, found {}", plan.nodes);
+        while Scenario::drawn(plan) != self {
+            plan.workload = plan.workload.wrapping_add(1);
+        }
+        (plan.tolerance.lost_max, plan.leave_dead) = (0, 0);
+        plan.faults.faults.retain(|fault| !matches!(fault.what, FaultKind::Rot(_)));
+        plan.safety = plan.safety.max(LENGTH_MIN);
+    }
+
+    /// Whether another cluster takes the place of the first.
+    pub fn ends_cluster(self) -> bool {
+        matches!(self, Scenario::ForcedNewCluster | Scenario::Restore)
+    }
+}
