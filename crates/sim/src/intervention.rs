@@ -21,7 +21,8 @@ pub enum Intervention {
     Reconnect,
 }
 
-/// The log on which a node is restarted.
+/// The log on which a node is restarted. With another than its own, the messages that are on their
+/// way to it are lost: they may be of another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LogSource {

@@ -1,6 +1,6 @@
 //! Carries out the [interventions](Intervention) of the subject.
 
-use synod_machine::{Input, Machine, NodeId, RequestId};
+use synod_machine::{Input, Machine, NodeId, RequestId, SendId};
 
 use super::World;
 use crate::{ClusterView, Crash, Intervention, LogSource, Subject, Violation};
@@ -52,6 +52,9 @@ impl<S: Subject> World<S> {
             LogSource::Copy => "its disk is replaced by an older copy",
         };
         self.crash(index, Crash::Power, why)?;
+        if log != LogSource::Own {
+            self.nodes[index].first_message = SendId(self.sends);
+        }
         match log {
             LogSource::Own => {}
             LogSource::Empty => self.wipe(index),

@@ -56,6 +56,8 @@ pub(crate) struct Node<S: Subject> {
     pub lost: bool,
     /// The subject has ended it for good.
     pub retired: bool,
+    /// Earlier messages were sent before an intervention replaced its disk, and are lost.
+    pub first_message: SendId,
     /// Its log is corrupted, which the next start finds.
     pub rotten: bool,
     pub crash_at_sync: bool,
@@ -89,6 +91,7 @@ impl<S: Subject> Node<S> {
             wiped: false,
             lost: false,
             retired: false,
+            first_message: SendId(0),
             rotten: false,
             crash_at_sync: false,
             back_after: None,

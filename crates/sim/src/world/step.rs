@@ -158,7 +158,8 @@ impl<S: Subject> World<S> {
         if fate.is_none() && !self.nodes[index].up() {
             fate = Some(Fate::Dropped(Loss::ReceiverDown));
         }
-        if fate.is_none() && !self.subject.accepts(from, to) {
+        if fate.is_none() && (packet.id < self.nodes[index].first_message || !self.subject.accepts(from, to))
+        {
             fate = Some(Fate::Dropped(Loss::LinkDown));
         }
         let received = fate.is_none();

@@ -39,7 +39,7 @@ enum Stage {
     Impostor(NodeId),
     /// This member is lost, and the operator asks for so many more removals.
     Lost(NodeId, u64),
-    BackedUp(Backup),
+    BackedUp(Box<Backup>),
     Over,
 }
 
@@ -209,7 +209,7 @@ impl Incidents {
         let replica = replica(view, *self.draw.pick(&operator.members));
         let Some(replica) = replica.filter(|replica| replica.point().index.0 > 0) else { return Stage::Calm };
         self.next_at = view.now().since_start() + self.draw.duration(Duration::ZERO, Duration::from_secs(2));
-        Stage::BackedUp(Backup(replica.view()))
+        Stage::BackedUp(Box::new(Backup(replica.view())))
     }
 
     /// Restores a majority under the old names. The other members run on with their old data.

@@ -42,12 +42,12 @@ impl Scenario {
         }
     }
 
-    /// Makes a plan one of this scenario, with another workload if necessary.
+    /// Makes a plan one of this scenario, with another workload if necessary. A plan with too few
+    /// nodes for it stays as it is.
     pub fn impose(self, plan: &mut Plan) {
-        if self == Scenario::Ordinary {
+        if self == Scenario::Ordinary || (plan.nodes < 3 && !self.ends_cluster()) {
             return;
         }
-        assert!(plan.nodes >= 3 || self.ends_cluster(), "expected three nodes, found {}", plan.nodes);
         while Scenario::drawn(plan) != self {
             plan.workload = plan.workload.wrapping_add(1);
         }
