@@ -137,6 +137,8 @@ impl Peers {
         if list.version >= self.newest.version || is_forced {
             self.adopt(Roster { version: list.version, members: members.collect(), lost: list.lost.clone() });
         } else {
+            // A roster that was saved does not say which members were given up.
+            self.newest.lost.extend(&list.lost);
             for (id, urls) in members {
                 self.urls.entry(id).or_insert(urls);
             }
@@ -273,6 +275,14 @@ mod tests {
         apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1]) }, &[1]);
         assert!(!peers.learn(roster(950, &[1, 2, 4])));
         assert_eq!(peers.members(), roster(0, &[1]).members);
+    }
+
+    #[test]
+    fn members_that_were_given_up_are_ignored_while_the_store_is_behind_the_saved_roster() {
+        let mut peers = Peers::new(NodeId(1), roster(900, &[1, 4, 5]), &[]);
+        apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1, 4]) }, &[1, 4]);
+        assert!(!peers.learn(roster(950, &[1, 2, 3])));
+        assert_eq!(peers.members(), roster(0, &[1, 4, 5]).members);
     }
 
     #[test]
