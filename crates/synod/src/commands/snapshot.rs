@@ -42,6 +42,7 @@ Examples:
       synod snapshot restore /backup/monday --name n1 \\
         --data-dir /var/lib/synod \\
         --initial-advertise-peer-urls http://10.0.0.1:2380 \\
+        --initial-cluster-token after-monday \\
         --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,\\
 n3=http://10.0.0.3:2380
 ";
