@@ -54,7 +54,7 @@ pub struct Sighting {
     pub directory: u64,
     /// Its life at that time.
     pub life: Life,
-    /// The number of durable records that its log had been given, in all lives.
+    /// The number of durable records written to its log, counted over all lives.
     pub records: u64,
 }
 

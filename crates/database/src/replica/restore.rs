@@ -2,9 +2,9 @@
 //!
 //! The copy has the position and the members of its group. Keys, leases and revisions stay. The new
 //! group continues from the same index and term, with its own members. The attributes and sessions
-//! of the former members are removed, and all logins end. Every member of the new group must be made from the same
-//! copy, or their logs would begin at different entries. The former members must not run at the
-//! same time under the same cluster identity.
+//! of the former members are removed, and all logins end. Every member of the new group must be
+//! made from the same copy, or their logs would begin at different entries. The former members must
+//! not run at the same time under the same cluster identity.
 //!
 //! [`Importing`] does the same with the history of another database.
 

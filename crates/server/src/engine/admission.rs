@@ -101,7 +101,8 @@ impl Greeter for Admission {
             members.with_peers(|peers| (peers.members().contains_key(&peer), peers.directory(peer)));
         if !is_member {
             // The transport refuses it as unknown, unless its roster makes it a member meanwhile.
-            return if members.learn(roster) { Err("it was unknown until now".to_owned()) } else { Ok(()) };
+            let retry = "its roster makes it a member, so it must connect again";
+            return if members.learn(roster) { Err(retry.to_owned()) } else { Ok(()) };
         }
         let verdict = lives.record().lives.meet(peer, published, &credentials);
         let saved = match verdict {

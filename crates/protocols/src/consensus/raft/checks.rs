@@ -25,7 +25,7 @@ pub enum Contradiction {
         /// The leader's entry.
         found: EntryId,
     },
-    /// The leader counts on entries that this node has acknowledged and no longer has.
+    /// The leader counts on entries that this node has acknowledged and lacks.
     Acknowledged {
         /// The leader.
         leader: NodeId,

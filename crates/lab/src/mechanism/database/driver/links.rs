@@ -107,7 +107,7 @@ impl Driver {
         self.directories[&node].lives.credentials(peer, published, records(view, node))
     }
 
-    /// Saves a node's roster, and closes its connections to nodes that are its peers no longer.
+    /// Saves a node's roster, and closes its connections to nodes outside it.
     pub(super) fn update_links(&mut self, node: NodeId) {
         let goes_by_list = self.flaw == Some(DriverFlaw::PeersFromReplayedLists);
         let Process { peers, members, listed, admitted, .. } =
