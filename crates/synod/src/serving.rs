@@ -3,14 +3,15 @@
 mod file_limit;
 pub mod log;
 pub mod notify;
+mod restore;
 mod rotating_file;
 pub mod self_signed;
 mod shutdown;
+mod take_over;
 mod wal_dir;
 
 use std::future::poll_fn;
 use std::num::NonZeroUsize;
-use std::path::Path;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -18,8 +19,7 @@ use futures_util::FutureExt as _;
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_server::engine::{
-    AuthOptions, AutoCompaction, Jwt, KnownMember, MemberConfig, PeerMember, RestoreOptions, Restored,
-    StartError,
+    AuthOptions, AutoCompaction, Jwt, KnownMember, MemberConfig, PeerMember, StartError,
 };
 use synod_server::http::{Access, Listener, Scope};
 use synod_server::metrics::Metrics;
@@ -33,7 +33,9 @@ use crate::config::serve::{self, ServeConfig};
 use crate::config::urls::{self, Url};
 use crate::failure::{Exit, Failure};
 pub use file_limit::raise_limit as raise_file_limit;
+pub use restore::restore;
 pub use shutdown::Shutdown;
+pub use take_over::take_over_etcd;
 
 /// Size of a member's block cache.
 const CACHE_BYTES: u64 = 16 << 20;
@@ -270,19 +272,6 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
             config.data_dir.display()
         ))
     })
-}
-
-/// Creates a member's data directory from a snapshot.
-pub fn restore(
-    config: &ServeConfig,
-    file: &Path,
-    options: RestoreOptions,
-) -> Result<(Restored, Vec<String>), Failure> {
-    let mut member = member(config)?;
-    let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
-    member.cluster_id = crate::config::restored_cluster_id(member.cluster_id, file).map_err(unreadable)?;
-    let restored = synod_server::engine::restore_with(&member, file, options);
-    restored.map_err(|error| Failure::usage(error.to_string()))
 }
 
 fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {

@@ -1,6 +1,6 @@
 //! `synod serve`: runs one member of a cluster, with etcd's flags.
 
-use synod_server::engine::{Membership, has_data_of_etcd};
+use synod_server::engine::Membership;
 
 use crate::config::serve::ClusterState;
 use crate::config::{self, ServeConfig};
@@ -45,7 +45,7 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     self_signed::create(&loaded.config)?;
     check_files(&loaded.config)?;
     serving::log::start(&loaded.config.log)?;
-    if take_over_etcd(&loaded.config)? {
+    if serving::take_over_etcd(&loaded.config)? {
         loaded = load()?;
     }
     if loaded.config.initial_cluster_state == ClusterState::Existing {
@@ -127,26 +127,6 @@ fn check_files(config: &ServeConfig) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Goes on with the data of an etcd that had this directory. Returns whether there was any.
-fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
-    if config.wal_dir.is_some() && has_data_of_etcd(&config.data_dir) {
-        return Err(Failure::usage(format!(
-            "--wal-dir: etcd's data is taken over only if its log lies in {0}/member/wal. Make the member with `synod snapshot \
-             restore {0} --data-dir ...`, and serve that directory with an empty --wal-dir",
-            config.data_dir.display()
-        )));
-    }
-    let taken = synod_server::engine::take_over_etcd(&config.data_dir);
-    let Some(taken) = taken.map_err(|error| Failure::usage(error.to_string()))? else { return Ok(false) };
-    taken.notes.iter().for_each(|message| tracing::warn!("{message}"));
-    tracing::info!(
-        revision = taken.revision,
-        kept = %taken.kept.display(),
-        "has taken over the data of etcd, whose own files are kept for the way back: delete them when you are content"
-    );
-    Ok(true)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -159,7 +139,7 @@ mod tests {
         std::fs::write(&file, b"nonsense").expect("written");
         let flags = [format!("--data-dir={}", directory.path().display())];
         let loaded = config::load(&flags, []).expect("valid");
-        let failure = take_over_etcd(&loaded.config).expect_err("refused");
+        let failure = serving::take_over_etcd(&loaded.config).expect_err("refused");
         assert_eq!(failure.exit, Exit::Usage);
         assert_eq!(std::fs::read(file).expect("it stays"), b"nonsense");
     }
