@@ -39,6 +39,8 @@ pub struct ClientRestrictions {
     pub crl_file: Option<PathBuf>,
     /// `--client-cert-allowed-hostname`: unless empty, a certificate must be valid for one of these.
     pub allowed_host_names: Vec<ServerName<'static>>,
+    /// `allowed-cn`: unless empty, a certificate must have one of these common names.
+    pub allowed_common_names: Vec<String>,
 }
 
 impl ClientRestrictions {
@@ -150,7 +152,7 @@ impl ServerFiles {
                     restrictions: Restrictions {
                         revoked: restrictions.revoked()?,
                         host_names: restrictions.allowed_host_names.clone(),
-                        common_names: Vec::new(),
+                        common_names: restrictions.allowed_common_names.clone(),
                     },
                 }))
             }

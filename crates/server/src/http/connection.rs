@@ -7,6 +7,7 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ::http::Request;
 use ::http::header::{AUTHORIZATION, HOST, ORIGIN};
@@ -29,7 +30,7 @@ use tokio_rustls::server::TlsStream;
 use super::dispatch::Dispatch;
 use super::door::Door;
 use super::http2::Http2Connection;
-use super::sniff::{Protocol, Replay, sniff};
+use super::sniff::{Protocol, Replay, TLS_HANDSHAKE, sniff};
 use super::{plain, stopped, tune};
 use crate::backend::{Backend, Credentials};
 
@@ -50,16 +51,19 @@ pub struct ClientConnection<B: Backend> {
 }
 
 impl<B: Backend> ClientConnection<B> {
-    pub async fn run(self, stream: TcpStream) {
+    pub async fn run(mut self, stream: TcpStream) {
         tune(&stream);
         let dispatch = Arc::clone(&self.dispatch);
         let metrics = &dispatch.edge.metrics;
         metrics.connections.inc();
+        if self.door.accepts_plain && !begins_with_tls(&stream, dispatch.edge.limits.head_timeout).await {
+            (self.tls, self.door.is_tls) = (None, false);
+        }
         match self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.current())) {
             None => self.serve(stream, None).await,
             Some(tls) => match timeout(dispatch.edge.limits.handshake_timeout, accept(tls, stream)).await {
                 Ok(Ok(Some(stream))) => {
-                    let name = if self.certificate_users { certified_name(&stream) } else { None };
+                    let name = self.user_name(&stream);
                     self.serve(stream, name).await;
                 }
                 Ok(Ok(None)) => {}
@@ -75,20 +79,24 @@ impl<B: Backend> ClientConnection<B> {
         let dispatch = Arc::clone(&self.dispatch);
         let metrics = &dispatch.edge.metrics;
         metrics.connections.inc();
+        let mut name = None;
         // One type for both, so that all of HTTP is compiled once more and not twice.
         let stream: Result<Box<dyn Stream>, String> =
             match self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.current())) {
                 None => Ok(Box::new(stream)),
                 Some(tls) => {
                     match timeout(dispatch.edge.limits.handshake_timeout, tls.accept(stream)).await {
-                        Ok(Ok(stream)) => Ok(Box::new(stream)),
+                        Ok(Ok(stream)) => {
+                            name = self.user_name(&stream);
+                            Ok(Box::new(stream))
+                        }
                         Ok(Err(error)) => Err(explain(&error)),
                         Err(_) => Err("the TLS handshake took too long".to_owned()),
                     }
                 }
             };
         match stream {
-            Ok(stream) => self.serve(stream, None).await,
+            Ok(stream) => self.serve(stream, name).await,
             Err(why) => self.refused(&why),
         }
         metrics.connections.dec();
@@ -157,6 +165,13 @@ impl<B: Backend> ClientConnection<B> {
         }
     }
 
+    /// The user that the client's certificate names.
+    fn user_name<S>(&self, stream: &TlsStream<S>) -> Option<Arc<str>> {
+        let (_, session) = stream.get_ref();
+        let chain = session.peer_certificates().filter(|_| self.certificate_users)?;
+        common_name(chain.first()?).map(Arc::from)
+    }
+
     fn refused(&self, why: &str) {
         self.dispatch.edge.metrics.connections_failed.inc();
         self.dispatch.refusals.log(self.client, why);
@@ -177,10 +192,10 @@ async fn accept(tls: TlsAcceptor, stream: TcpStream) -> io::Result<Option<TlsStr
     }
 }
 
-/// The name in the certificate that the client has shown.
-fn certified_name(stream: &TlsStream<TcpStream>) -> Option<Arc<str>> {
-    let (_, session) = stream.get_ref();
-    common_name(session.peer_certificates()?.first()?).map(Arc::from)
+/// Whether the first byte is that of a TLS handshake. A client that stays silent has none.
+async fn begins_with_tls(stream: &TcpStream, limit: Duration) -> bool {
+    let mut first = [0];
+    matches!(timeout(limit, stream.peek(&mut first)).await, Ok(Ok(1))) && first == [TLS_HANDSHAKE]
 }
 
 /// Why a handshake failed. Where the library's error does not help, this says what to do.

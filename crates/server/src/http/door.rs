@@ -44,6 +44,8 @@ pub struct Door {
     pub scope: Scope,
     pub access: Arc<Access>,
     pub is_tls: bool,
+    /// Whether connections without TLS are served too: the port has an http and an https URL.
+    pub accepts_plain: bool,
 }
 
 impl Door {
