@@ -28,7 +28,7 @@ use synod_storage::wal::{Log, LogError, LogOptions};
 use super::config::{MemberConfig, StartError};
 use super::etcd_files::{EtcdFile, RestoreOptions, SnapshotStatus};
 use super::lives::LivesRecord;
-use super::{force, identity};
+use super::{force, identity, placeholder};
 
 /// The number is the version of the format.
 const HEADER: &[u8] = b"synod snapshot 1\n";
@@ -165,6 +165,7 @@ pub(super) fn create(
         create_log(&fresh.join("wal"), &restored)?;
         let directory_id = identity::create(fresh, config)?;
         LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
+        placeholder::create(fresh)?;
         force::mark(fresh)?;
         Ok(restored)
     })();

@@ -8,18 +8,18 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_database::{GroupId, Replica, ReplicaConfig, ShardBoot, Write, raft, wire};
+use synod_database::{GroupId, Level, Replica, ReplicaConfig, ShardBoot, Write, raft, wire};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions, FjallViews};
 use synod_storage::mvcc::StoreError;
 use synod_storage::wal::{Log, LogOptions, Progress};
 
 use super::config::{MemberConfig, StartError};
-use super::identity;
 use super::lives::LivesRecord;
 use super::membership::Membership;
 use super::shared::{Engine, panic_text};
 use super::timed_kv::TimedKv;
+use super::{identity, placeholder};
 use crate::metrics::Metrics;
 
 pub struct DataDir {
@@ -43,8 +43,13 @@ pub struct DataDir {
 /// Opens the member's directory, or creates it. Fails if the log or the store has lost data.
 pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartError> {
     let directory = config.data_dir.join("member");
-    if Membership::read(&config.data_dir).is_ok_and(|known| known.is_some_and(|known| known.is_removed())) {
-        return Err(StartError::Removed { path: config.data_dir.clone() });
+    match Membership::read(&config.data_dir) {
+        Ok(Some(known)) if known.is_removed() => {
+            return Err(StartError::Removed { path: config.data_dir.clone() });
+        }
+        // Only the first released version did not save the members.
+        Ok(None) if identity::exists(&directory) => placeholder::postpone(&directory)?,
+        _ => {}
     }
     restrict_access(&directory);
     let log_path = directory.join("wal");
@@ -62,6 +67,9 @@ pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartEr
     }
     check_log_reaches(&saved, replica.point().index)?;
     let may_be_behind = replay(&mut replica, &saved, &lives)?;
+    if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {
+        placeholder::create(&directory)?;
+    }
     let boot = replica.boot()?;
     Ok(DataDir { id, membership, lives, may_be_behind, log, saved, replica, boot, views, commit_progress })
 }

@@ -59,6 +59,7 @@ mod membership;
 mod membership_changes;
 mod outbox;
 pub(crate) mod peer_url;
+mod placeholder;
 mod requests;
 mod shared;
 mod timed_kv;

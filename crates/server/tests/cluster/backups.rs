@@ -59,6 +59,7 @@ async fn a_cluster_of_three_made_from_one_members_copy_goes_on_where_that_was() 
     for member in three.members() {
         let restored = restore(&three.config(member), file.path()).unwrap();
         assert_eq!(restored.revision, revision);
+        assert!(three.config(member).data_dir.join("member/snap/db").exists());
         assert!(matches!(restore(&three.config(member), file.path()), Err(RestoreError::Exists(_))));
     }
     for member in three.members() {
@@ -145,4 +146,13 @@ async fn defragmentation_changes_nothing_that_is_seen() {
     let after = soon(maintenance.hash_kv(pb::HashKvRequest { revision: 0 })).await.unwrap().into_inner();
     assert_eq!((hash.hash, hash.hash_revision), (after.hash, after.hash_revision));
     assert_eq!(value(&mut one.kv(0).await, "key1").await.unwrap().len(), VALUE_BYTES);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_member_has_the_file_that_scripts_look_for_and_it_is_no_backup() {
+    let one = Cluster::start(1).await;
+    let other = Cluster::down(1).config(0);
+    let refusal = restore(&other, &one.config(0).data_dir.join("member/snap/db")).unwrap_err().to_string();
+    assert!(refusal.contains("it is a placeholder without keys"), "{refusal}");
+    assert!(!other.data_dir.join("member").exists());
 }

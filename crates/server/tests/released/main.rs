@@ -164,3 +164,26 @@ async fn a_snapshot_of_every_released_version_is_restored() {
         running.stop().await;
     }
 }
+
+/// The first released version refuses a directory with the file, and a member may return to it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_gets_the_file_that_scripts_look_for_unless_its_version_refuses_it() {
+    for version in versions() {
+        let free = Cluster::down(1);
+        let directory = tempfile::tempdir().expect("a directory for the member");
+        unpack(&version, directory.path());
+        let config = config(&free, directory.path());
+        let file = directory.path().join("member/snap/db");
+        for _ in 0..2 {
+            start(&config).await.0.stop().await;
+            assert_eq!(file.exists(), !version.ends_with("209711f"), "{}", version.display());
+        }
+        // A role raises the format level, which rules out the return.
+        let (running, channel) = start(&config).await;
+        let role = pb::AuthRoleAddRequest { name: "app".to_owned() };
+        soon(pb::auth_client::AuthClient::new(channel).role_add(role)).await.expect("it is added");
+        running.stop().await;
+        start(&config).await.0.stop().await;
+        assert!(file.exists(), "{}", version.display());
+    }
+}

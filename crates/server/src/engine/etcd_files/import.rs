@@ -15,6 +15,7 @@ use synod_storage::mvcc::{KeyChange, KeyValue, StoreError};
 
 use super::{FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, TERM, users};
 use crate::engine::backup::{DIGEST_BYTES, RestoreError, file_error};
+use crate::engine::placeholder;
 use crate::proto::{etcdserverpb as pb, mvccpb};
 
 /// A snapshot's length without its hash is a multiple of this, and so is that of a page.
@@ -49,6 +50,9 @@ impl EtcdFile {
         notes: &mut Vec<String>,
     ) -> Result<Option<Self>, RestoreError> {
         let file = File::open(path).map_err(file_error(path))?;
+        if placeholder::is_placeholder(path) {
+            return Err(file_error(path)(io::Error::new(io::ErrorKind::InvalidData, placeholder::REFUSAL)));
+        }
         // etcd holds this lock while it runs. A file system without locks is no obstacle.
         if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
             let text =

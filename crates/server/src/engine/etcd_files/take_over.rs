@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::import::{EtcdFile, RestoreOptions};
 use super::log::EtcdLog;
 use crate::engine::backup::{self, RestoreError, Source, file_error};
-use crate::engine::{KnownMember, MemberConfig, PeerMember, identity, peer_url};
+use crate::engine::{KnownMember, MemberConfig, PeerMember, identity, peer_url, placeholder};
 
 /// Where the new member is made.
 const FRESH: &str = "member.from-etcd";
@@ -76,11 +76,8 @@ pub enum TakeOverError {
 /// nobody's data.
 pub fn has_data_of_etcd(data_dir: &Path) -> bool {
     let member = data_dir.join("member");
-    keys(&member).exists() && (!identity::exists(&member) || EtcdLog::exists(&member.join("wal")))
-}
-
-fn keys(member: &Path) -> PathBuf {
-    member.join("snap").join("db")
+    placeholder::path(&member).exists()
+        && (!identity::exists(&member) || EtcdLog::exists(&member.join("wal")))
 }
 
 /// Makes a member of the data of an etcd in `data_dir`. `None` if there is none.
@@ -96,7 +93,7 @@ pub fn take_over_etcd(data_dir: &Path) -> Result<Option<TakenOver>, TakeOverErro
     if !has_data_of_etcd(data_dir) {
         return Ok(None);
     }
-    let file = keys(&member);
+    let file = placeholder::path(&member);
     if kept.exists() {
         return Err(TakeOverError::Kept(kept));
     }

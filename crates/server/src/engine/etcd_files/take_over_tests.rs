@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::log::{Entry, Metadata, Record};
 use super::tests::{put, snapshot};
 use super::{TakeOverError, has_data_of_etcd, take_over_etcd};
-use crate::engine::Membership;
+use crate::engine::{Membership, placeholder};
 
 const CHANGE: (i32, &[u8]) = (0, b"a put");
 const ELECTION: (i32, &[u8]) = (0, b"");
@@ -75,6 +75,7 @@ fn a_member_alone_goes_on_with_its_ids() {
     let directory = directory(1, &[MEMBER, ELECTION, CHANGE, CHANGE, ELECTION]);
     let taken = take_over_etcd(directory.path()).expect("taken over").expect("etcd's data");
     assert_eq!((taken.revision, taken.notes.len()), (Some(3), 0));
+    assert!(placeholder::is_placeholder(&directory.path().join("member/snap/db")));
     assert!(taken.kept.join("snap/db").exists(), "expected etcd's files to be kept");
     let known = Membership::read(directory.path()).expect("readable").expect("members");
     assert_eq!((known.cluster_id, known.member_id, &*known.members[0].name), (0xc1, 1, "n1"));
