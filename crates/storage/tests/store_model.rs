@@ -296,7 +296,32 @@ fn in_pages<S: synod_storage::kv::Reader>(view: &View<S>, request: &RangeRequest
     (kvs, count)
 }
 
-fn check_against_model<S: synod_storage::kv::Reader>(view: &View<S>, model: &Model, ranges: &[KeyRange]) {
+/// Lists the range one key at a time from both ends, with and without a cache of counts.
+fn check_limits<S: synod_storage::kv::Reader + Clone>(
+    view: &View<S>,
+    request: &RangeRequest,
+    kvs: &[KeyValue],
+) {
+    let page = |kv: Option<&KeyValue>, count: usize| {
+        Ok(RangeResponse { kvs: kv.cloned().into_iter().collect(), more: count > 1, count: count as i64 })
+    };
+    let mut request = RangeRequest { limit: 1, ..request.clone() };
+    let backward = RangeRequest { sort_order: SortOrder::Descend, ..request.clone() };
+    assert_eq!(view.range(&backward), page(kvs.last(), kvs.len()), "{backward:?}");
+    let cached = view.clone().with_count_cache(Default::default());
+    for (listed, kv) in kvs.iter().enumerate() {
+        for view in [view, &cached] {
+            assert_eq!(view.range(&request), page(Some(kv), kvs.len() - listed), "{request:?}");
+        }
+        request.range.key = [&kv.key[..], &[0]].concat().into();
+    }
+}
+
+fn check_against_model<S: synod_storage::kv::Reader + Clone>(
+    view: &View<S>,
+    model: &Model,
+    ranges: &[KeyRange],
+) {
     check_reads(view, model, ranges);
     for range in ranges {
         for from in model.compacted.max(1)..=model.revision + 1 {
@@ -308,7 +333,7 @@ fn check_against_model<S: synod_storage::kv::Reader>(view: &View<S>, model: &Mod
 }
 
 /// Checks everything except events, which may come later.
-fn check_reads<S: synod_storage::kv::Reader>(view: &View<S>, model: &Model, ranges: &[KeyRange]) {
+fn check_reads<S: synod_storage::kv::Reader + Clone>(view: &View<S>, model: &Model, ranges: &[KeyRange]) {
     assert_eq!((view.revision(), view.compacted()), (model.revision, model.compacted));
     for range in ranges {
         for revision in model.compacted.max(1)..=model.revision {
@@ -317,6 +342,7 @@ fn check_reads<S: synod_storage::kv::Reader>(view: &View<S>, model: &Model, rang
             let count = kvs.len() as i64;
             assert_eq!(view.range(&request), Ok(RangeResponse { kvs, more: false, count }), "at {revision}");
             assert_eq!(in_pages(view, &request), kvs_of(model, revision, range), "in pages at {revision}");
+            check_limits(view, &request, &model.at(revision, range));
             let counted = view.range(&RangeRequest { count_only: true, ..request }).unwrap();
             assert_eq!((counted.count, counted.kvs.len()), (count, 0));
         }

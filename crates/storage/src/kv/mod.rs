@@ -20,6 +20,7 @@
 //! # Left out
 //! Concurrent writers (one thread applies), transactions across batches, expiring keys.
 
+mod count_cache;
 mod memory;
 mod merge;
 mod tree;
@@ -42,7 +43,10 @@ pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_pr
 pub fn stand_back() {
     lower_priority();
 }
-pub use self::memory::{MemoryKv, MemorySnapshot};
+pub use self::{
+    count_cache::CountCache,
+    memory::{MemoryKv, MemorySnapshot},
+};
 pub(crate) use self::{merge::merged, tree::successor};
 
 /// The longest key that every engine accepts, in bytes. None accepts an empty one.

@@ -22,8 +22,8 @@
 //! snapshots; they have no meaning, and no hash includes them.
 //!
 //! # Left out
-//! A tree of counts, which would make counting logarithmic. Counts at old revisions: those ranges
-//! are walked.
+//! A tree of counts, which would make counting logarithmic. Counts at old revisions are derived
+//! from the newest ones (`range_counts.rs`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},

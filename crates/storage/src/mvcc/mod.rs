@@ -17,6 +17,7 @@ mod key_counts;
 mod operation;
 mod overlay;
 mod range;
+mod range_counts;
 mod range_pages;
 mod range_tombstones;
 mod record;

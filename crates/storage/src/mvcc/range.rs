@@ -10,38 +10,46 @@
 //! - `count_only` returns the count and nothing else.
 //!
 //! # Cost
-//! A page of newest versions in key order, forward or backward, decodes `limit + 1` records; the
-//! keys after them are counted by blocks (`key_counts.rs`). A sorted answer with a limit holds at
-//! most about twice the limit. An old revision walks the newest versions of the range, and follows
-//! pointers to older ones where needed (`versions.rs`).
+//! A page in key order, forward or backward, decodes `limit + 1` records; the keys after them are
+//! counted without reading them (`range_counts.rs`). A sorted answer with a limit holds at most
+//! about twice the limit. A page at an old revision follows pointers to older versions where needed
+//! (`versions.rs`).
 
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
 use super::{
-    KeyRange, KeyValue, RangeRequest, RangeResponse, Revision, SortOrder, SortTarget, StoreError, key_counts,
+    KeyRange, KeyValue, RangeRequest, RangeResponse, Revision, SortOrder, SortTarget, StoreError,
+    range_counts::count_at,
     range_tombstones::LiveReader,
     record::{Version, damaged},
     state::State,
     versions::{newest_version, version_at, versions_at},
 };
-use crate::kv::{Direction, Reader, Space, Span, successor};
+use crate::kv::{CountCache, Direction, Reader, Space, Span, successor};
 
 /// The revisions that can be read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Window {
+pub(super) struct Window<'c> {
     /// The revision of `Current`.
     pub newest: Revision,
     pub compacted: Revision,
     /// Whether the counts of blocks are up to date.
     pub counts_are_current: bool,
+    /// Earlier counts at old revisions.
+    pub count_cache: Option<&'c CountCache>,
 }
 
-impl Window {
+impl Window<'_> {
     /// The revisions of a store in that state.
     pub fn of(state: &State) -> Self {
-        Self { newest: state.revision, compacted: state.compacted, counts_are_current: true }
+        Self {
+            newest: state.revision,
+            compacted: state.compacted,
+            counts_are_current: true,
+            count_cache: None,
+        }
     }
 
     /// The revision that a request asks for; 0 or less is the newest.
@@ -146,53 +154,34 @@ fn answer<R: Reader>(
             true => version_at(reader, key, revision)?,
             false => newest_version(reader, key)?,
         };
-        let found = version.map(|version| Ok((key.clone(), version)));
+        let found = version.map(|version| Ok(Candidate::Decoded((key.clone(), version))));
         if request.count_only {
-            return count(found.into_iter());
+            return Ok(RangeResponse { count: i64::from(found.is_some()), ..RangeResponse::default() });
         }
-        let found = found.into_iter().map(|found| found.map(Candidate::Decoded));
-        return collect(found, request, false, None::<NoCount>);
-    }
-    if revision < window.newest {
-        if request.count_only {
-            return count(versions_at(reader, &span, revision));
-        }
-        let entries = versions_at(reader, &span, revision).map(|found| found.map(Candidate::Decoded));
-        return collect(entries, request, false, None::<NoCount>);
+        return collect(found.into_iter(), request, false, |_| Ok(0));
     }
     if request.count_only {
-        let count = match window.counts_are_current {
-            true => key_counts::count(reader, &span)?,
-            false => reader.count(Space::Current, span)?,
-        };
-        return Ok(RangeResponse { count: count as i64, ..RangeResponse::default() });
+        let count = count_at(reader, window, &span, revision)? as i64;
+        return Ok(RangeResponse { count, ..RangeResponse::default() });
     }
     let backward = request.sort_order == SortOrder::Descend && request.sort_target == SortTarget::Key;
     let direction = if backward { Direction::Backward } else { Direction::Forward };
-    let entries = reader.scan(Space::Current, span.clone(), direction).map(|entry| {
-        let (key, value) = entry?;
-        Ok(Candidate::Encoded(key, value))
-    });
     let count_beyond = |key: &[u8]| {
         let rest = match direction {
             Direction::Forward => Span { start: successor(key), end: span.end.clone() },
             Direction::Backward => Span { start: span.start.clone(), end: Some(Bytes::copy_from_slice(key)) },
         };
-        key_counts::count(reader, &rest)
+        count_at(reader, window, &rest, revision)
     };
-    collect(entries, request, backward, window.counts_are_current.then_some(count_beyond))
-}
-
-/// The type of a missing `count_beyond`.
-type NoCount = fn(&[u8]) -> Result<u64, StoreError>;
-
-fn count<T>(entries: impl Iterator<Item = Result<T, StoreError>>) -> Result<RangeResponse, StoreError> {
-    let mut count = 0;
-    for entry in entries {
-        entry?;
-        count += 1;
+    if revision < window.newest {
+        let entries = versions_at(reader, &span, revision, direction);
+        return collect(entries.map(|found| found.map(Candidate::Decoded)), request, backward, count_beyond);
     }
-    Ok(RangeResponse { count, ..RangeResponse::default() })
+    let entries = reader.scan(Space::Current, span.clone(), direction).map(|entry| {
+        let (key, value) = entry?;
+        Ok(Candidate::Encoded(key, value))
+    });
+    collect(entries, request, backward, count_beyond)
 }
 
 /// An entry that is decoded only if it is in the answer.
@@ -219,7 +208,7 @@ fn collect(
     entries: impl Iterator<Item = Result<Candidate, StoreError>>,
     request: &RangeRequest,
     backward: bool,
-    count_beyond: Option<impl Fn(&[u8]) -> Result<u64, StoreError>>,
+    count_beyond: impl Fn(&[u8]) -> Result<u64, StoreError>,
 ) -> Result<RangeResponse, StoreError> {
     let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let by_key = request.sort_target == SortTarget::Key;
@@ -238,9 +227,6 @@ fn collect(
     for entry in entries {
         let candidate = entry?;
         count += 1;
-        if in_order && kvs.len() == kept_max {
-            continue;
-        }
         let mut found = candidate.decode()?;
         if !matches_filters(request, &found) {
             continue;
@@ -251,7 +237,6 @@ fn collect(
         kvs.push(found);
         if in_order
             && kvs.len() == kept_max
-            && let Some(count_beyond) = &count_beyond
             && let Some(last) = kvs.last()
         {
             count += count_beyond(&last.key)? as i64;

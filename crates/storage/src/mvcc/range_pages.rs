@@ -8,8 +8,7 @@
 //!
 //! # Which requests
 //! Those that return keys in ascending order without filters: a sorted or filtered answer must be
-//! computed as a whole. Counting at the newest revision reads one count a block (`key_counts.rs`);
-//! at an old revision the range is walked once more.
+//! computed as a whole. The keys are counted separately (`range_counts.rs`).
 
 use bytes::Bytes;
 
@@ -96,7 +95,10 @@ impl<S: Reader> View<S> {
             return Ok(RangePage { kvs: Vec::new(), next: None });
         }
         match revision < window.newest {
-            true => fill_page(versions_at(&self.live(), &span, revision), request, cursor, bytes_max),
+            true => {
+                let live = self.live();
+                fill_page(versions_at(&live, &span, revision, Direction::Forward), request, cursor, bytes_max)
+            }
             false => fill_page(newest(&self.live(), span, cursor), request, cursor, bytes_max),
         }
     }

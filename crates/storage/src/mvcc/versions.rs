@@ -129,38 +129,81 @@ pub(super) fn version_at<R: Reader>(
     find_version(reader, key, revision, milestone, newest)
 }
 
-/// The version of each key in `span` at `revision`, in key order, without keys that did not exist
-/// then.
+/// The version of each key in `span` at `revision`, without keys that did not exist then.
 pub(super) fn versions_at<R: Reader>(
     reader: &LiveReader<'_, R>,
     span: &Span,
     revision: Revision,
+    direction: Direction,
 ) -> impl Iterator<Item = Result<(Bytes, Version), StoreError>> {
-    let mut current = reader.inner.scan(Space::Current, span.clone(), Direction::Forward).peekable();
-    let milestones = reader.scan(Space::Milestone, milestone_span(span), Direction::Forward);
-    let mut milestones = milestones.map(milestone).peekable();
-    std::iter::from_fn(move || {
-        loop {
-            let key = match (current.peek(), milestones.peek()) {
-                (Some(Err(_)), _) => return current.next()?.err().map(|error| Err(error.into())),
-                (_, Some(Err(_))) => return milestones.next()?.err().map(Err),
-                (Some(Ok((key, _))), Some(Ok(found))) => key.min(&found.key).clone(),
-                (Some(Ok((key, _))), None) => key.clone(),
-                (None, Some(Ok(found))) => found.key.clone(),
-                (None, None) => return None,
-            };
-            let newest = next_of(&mut current, |(at, _)| *at == key).map(|(_, value)| value);
-            let mut first = None;
-            while let Some(found) = next_of(&mut milestones, |found| found.key == key) {
-                if found.position.main > revision {
-                    first = first.or(Some(found.previous));
-                }
+    let version = move |SearchStart { key, milestone, newest }| {
+        let version = find_version(reader, &key, revision, milestone, newest)?;
+        Ok(version.map(|version| (key, version)))
+    };
+    search_starts(reader, span, revision, direction)
+        .filter_map(move |start| start.and_then(version).transpose())
+}
+
+/// Counts the keys in `span` at `revision` by visiting each of them.
+pub(super) fn count_by_walk<R: Reader>(
+    reader: &LiveReader<'_, R>,
+    span: &Span,
+    revision: Revision,
+) -> Result<u64, StoreError> {
+    let mut count = 0;
+    for start in search_starts(reader, span, revision, Direction::Forward) {
+        let SearchStart { key, milestone, newest } = start?;
+        // A live key that was created by then needs no search for its old version.
+        let is_older = match &newest {
+            Some(value) if reader.tombstones.is_empty() => {
+                decode_current(value.clone())?.create_revision <= revision
             }
-            let version = find_version(reader, &key, revision, first, newest);
-            if let Some(version) = version.transpose() {
-                return Some(version.map(|version| (key, version)));
+            _ => false,
+        };
+        count += u64::from(is_older || find_version(reader, &key, revision, milestone, newest)?.is_some());
+    }
+    Ok(count)
+}
+
+/// Where the search for a key's version at some revision begins.
+struct SearchStart {
+    key: Bytes,
+    /// The pointer of the key's first milestone after the revision.
+    milestone: Option<VersionPointer>,
+    /// The key's entry in `Current`.
+    newest: Option<Bytes>,
+}
+
+/// Merges `Current` and the milestones of `span`, with one item for each key.
+fn search_starts<R: Reader>(
+    reader: &LiveReader<'_, R>,
+    span: &Span,
+    revision: Revision,
+    direction: Direction,
+) -> impl Iterator<Item = Result<SearchStart, StoreError>> {
+    let mut current = reader.inner.scan(Space::Current, span.clone(), direction).peekable();
+    let mut milestones =
+        reader.scan(Space::Milestone, milestone_span(span), direction).map(milestone).peekable();
+    let is_forward = direction == Direction::Forward;
+    std::iter::from_fn(move || {
+        let key = match (current.peek(), milestones.peek()) {
+            (Some(Err(_)), _) => return current.next()?.err().map(|error| Err(error.into())),
+            (_, Some(Err(_))) => return milestones.next()?.err().map(Err),
+            (Some(Ok((key, _))), Some(Ok(found))) if is_forward => key.min(&found.key).clone(),
+            (Some(Ok((key, _))), Some(Ok(found))) => key.max(&found.key).clone(),
+            (Some(Ok((key, _))), None) => key.clone(),
+            (None, Some(Ok(found))) => found.key.clone(),
+            (None, None) => return None,
+        };
+        let newest = next_of(&mut current, |(at, _)| *at == key).map(|(_, value)| value);
+        let mut milestone = None;
+        while let Some(found) = next_of(&mut milestones, |found| found.key == key) {
+            // A backward scan meets the earliest milestone last.
+            if found.position.main > revision && (milestone.is_none() || !is_forward) {
+                milestone = Some(found.previous);
             }
         }
+        Some(Ok(SearchStart { key, milestone, newest }))
     })
 }
 

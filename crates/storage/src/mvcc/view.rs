@@ -1,5 +1,7 @@
 //! A snapshot of the store, readable on any thread.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::{
@@ -10,7 +12,7 @@ use super::{
     record::{Lease, damaged, lease_key, meta_key, split_lease_key},
     state::{State, load_state},
 };
-use crate::kv::{Direction, Reader, Space, Span};
+use crate::kv::{CountCache, Direction, Reader, Space, Span};
 
 /// The store as it was after a flush. Cloning is cheap. A view never changes, and keeps its data in
 /// memory and on disk.
@@ -19,17 +21,25 @@ pub struct View<S> {
     pub(super) snapshot: S,
     pub(super) state: State,
     pub(super) tombstones: RangeTombstones,
+    count_cache: Option<Arc<CountCache>>,
 }
 
 impl<S: Reader> View<S> {
     pub(super) fn new(snapshot: S, state: State, tombstones: RangeTombstones) -> Self {
-        Self { snapshot, state, tombstones }
+        Self { snapshot, state, tombstones, count_cache: None }
     }
 
     /// The store as of the last flush that is in a snapshot of its engine.
     pub fn of(snapshot: S) -> Result<Self, StoreError> {
         let (state, tombstones) = load_state(&snapshot)?;
-        Ok(Self { snapshot, state, tombstones })
+        Ok(Self::new(snapshot, state, tombstones))
+    }
+
+    /// Shares counts at old revisions with other views of the same store, which makes paged lists
+    /// faster.
+    #[must_use]
+    pub fn with_count_cache(self, cache: Arc<CountCache>) -> Self {
+        Self { count_cache: Some(cache), ..self }
     }
 
     /// Index of the last operation that is included.
@@ -111,8 +121,8 @@ impl<S: Reader> View<S> {
         LiveReader { inner: &self.snapshot, tombstones: &self.tombstones }
     }
 
-    pub(super) fn window(&self) -> Window {
-        Window::of(&self.state)
+    pub(super) fn window(&self) -> Window<'_> {
+        Window { count_cache: self.count_cache.as_deref(), ..Window::of(&self.state) }
     }
 }
 

@@ -4,6 +4,7 @@ mod compaction;
 mod history;
 mod imports;
 mod leases;
+mod paged_lists;
 mod puts;
 mod ranges;
 mod revisions;
