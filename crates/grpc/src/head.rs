@@ -1,20 +1,15 @@
 //! The header fields of requests and responses that gRPC needs.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::hpack::{FIELD_OVERHEAD_BYTES, Text};
 use crate::status::End;
 
 /// Fields that gRPC clients send and that have no effect here.
-const IGNORED: &[&[u8]] = &[
-    b"te",
-    b"content-length",
-    b"grpc-accept-encoding",
-    b"accept-encoding",
-    b"grpc-timeout",
-    b"date",
-    b"server",
-];
+const IGNORED: &[&[u8]] =
+    &[b"te", b"content-length", b"grpc-accept-encoding", b"accept-encoding", b"date", b"server"];
 /// Connection-specific fields, which HTTP/2 forbids (RFC 9113, section 8.2.2).
 const CONNECTION_SPECIFIC: &[&[u8]] =
     &[b"connection", b"proxy-connection", b"keep-alive", b"transfer-encoding", b"upgrade"];
@@ -28,7 +23,7 @@ pub struct Request {
     pub path: Bytes,
     /// Whether its content type is gRPC's.
     pub is_grpc: bool,
-    /// All other fields that have an effect.
+    /// All other fields that have an effect. A request without gRPC has its `:authority` as `host`.
     pub fields: Vec<(Bytes, Bytes)>,
 }
 
@@ -36,6 +31,22 @@ impl Request {
     /// The value of a field.
     pub fn field(&self, name: &str) -> Option<&[u8]> {
         self.fields.iter().find(|(found, _)| found == name.as_bytes()).map(|(_, value)| &value[..])
+    }
+}
+
+/// Reads the value of `grpc-timeout`: up to eight digits and a unit. `None` if it is malformed.
+/// A negative time, which some clients send when they are late, is zero.
+pub fn parse_timeout(value: &[u8]) -> Option<Duration> {
+    let (unit, digits) = value.split_last().filter(|(_, digits)| digits.len() <= 8)?;
+    let count = std::str::from_utf8(digits).ok()?.parse::<i64>().ok()?.max(0).unsigned_abs();
+    match unit {
+        b'H' => Some(Duration::from_secs(count * 3_600)),
+        b'M' => Some(Duration::from_secs(count * 60)),
+        b'S' => Some(Duration::from_secs(count)),
+        b'm' => Some(Duration::from_millis(count)),
+        b'u' => Some(Duration::from_micros(count)),
+        b'n' => Some(Duration::from_nanos(count)),
+        _ => None,
     }
 }
 
@@ -68,6 +79,7 @@ pub struct Fields {
     has_scheme: bool,
     has_regular: bool,
     is_trailer: bool,
+    authority: Bytes,
     request: Request,
     response: Response,
     grpc_status: Option<u32>,
@@ -84,6 +96,7 @@ impl Fields {
             has_scheme: false,
             has_regular: false,
             is_trailer,
+            authority: Bytes::new(),
             request: Request::default(),
             response: Response::default(),
             grpc_status: None,
@@ -107,7 +120,11 @@ impl Fields {
     }
 
     /// The header of a request.
-    pub fn into_request(self) -> Result<Request, HeadError> {
+    pub fn into_request(mut self) -> Result<Request, HeadError> {
+        if !self.request.is_grpc && !self.authority.is_empty() {
+            // It takes precedence over a field `host` (RFC 9113, section 8.3.1).
+            self.request.fields.insert(0, (Bytes::from_static(b"host"), std::mem::take(&mut self.authority)));
+        }
         let Request { method, path, .. } = &self.request;
         let is_whole = !method.is_empty() && self.has_scheme && path.starts_with(b"/");
         self.verdict(is_whole).map(|fields| fields.request)
@@ -142,8 +159,11 @@ impl Fields {
             b":method" => once(&mut self.request.method),
             b":path" => once(&mut self.request.path),
             b":scheme" => !std::mem::replace(&mut self.has_scheme, true),
-            // Not used. Some clients send a whole URL.
-            b":authority" => true,
+            // It is not checked, since some clients send a whole URL.
+            b":authority" => {
+                self.authority = value.to_bytes();
+                true
+            }
             b":status" => {
                 let status = std::str::from_utf8(value.bytes()).ok().and_then(|text| text.parse().ok());
                 let is_first = self.response.status == 0;
@@ -158,7 +178,9 @@ impl Fields {
     fn regular(&mut self, text: &[u8], name: Text<'_>, value: Text<'_>) {
         match text {
             b"content-type" => {
-                let is_grpc = value.bytes().starts_with(b"application/grpc");
+                // gRPC-Web is another protocol: its clients cannot read trailers.
+                let subtype = value.bytes().strip_prefix(b"application/grpc");
+                let is_grpc = matches!(subtype, Some([] | [b'+' | b';', ..]));
                 self.request.is_grpc = is_grpc;
                 self.response.is_grpc = is_grpc;
             }
@@ -172,7 +194,8 @@ impl Fields {
             text => {
                 let is_wrong = text.is_empty()
                     || CONNECTION_SPECIFIC.contains(&text)
-                    || text.iter().any(|byte| matches!(byte, 0..=b' ' | b'A'..=b'Z' | b':' | 0x7f..));
+                    || text.iter().any(|byte| matches!(byte, 0..=b' ' | b'A'..=b'Z' | b':' | 0x7f..))
+                    || value.bytes().iter().any(|byte| matches!(byte, 0 | b'\n' | b'\r'));
                 self.is_malformed |= is_wrong;
                 if !is_wrong {
                     self.request.fields.push((name.to_bytes(), value.to_bytes()));
@@ -217,6 +240,24 @@ mod tests {
     }
 
     #[test]
+    fn a_request_without_grpc_has_its_authority_as_host() {
+        let list = [&CALL[..4], &[("content-type", "application/grpc-web"), ("host", "other")]].concat();
+        let request = fields(&list, 1_000).into_request().unwrap();
+        assert_eq!((request.is_grpc, request.field("host")), (false, Some(&b"http://x:1"[..])));
+    }
+
+    #[test]
+    fn timeouts_have_eight_digits_and_a_unit() {
+        for (text, nanos) in [("7n", 7), ("7u", 7_000), ("99999999m", 99_999_999_000_000), ("-3S", 0)] {
+            assert_eq!(parse_timeout(text.as_bytes()), Some(Duration::from_nanos(nanos)), "{text}");
+        }
+        assert_eq!(parse_timeout(b"2H"), parse_timeout(b"120M"));
+        for text in ["", "S", "5", "5s", "1.5S", "100000000n"] {
+            assert_eq!(parse_timeout(text.as_bytes()), None, "{text}");
+        }
+    }
+
+    #[test]
     fn malformed_heads_are_refused() {
         for left_out in 0..3 {
             let mut list = CALL.to_vec();
@@ -229,6 +270,7 @@ mod tests {
             ("Upper", "case"),
             ("connection", "close"),
             (":new", ""),
+            ("token", "a\nb"),
         ] {
             let list = [CALL, &[more]].concat();
             assert_eq!(fields(&list, 1_000).into_request(), Err(HeadError::Malformed), "with {more:?}");

@@ -25,6 +25,7 @@ pub struct CallHead {
     user_agent: &'static str,
     /// Empty for none.
     token: String,
+    requires_leader: bool,
     block: Block,
 }
 
@@ -33,12 +34,25 @@ impl CallHead {
     pub fn new(path: &'static str, is_tls: bool, authority: &str, user_agent: &'static str) -> Self {
         let scheme = if is_tls { "https" } else { "http" };
         let (authority, token) = (authority.to_owned(), String::new());
-        CallHead { path, scheme, authority, user_agent, token, block: Block::default() }
+        CallHead {
+            path,
+            scheme,
+            authority,
+            user_agent,
+            token,
+            requires_leader: false,
+            block: Block::default(),
+        }
     }
 
     /// Adds the field `token`, by which etcd knows a user.
     pub fn with_token(self, token: Option<String>) -> Self {
         CallHead { token: token.unwrap_or_default(), ..self }
+    }
+
+    /// Adds the field `hasleader`, by which a call asks to be refused while there is no leader.
+    pub fn requiring_leader(self, requires_leader: bool) -> Self {
+        CallHead { requires_leader, ..self }
     }
 }
 
@@ -197,8 +211,8 @@ impl Connection {
         stream.has_head = true;
         self.streams.insert(id, stream);
         let at = reserve_head(&mut self.output);
-        let CallHead { path, scheme, authority, user_agent, token, block } = head;
-        let fields = [
+        let CallHead { path, scheme, authority, user_agent, token, requires_leader, block } = head;
+        let mut fields = [
             Field::again(":method", "POST"),
             Field::again(":scheme", scheme),
             Field::again(":path", path),
@@ -207,9 +221,15 @@ impl Connection {
             Field::again("content-type", "application/grpc"),
             Field::again("user-agent", user_agent),
             Field::again("token", token),
+            Field::again("hasleader", "true"),
         ];
-        let fields = if token.is_empty() { &fields[..fields.len() - 1] } else { &fields[..] };
-        self.encoder.encode_again(block, fields, &mut self.output);
+        // The last two are optional.
+        let last = fields.len() - 1;
+        if token.is_empty() {
+            fields.swap(last - 1, last);
+        }
+        let unused = usize::from(token.is_empty()) + usize::from(!*requires_leader);
+        self.encoder.encode_again(block, &fields[..fields.len() - unused], &mut self.output);
         fill_head(&mut self.output, at, kind::HEADERS, flag::END_HEADERS, id);
         let data_at = self.output.len();
         self.message(id, encode);

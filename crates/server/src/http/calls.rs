@@ -1,6 +1,8 @@
 //! The open calls of one HTTP/2 connection: what its events mean for them, and flow control
 //! towards a client that reads slowly.
 
+mod deadlines;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -10,6 +12,7 @@ use synod_grpc::{Connection, Event, Request, StreamId};
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use self::deadlines::DeadlineTimer;
 use super::dispatch::{AbortOnDrop, Dispatch};
 use super::door::Door;
 use super::methods::{self, ActiveRpc, Method};
@@ -37,6 +40,7 @@ pub(super) struct Calls<B: Backend> {
     /// Empty between uses; kept for its allocation.
     pub scratch: BytesMut,
     pub has_progress_timer: bool,
+    pub deadline_timer: DeadlineTimer,
     /// Bytes of all requests in [`CallState::Receiving`].
     pub partial_bytes: usize,
     /// Of calls that bring none of their own.
@@ -134,6 +138,7 @@ impl<B: Backend> Calls<B> {
             encoded: Encoded::default(),
             scratch: BytesMut::new(),
             has_progress_timer: false,
+            deadline_timer: DeadlineTimer::default(),
             partial_bytes: 0,
             credentials,
             door: Door::default(),
@@ -178,7 +183,14 @@ impl<B: Backend> Calls<B> {
                 self.handle_watch_output(http, stream, output, outputs);
             }
             Completed::Piece(stream, piece, pieces) => self.send_piece(http, stream, piece, pieces),
-            Completed::Shutdown => self.end_all(http, &errors::STOPPED.status(), Call::ends_at_shutdown),
+            Completed::Shutdown => {
+                for (stream, call) in &self.open {
+                    if let CallState::HealthWatch = call.state {
+                        send_not_serving(http, *stream);
+                    }
+                }
+                self.end_all(http, &errors::STOPPED.status(), Call::ends_at_shutdown);
+            }
             Completed::Leaderless(leaderless) => {
                 if *leaderless.borrow() {
                     self.end_all(http, &errors::NO_LEADER.status(), Call::ends_without_leader);
@@ -205,7 +217,14 @@ impl<B: Backend> Calls<B> {
             Ok(method) => method,
             Err(status) => return send_status(http, stream, &status),
         };
-        let rpc = self.dispatch.counters.start(method);
+        let mut rpc = self.dispatch.counters.start(method);
+        rpc.deadline = match deadlines::deadline(&request) {
+            Ok(deadline) => deadline,
+            Err(status) => return end(http, stream, rpc, &status),
+        };
+        if let Some(deadline) = rpc.deadline {
+            self.deadline_timer.cover(deadline);
+        }
         let encoding = match encoding(&request) {
             Ok(encoding) => encoding,
             Err(status) => return end(http, stream, rpc, &status),
@@ -301,9 +320,6 @@ impl<B: Backend> Calls<B> {
     fn end_all(&mut self, http: &mut Connection, status: &Status, ends: impl Fn(&Call<B>) -> bool) {
         let ended = self.open.iter().filter(|(_, call)| ends(call)).map(|(stream, _)| *stream);
         for stream in ended.collect::<Vec<_>>() {
-            if let CallState::HealthWatch = self.open[&stream].state {
-                send_not_serving(http, stream);
-            }
             self.end(http, stream, status);
         }
     }

@@ -17,6 +17,7 @@
 //! | the client sends something, or widens a window | the socket: the round read until there was nothing |
 //! | a response, a watch output or a piece is ready | the pending set: the round polled it until nothing was ready |
 //! | a slow client has read enough of a stream | nothing needs to: only a write makes that room, and a round that wrote is followed by another |
+//! | the deadline of a call passes | the deadline timer: the round polled it last |
 //! | the client has been silent for long | the keep-alive timer |
 //!
 //! While the output buffer is full ([`Connection::is_full`](synod_grpc::Connection::is_full))
@@ -174,6 +175,7 @@ impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
             }
             calls.handle_completed(&mut wire.http, completed);
         }
+        happened |= calls.poll_deadlines(&mut wire.http, cx);
         drop(hold);
         calls.encoded.clear();
         happened

@@ -167,7 +167,7 @@ impl MethodCounters {
     pub fn start(self: &Arc<Self>, index: usize) -> ActiveRpc {
         self.0[index].begin();
         let began = self.0[index].measures_time().then(Instant::now);
-        ActiveRpc { counters: Arc::clone(self), index, began, code: Code::Cancelled }
+        ActiveRpc { counters: Arc::clone(self), index, began, deadline: None, code: Code::Cancelled }
     }
 }
 
@@ -178,6 +178,8 @@ pub struct ActiveRpc {
     index: usize,
     /// If the time is measured.
     began: Option<Instant>,
+    /// When the client stops waiting.
+    pub deadline: Option<tokio::time::Instant>,
     code: Code,
 }
 

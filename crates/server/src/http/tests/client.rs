@@ -96,12 +96,23 @@ impl Client {
 
     /// Calls a method.
     pub fn call(&mut self, path: &str) -> u32 {
+        self.call_with(path, &[])
+    }
+
+    /// Calls a method with further header fields.
+    pub fn call_with(&mut self, path: &str, fields: &[(&str, &str)]) -> u32 {
         // `:method POST` and `:scheme http` from the static table, then the path and the content
         // type.
         let mut block = BytesMut::from(&[0x83, 0x86, 0x04, path.len() as u8][..]);
         block.extend_from_slice(path.as_bytes());
         block.extend_from_slice(&[0x0f, 0x10, 16]);
         block.extend_from_slice(b"application/grpc");
+        for (name, value) in fields {
+            block.extend_from_slice(&[0, name.len() as u8]);
+            block.extend_from_slice(name.as_bytes());
+            block.extend_from_slice(&[value.len() as u8]);
+            block.extend_from_slice(value.as_bytes());
+        }
         let id = self.next_stream;
         self.next_stream += 2;
         self.frame(kind::HEADERS, flag::END_HEADERS, id, &block);

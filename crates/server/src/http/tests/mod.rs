@@ -6,6 +6,7 @@
 //! client would take, and every byte of a window is accounted for.
 
 mod client;
+mod deadlines;
 mod laws;
 mod member;
 mod socket;

@@ -1,0 +1,70 @@
+//! Deadlines of gRPC calls (`grpc-timeout`).
+//!
+//! A client cancels a call itself when its time is up, unless its machine or the network has failed.
+//! Then the server must end the call, or a request for a lock would stay in line. One timer serves
+//! all calls of a connection. It is set again only for an earlier deadline, so a call usually costs
+//! one reading of the clock.
+
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use synod_grpc::{Connection, Request, head::parse_timeout};
+use tokio::time::{Instant, Sleep, sleep_until};
+use tonic::Status;
+
+use super::Calls;
+use crate::backend::Backend;
+
+/// The timer fires at most this often, since each time all open calls are visited.
+const SCAN_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The deadline of a call that begins now.
+///
+/// # Errors
+/// Internal for a malformed value, as in Go's gRPC.
+pub(super) fn deadline(request: &Request) -> Result<Option<Instant>, Status> {
+    let Some(value) = request.field("grpc-timeout") else { return Ok(None) };
+    let timeout = parse_timeout(value).ok_or_else(|| {
+        Status::internal(format!(
+            "malformed grpc-timeout: expected up to 8 digits and one of H, M, S, m, u, n, found \"{}\"",
+            value.escape_ascii()
+        ))
+    })?;
+    Ok(Instant::now().checked_add(timeout))
+}
+
+/// The status of a call whose deadline has passed.
+fn exceeded() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
+}
+
+/// Fires at the earliest deadline of a connection's calls.
+#[derive(Default)]
+pub struct DeadlineTimer(Option<Pin<Box<Sleep>>>);
+
+impl DeadlineTimer {
+    /// Makes the timer fire at `deadline` or earlier.
+    pub fn cover(&mut self, deadline: Instant) {
+        match &mut self.0 {
+            None => self.0 = Some(Box::pin(sleep_until(deadline))),
+            Some(timer) if deadline < timer.deadline() => timer.as_mut().reset(deadline),
+            Some(_) => {}
+        }
+    }
+}
+
+impl<B: Backend> Calls<B> {
+    /// Ends the calls whose deadlines have passed. Returns whether the timer has fired.
+    pub fn poll_deadlines(&mut self, http: &mut Connection, cx: &mut Context<'_>) -> bool {
+        if self.deadline_timer.0.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_none() {
+            return false;
+        }
+        let now = Instant::now();
+        self.end_all(http, &exceeded(), |call| call.rpc.deadline.is_some_and(|deadline| deadline <= now));
+        if let Some(next) = self.open.values().filter_map(|call| call.rpc.deadline).min() {
+            self.deadline_timer.cover(next.max(now + SCAN_INTERVAL));
+        }
+        true
+    }
+}
