@@ -1,20 +1,26 @@
 //! The command line.
 //!
-//! Commands that correspond to `etcdctl`'s take its flags and `ETCDCTL_` variables. Its switches
-//! may have a value (`--prefix=true`), which clap does not support, so such arguments are converted
-//! first.
+//! Commands that correspond to etcdctl's take its flags, its `ETCDCTL_` variables and its syntax,
+//! which [`go_flags`] rewrites for clap. [`program`] tells under which name the program runs.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+mod global;
+mod go_flags;
+mod program;
+#[cfg(test)]
+mod tests;
 
-use clap::builder::BoolishValueParser;
-use clap::{CommandFactory as _, Parser};
+use std::ffi::{OsStr, OsString};
 
-use crate::client::{self, User};
-use crate::commands::{Command, password};
-use crate::failure::Failure;
-use crate::format::{Format, Style};
-use crate::go_syntax::{duration, parse_bool};
+use clap::error::{ContextKind, ErrorKind};
+use clap::{FromArgMatches as _, Parser};
+
+use crate::commands::{Command, exit_codes};
+use crate::failure::Exit;
+use crate::note;
+pub use global::GlobalOptions;
+use go_flags::{Line, Rules};
+pub use go_flags::{parse_script_line, parse_switch};
+pub use program::Program;
 
 /// Examples, usage, options.
 pub const TEMPLATE: &str =
@@ -22,14 +28,22 @@ pub const TEMPLATE: &str =
 
 /// The command whose arguments are etcd's.
 const SERVE: &str = "serve";
-/// Under this name the program is a server or a gateway, for units and images whose command is
-/// fixed.
-const ETCD: &str = "etcd";
 const GATEWAY: &str = "gateway";
 
-/// etcd's servers disconnect clients that ping more often. Go's clients raise shorter times to it
-/// too.
-const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
+/// The commands in which etcdctl ignores surplus arguments.
+const IGNORE_SURPLUS: [&str; 11] = [
+    "get",
+    "put",
+    "defrag",
+    "version",
+    "lease list",
+    "member list",
+    "endpoint status",
+    "endpoint health",
+    "endpoint hashkv",
+    "role grant-permission",
+    "role revoke-permission",
+];
 
 const EXAMPLES: &str = "\
 Examples:
@@ -58,257 +72,101 @@ pub struct CommandLine {
     pub global: GlobalOptions,
     #[command(subcommand)]
     pub command: Command,
+    #[arg(skip)]
+    pub program: Program,
 }
 
-/// Options of every command that connects to a cluster. In clap they share one namespace with the
-/// options of the commands, so `key`, which is also the name of an argument, has a prefix here.
-#[derive(Clone, Debug, clap::Args)]
-#[command(next_help_heading = "Connection")]
-pub struct GlobalOptions {
-    /// Endpoints, tried in turn [127.0.0.1:2379]
-    #[arg(long, global = true, env = "ETCDCTL_ENDPOINTS", hide_env = true, value_name = "HOST:PORT")]
-    #[arg(value_delimiter = ',', default_value = "127.0.0.1:2379", hide_default_value = true)]
-    endpoints: Vec<String>,
-    /// Authorities of the servers' certificates (PEM)
-    #[arg(id = "client-cacert", long = "cacert", global = true, env = "ETCDCTL_CACERT")]
-    #[arg(value_name = "FILE", hide_env = true, hide_short_help = true)]
-    cacert: Option<PathBuf>,
-    /// Certificate to show to servers (PEM)
-    #[arg(id = "client-cert", long = "cert", global = true, env = "ETCDCTL_CERT")]
-    #[arg(value_name = "FILE", hide_env = true, hide_short_help = true)]
-    cert: Option<PathBuf>,
-    /// Private key of --cert (PEM)
-    #[arg(id = "client-key", long = "key", global = true, env = "ETCDCTL_KEY")]
-    #[arg(value_name = "FILE", hide_env = true, hide_short_help = true)]
-    key: Option<PathBuf>,
-    /// User, as NAME or NAME:PASSWORD; without a password it is asked for
-    #[arg(long, global = true, env = "ETCDCTL_USER", value_name = "NAME[:PASSWORD]", hide_env = true)]
-    #[arg(hide_env_values = true, hide_short_help = true)]
-    user: Option<String>,
-    /// Password of --user, which is then the name alone
-    #[arg(long, global = true, env = "ETCDCTL_PASSWORD", value_name = "PASSWORD", hide_env = true)]
-    #[arg(hide_env_values = true, hide_short_help = true)]
-    password: Option<String>,
-    /// Accept every certificate of a server: for tests only
-    #[arg(long, global = true, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = BoolishValueParser::new())]
-    #[arg(action = clap::ArgAction::SetTrue, hide_env = true, hide_short_help = true)]
-    insecure_skip_tls_verify: bool,
-    /// =false: use TLS also without certificates [true]
-    #[arg(long, global = true, env = "ETCDCTL_INSECURE_TRANSPORT", value_parser = BoolishValueParser::new())]
-    #[arg(action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true)]
-    #[arg(default_value = "true", default_missing_value = "true", hide_default_value = true)]
-    #[arg(value_name = "BOOL", hide_env = true, hide_short_help = true)]
-    insecure_transport: bool,
-    /// Longest wait for a connection [2s]
-    #[arg(long, global = true, env = "ETCDCTL_DIAL_TIMEOUT", value_parser = duration::parse)]
-    #[arg(default_value = "2s", hide_default_value = true)]
-    #[arg(value_name = "TIME", hide_env = true, hide_short_help = true)]
-    dial_timeout: Duration,
-    /// Longest wait for an answer [5s]
-    #[arg(long, global = true, env = "ETCDCTL_COMMAND_TIMEOUT", value_parser = duration::parse)]
-    #[arg(value_name = "TIME", hide_env = true, hide_short_help = true)]
-    command_timeout: Option<Duration>,
-    /// Time between two questions whether the server lives, at least 10s [10s]
-    #[arg(long, global = true, env = "ETCDCTL_KEEPALIVE_TIME", value_parser = duration::parse)]
-    #[arg(default_value = "10s", hide_default_value = true)]
-    #[arg(value_name = "TIME", hide_env = true, hide_short_help = true)]
-    keepalive_time: Duration,
-    /// Longest wait for the answer to that [6s]
-    #[arg(long, global = true, env = "ETCDCTL_KEEPALIVE_TIMEOUT", value_parser = duration::parse)]
-    #[arg(default_value = "6s", hide_default_value = true)]
-    #[arg(value_name = "TIME", hide_env = true, hide_short_help = true)]
-    keepalive_timeout: Duration,
-    /// Say on standard error what the connection does
-    #[arg(long, global = true, env = "ETCDCTL_DEBUG", value_parser = BoolishValueParser::new())]
-    #[arg(action = clap::ArgAction::SetTrue, help_heading = "Output", hide_env = true, hide_short_help = true)]
-    debug: bool,
-    /// Form of the answer: simple, json, fields, table or protobuf [simple]
-    #[arg(short = 'w', long, global = true, env = "ETCDCTL_WRITE_OUT", value_name = "FORM")]
-    #[arg(value_enum, default_value = "simple", hide_default_value = true, hide_possible_values = true)]
-    #[arg(help_heading = "Output", hide_env = true)]
-    write_out: Format,
-    /// Show keys and values byte by byte, as \x6b\x65\x79
-    #[arg(long, global = true, env = "ETCDCTL_HEX")]
-    #[arg(help_heading = "Output", hide_env = true, hide_short_help = true)]
-    hex: bool,
+/// A command line that runs no command: it is wrong, or asks for the help or the version.
+#[derive(Debug)]
+pub struct Refusal {
+    error: clap::Error,
+    program: Program,
 }
 
-impl GlobalOptions {
-    /// The options, with the user's password if it has to be asked for.
-    pub fn client_options(&self) -> Result<client::Options, Failure> {
-        Ok(client::Options {
-            user: self.user()?,
-            endpoints: self.endpoints.clone(),
-            authorities: self.cacert.clone(),
-            certificate: self.cert.clone(),
-            private_key: self.key.clone(),
-            insecure_transport: self.insecure_transport,
-            skip_verification: self.insecure_skip_tls_verify,
-            dial_timeout: self.dial_timeout,
-            command_timeout: self.command_timeout,
-            keepalive_time: self.keepalive_time.max(KEEPALIVE_TIME_MIN),
-            keepalive_timeout: self.keepalive_timeout,
-        })
+impl Refusal {
+    /// Prints the help, the version or the error, and returns the exit code.
+    pub fn print(&self) -> Exit {
+        let printed = self.error.print();
+        match self.error.kind() {
+            ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if printed.is_ok() => Exit::Fine,
+            ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Internal,
+            _ if self.program.is_etcds_tool() => Exit::OfCommand(self.code_of_etcdctl()),
+            _ => Exit::Usage,
+        }
     }
 
-    fn user(&self) -> Result<Option<User>, Failure> {
-        let Some(user) = self.user.as_deref().filter(|user| !user.is_empty()) else { return Ok(None) };
-        let (name, password) = match (self.password.as_deref(), user.split_once(':')) {
-            (Some(password), _) if !password.is_empty() => (user, password.to_owned()),
-            (_, Some((name, password))) => (name, password.to_owned()),
-            (_, None) => (user, password::ask("Password: ")?),
-        };
-        Ok(Some(User::new(name, password)))
-    }
-
-    pub fn debug(&self) -> bool {
-        self.debug
-    }
-
-    pub fn format(&self) -> Format {
-        self.write_out
-    }
-
-    pub fn style(&self) -> Style {
-        Style { is_hexadecimal: self.hex, values_only: false }
+    /// etcdctl has one code for what its parser of flags refuses, and others for what its commands
+    /// refuse.
+    fn code_of_etcdctl(&self) -> u8 {
+        let culprit = self.error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+        let is_given =
+            self.error.get(ContextKind::InvalidValue).is_some_and(|value| !value.to_string().is_empty());
+        let is_id = culprit.starts_with("--lease") || (culprit.starts_with('<') && culprit != "<REVISION>");
+        match self.error.kind() {
+            ErrorKind::MissingRequiredArgument | ErrorKind::ArgumentConflict => exit_codes::BAD_ARGUMENTS,
+            ErrorKind::UnknownArgument if !culprit.starts_with('-') => exit_codes::BAD_ARGUMENTS,
+            ErrorKind::ValueValidation if is_id => exit_codes::BAD_ARGUMENTS,
+            ErrorKind::InvalidValue if is_given => exit_codes::BAD_FEATURE,
+            _ => exit_codes::ERROR,
+        }
     }
 }
 
-/// Parses the process's arguments, with the program's name first.
-pub fn parse(arguments: impl IntoIterator<Item = String>) -> Result<CommandLine, clap::Error> {
-    let mut arguments: Vec<String> = arguments.into_iter().collect();
-    let program = arguments.first().and_then(|program| Path::new(program).file_name());
-    if program.is_some_and(|name| name == ETCD)
-        && arguments.get(1).is_none_or(|word| word != SERVE && word != GATEWAY)
+/// Parses the process's arguments, with the program's name first, and its variables.
+pub fn parse(
+    arguments: impl IntoIterator<Item = OsString>,
+    variable: impl Fn(&str) -> Option<OsString>,
+) -> Result<CommandLine, Refusal> {
+    let mut arguments = arguments.into_iter();
+    let path = arguments.next().unwrap_or_default();
+    let program = Program::at(&path);
+    let mut command = program.command();
+    let parsed = rewrite(program, &command, arguments.collect(), variable)
+        .and_then(|words| command.try_get_matches_from_mut([path].into_iter().chain(words)))
+        .and_then(|mut matches| CommandLine::from_arg_matches_mut(&mut matches));
+    match parsed {
+        Ok(command_line) => Ok(CommandLine { program, ..command_line }),
+        Err(error) => Err(Refusal { error, program }),
+    }
+}
+
+/// The words after the program's name in the form that clap reads.
+fn rewrite(
+    program: Program,
+    command: &clap::Command,
+    mut words: Vec<OsString>,
+    variable: impl Fn(&str) -> Option<OsString>,
+) -> Result<Vec<OsString>, clap::Error> {
+    let refused = |reason: String| Err(clap::Error::raw(ErrorKind::InvalidSubcommand, reason + "\n"));
+    if program == Program::Etcd && words.first().is_none_or(|word| word != SERVE && word != GATEWAY) {
+        words.insert(0, SERVE.into());
+    }
+    if program == Program::Etcdctl
+        && let Some(api) = variable("ETCDCTL_API").filter(|api| !api.is_empty() && api != "3")
     {
-        arguments.insert(1, SERVE.into());
+        return refused(format!("unsupported API version: {}; set ETCDCTL_API=3", api.display()));
     }
-    if arguments.get(1).is_some_and(|command| command == SERVE) {
-        // The rest is etcd's: clap would take `-wal-dir` for `-w al-dir`.
-        arguments.insert(2, "--".into());
-    }
-    let mut switches = switch_names(&CommandLine::command());
-    // This one is a switch of other commands, and has a value here: without a terminal it is false.
-    let asks = |words: &[String]| words[0] == "user" && ["add", "passwd"].contains(&&*words[1]);
-    if arguments.windows(2).any(asks) {
-        switches.retain(|name| name != "interactive");
-    }
-    CommandLine::try_parse_from(plain_switches(arguments, &switches))
-}
-
-/// The long names of the switches of all commands.
-pub fn switch_names(command: &clap::Command) -> Vec<String> {
-    let own = command
-        .get_arguments()
-        .filter(|argument| matches!(argument.get_action(), clap::ArgAction::SetTrue))
-        .filter_map(|argument| argument.get_long().map(ToOwned::to_owned));
-    own.chain(command.get_subcommands().flat_map(switch_names)).collect()
-}
-
-/// Replaces `--switch=true` by `--switch` and drops `--switch=false`, up to the first `--`.
-pub fn plain_switches(arguments: impl IntoIterator<Item = String>, switches: &[String]) -> Vec<String> {
-    let mut is_raw = false;
-    let plain = |argument: String| {
-        is_raw = is_raw || argument == "--";
-        let value = argument.strip_prefix("--").and_then(|flag| flag.split_once('='));
-        match value.and_then(|(name, value)| Some((name.to_owned(), parse_bool(value)?))) {
-            Some((name, value)) if !is_raw && switches.contains(&name) => value.then(|| format!("--{name}")),
-            _ => Some(argument),
-        }
+    let rules = Rules {
+        is_abbreviable: &|name| program.shares(name),
+        finds_flags_everywhere: program.is_etcds_tool(),
     };
-    arguments.into_iter().filter_map(plain).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn arguments(line: &str) -> Vec<String> {
-        line.split(' ').map(ToOwned::to_owned).collect()
+    let mut line = Line::read(command, words, rules);
+    if let Some(name) = line.unknown_command().and_then(OsStr::to_str)
+        && let Some(reason) = program::missing(name)
+    {
+        return refused(format!("the command `{name}` is not supported: {reason}"));
     }
-
-    #[test]
-    fn the_command_line_is_consistent() {
-        CommandLine::command().debug_assert();
+    let name = line.command_name();
+    if name != SERVE {
+        line.add_variables(variable);
     }
-
-    #[test]
-    fn switches_may_be_given_a_value() {
-        let switches = switch_names(&CommandLine::command());
-        let plain = |line: &str| plain_switches(arguments(line), &switches).join(" ");
-        assert_eq!(plain("synod get --prefix=true a"), "synod get --prefix a");
-        assert_eq!(plain("synod get --prefix=F a"), "synod get a");
-        assert_eq!(plain("synod get --limit=1 a"), "synod get --limit=1 a");
-        assert_eq!(plain("synod put k -- --prefix=true"), "synod put k -- --prefix=true");
+    if program.is_etcds_tool() {
+        line.default_to_help();
     }
-
-    #[test]
-    fn a_password_is_read_without_a_terminal_if_that_is_asked_for() {
-        for (flag, expected) in
-            [("--interactive=false", false), ("--interactive", true), ("--detail=false", true)]
-        {
-            let command = if flag.contains("detail") { "get" } else { "add" };
-            let line = format!("synod user {command} ann {flag}");
-            let Ok(CommandLine { command: Command::User(command), .. }) = parse(arguments(&line)) else {
-                panic!("{line} is valid");
-            };
-            assert_eq!(command.is_interactive(), expected, "{line}");
+    if IGNORE_SURPLUS.contains(&name.as_str()) {
+        for word in line.take_surplus() {
+            note(format_args!("Note: ignored: {word:?}, since `{name}` takes no further argument"));
         }
     }
-
-    #[test]
-    fn what_follows_serve_is_left_alone() {
-        for flags in ["-wal-dir=x --client-cert-auth=true", "--help", "--endpoints x", ""] {
-            let words: Vec<&str> = flags.split(' ').filter(|word| !word.is_empty()).collect();
-            let line = ["synod", "serve"].iter().chain(&words).map(ToString::to_string);
-            let Ok(CommandLine { command: Command::Serve(arguments), .. }) = parse(line) else {
-                panic!("{flags} is for serve");
-            };
-            assert_eq!(arguments.flags(), words);
-        }
-    }
-
-    #[test]
-    fn under_the_name_etcd_it_is_a_server() {
-        for line in ["/usr/local/bin/etcd --name n1", "etcd serve --name n1", "synod serve --name n1"] {
-            let Ok(CommandLine { command: Command::Serve(flags), .. }) = parse(arguments(line)) else {
-                panic!("{line} serves");
-            };
-            assert_eq!(flags.flags(), ["--name", "n1"]);
-        }
-        let gateway = parse(arguments("etcd gateway --endpoints=a:1 start")).expect("a gateway");
-        assert!(matches!(gateway.command, Command::Gateway(_)));
-        assert_eq!(gateway.global.endpoints, ["a:1"]);
-    }
-
-    #[test]
-    fn global_options_stand_before_or_after_the_command() {
-        for line in ["synod --endpoints=a:1,b:2 get k", "synod get k --endpoints a:1,b:2"] {
-            let options = parse(arguments(line)).expect(line).global.client_options().expect("valid");
-            assert_eq!(options.endpoints, ["a:1", "b:2"]);
-            assert_eq!(options.dial_timeout, Duration::from_secs(2));
-        }
-    }
-
-    #[test]
-    fn help_fits_into_eighty_columns_and_shows_examples_first() {
-        let mut command = CommandLine::command();
-        command.build();
-        check_help(&mut command);
-    }
-
-    fn check_help(command: &mut clap::Command) {
-        let help = command.render_long_help().to_string();
-        for line in help.lines() {
-            assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
-        }
-        let is_group = command.has_subcommands() && command.get_name() != "synod";
-        let is_left_out = command.get_name() == "lab" && !cfg!(feature = "lab");
-        if !is_group && !is_left_out {
-            let example =
-                help.find("Example").unwrap_or_else(|| panic!("{} has no example", command.get_name()));
-            assert!(example < help.find("Usage").unwrap_or(usize::MAX), "{}", command.get_name());
-        }
-        command.get_subcommands_mut().for_each(check_help);
-    }
+    Ok(line.into_words())
 }

@@ -14,11 +14,13 @@ pub enum Exit {
     Partial,
     /// 64: the command line or the configuration is invalid.
     Usage,
+    /// 64: the answer has no such output format. etcdctl has a code of its own for that.
+    Unsupported,
     /// 69: no server answered.
     Unreachable,
     /// 70: an internal error, or an error of the system.
     Internal,
-    /// That of a command which was run.
+    /// That of a command which was run, or of the tool of etcd that this program replaces.
     OfCommand(u8),
 }
 
@@ -28,7 +30,7 @@ impl Exit {
             Exit::Fine => 0,
             Exit::Bad => 1,
             Exit::Partial => 2,
-            Exit::Usage => 64,
+            Exit::Usage | Exit::Unsupported => 64,
             Exit::Unreachable => 69,
             Exit::Internal => 70,
             Exit::OfCommand(code) => code,
@@ -54,6 +56,10 @@ pub struct Failure {
 impl Failure {
     pub fn usage(message: impl Into<String>) -> Self {
         Self { exit: Exit::Usage, message: Some(message.into()) }
+    }
+
+    pub fn unsupported_format(format: &str) -> Self {
+        Self { exit: Exit::Unsupported, message: Some(format!("{format} not supported as output format")) }
     }
 
     pub fn refused(message: impl Into<String>) -> Self {

@@ -17,19 +17,15 @@ mod serving;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
-
-use failure::Exit;
-
 /// Servers allocate many small objects on one thread and free them on another, which is slow with
 /// the system's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let command_line = match cli::parse(std::env::args_os().map(|word| word.to_string_lossy().into_owned())) {
+    let command_line = match cli::parse(std::env::args_os(), |name| std::env::var_os(name)) {
         Ok(command_line) => command_line,
-        Err(error) => return explain(&error).into(),
+        Err(refusal) => return refusal.print().into(),
     };
     match commands::run(command_line) {
         Ok(exit) => exit.into(),
@@ -39,17 +35,6 @@ fn main() -> ExitCode {
             }
             failure.exit.into()
         }
-    }
-}
-
-/// Prints the help, the version, or an error in the command line. It is no error if the reader has
-/// exited.
-fn explain(error: &clap::Error) -> Exit {
-    let printed = error.print();
-    match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if printed.is_ok() => Exit::Fine,
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Internal,
-        _ => Exit::Usage,
     }
 }
 

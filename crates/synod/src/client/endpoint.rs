@@ -16,6 +16,9 @@ use super::{Options, http2_check, innermost, tls};
 use crate::failure::Failure;
 use crate::go_syntax::{duration, split_list};
 
+/// Pause before a server that is not there yet is dialed again.
+const REDIAL_PAUSE: Duration = Duration::from_millis(100);
+
 /// An endpoint of the cluster.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
@@ -24,7 +27,9 @@ pub struct Endpoint {
     /// Of a socket of the file system.
     path: Option<PathBuf>,
     tls: Option<Arc<ClientConfig>>,
+    server_name: Option<String>,
     connector: tonic::transport::Endpoint,
+    waits_for_server: bool,
     dial_timeout: Duration,
 }
 
@@ -67,8 +72,16 @@ impl Endpoint {
             .map_err(|error| refused(&error))?
             .http2_keep_alive_interval(options.keepalive_time)
             .keep_alive_timeout(options.keepalive_timeout);
-        let (name, dial_timeout) = (name.to_owned(), options.dial_timeout);
-        Ok(Self { name, authority, path, tls, connector, dial_timeout })
+        Ok(Self {
+            name: name.to_owned(),
+            authority,
+            path,
+            tls,
+            server_name: options.server_name.clone(),
+            connector,
+            waits_for_server: options.waits_for_server,
+            dial_timeout: options.dial_timeout,
+        })
     }
 
     /// The endpoint as the user wrote it.
@@ -86,12 +99,12 @@ impl Endpoint {
 
     /// Opens a connection. The server may not speak HTTP/2.
     pub async fn open(&self) -> io::Result<MaybeTlsStream> {
-        MaybeTlsStream::open(&self.authority, self.path.as_deref(), self.tls.as_ref()).await
+        self.open_with(self.tls.as_ref()).await
     }
 
     /// Opens a connection without TLS, for bytes that are not this program's.
     pub async fn open_plain(&self) -> io::Result<MaybeTlsStream> {
-        MaybeTlsStream::open(&self.authority, self.path.as_deref(), None).await
+        self.open_with(None).await
     }
 
     /// Opens a connection for requests without gRPC.
@@ -101,12 +114,27 @@ impl Endpoint {
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
             Arc::new(config)
         });
-        MaybeTlsStream::open(&self.authority, self.path.as_deref(), tls.as_ref()).await
+        self.open_with(tls.as_ref()).await
+    }
+
+    async fn open_with(&self, tls: Option<&Arc<ClientConfig>>) -> io::Result<MaybeTlsStream> {
+        MaybeTlsStream::open(&self.authority, self.path.as_deref(), tls, self.server_name.as_deref()).await
     }
 
     /// Connects to a server that speaks HTTP/2. The error is the reason alone.
     pub async fn connect(&self) -> Result<Channel, String> {
         let deadline = Instant::now() + self.dial_timeout;
+        loop {
+            match self.connect_once(deadline).await {
+                Err(_) if self.waits_for_server && Instant::now() + 2 * REDIAL_PAUSE < deadline => {
+                    tokio::time::sleep(REDIAL_PAUSE).await;
+                }
+                connected => return connected,
+            }
+        }
+    }
+
+    async fn connect_once(&self, deadline: Instant) -> Result<Channel, String> {
         let late = |what: &str| {
             let waited = duration::format(self.dial_timeout);
             format!("{what} within {waited} (--dial-timeout)")
@@ -147,9 +175,11 @@ struct Address {
 
 impl Address {
     /// Parses `host:port`, `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`.
-    /// Without a scheme, TLS is used if there are certificates.
+    /// Without a scheme, TLS is used if there are certificates. As in Go, a socket needs no `//`, an
+    /// empty host is this machine, and the path of a URL is ignored.
     fn parse(name: &str, is_tls_wanted: bool) -> Result<Self, Failure> {
-        let (scheme, address) = match name.split_once("://") {
+        let socket = name.split_once(':').filter(|(scheme, _)| ["unix", "unixs"].contains(scheme));
+        let (scheme, address) = match name.split_once("://").or(socket) {
             None => (None, name),
             Some((scheme, address)) => (Some(scheme.to_ascii_lowercase()), address),
         };
@@ -164,12 +194,14 @@ impl Address {
             }
             Some(other) => return Err(expected(name, &format!("the scheme {other:?} is not known"))),
         };
-        let address = address.trim_end_matches('/');
-        let port = address.rsplit_once(':').map(|(_, port)| port);
-        if port.is_none_or(|port| port.parse::<u16>().is_err()) || address.starts_with(':') {
-            return Err(expected(name, "there is no host and port"));
-        }
-        Ok(Self { authority: address.to_owned(), path: None, is_tls })
+        let address = address.split('/').next().unwrap_or_default();
+        let authority = match address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()) {
+            None => return Err(expected(name, "there is no host and port")),
+            Some(("", port)) => format!("localhost:{port}"),
+            Some((host, port)) if !host.contains(':') => format!("{}:{port}", host.trim_matches(['[', ']'])),
+            Some(_) => address.to_owned(),
+        };
+        Ok(Self { authority, path: None, is_tls })
     }
 }
 
@@ -199,6 +231,10 @@ mod tests {
         let socket = Address::parse("unix:///run/synod.sock", true).expect("valid");
         assert_eq!((socket.path, socket.is_tls), (Some("/run/synod.sock".into()), false));
         assert!(Address::parse("unixs://relative.sock", false).expect("valid").is_tls);
+        assert_eq!(Address::parse("unix:a.sock", false).expect("valid").path, Some("a.sock".into()));
+        for name in [":1", "http://:1", "http://localhost:1/v3", "[localhost]:1"] {
+            assert_eq!(Address::parse(name, false).expect(name).authority, "localhost:1");
+        }
     }
 
     #[test]
@@ -210,7 +246,7 @@ mod tests {
 
     #[test]
     fn refuses_others_with_what_was_expected() {
-        for name in ["a", ":2379", "a:b", "unix://", "ftp://a:1", "http://", "a b:1"] {
+        for name in ["a", ":", "a:b", "unix://", "ftp://a:1", "http://", "a b:1"] {
             let failure = endpoints(&[name]).expect_err(name);
             assert_eq!(failure.exit, crate::failure::Exit::Usage);
             assert!(failure.message.expect("said").contains("expected host:port"), "{name}");

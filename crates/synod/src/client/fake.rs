@@ -1,8 +1,11 @@
 //! A fake server for tests, in the test's own process, whose answers are scripted.
 
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use simple_dns::rdata::{RData, SRV};
+use simple_dns::{CLASS, Name, Packet, ResourceRecord};
 use synod_server::proto::etcdserverpb::kv_server::{Kv, KvServer};
 use synod_server::proto::etcdserverpb::lease_server::{Lease, LeaseServer};
 use synod_server::proto::etcdserverpb::watch_request::RequestUnion;
@@ -48,6 +51,27 @@ pub async fn answering(answer: &'static [u8]) -> String {
         }
     });
     endpoint
+}
+
+/// A name server with these SRV records: name, host and port. It answers two questions.
+pub fn name_server(records: Vec<(&'static str, &'static str, u16)>) -> SocketAddr {
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
+    let address = socket.local_addr().expect("an address");
+    std::thread::spawn(move || {
+        let mut question = [0; 512];
+        for _ in 0..2 {
+            let (bytes, from) = socket.recv_from(&mut question).expect("a question");
+            let asked = Packet::parse(&question[..bytes]).expect("a packet");
+            let name = &asked.questions[0].qname;
+            let mut answer = Packet::new_reply(asked.id());
+            for (_, host, port) in records.iter().filter(|record| record.0 == name.to_string()) {
+                let found = SRV { priority: 0, weight: 0, port: *port, target: Name::new_unchecked(host) };
+                answer.answers.push(ResourceRecord::new(name.clone(), CLASS::IN, 60, RData::SRV(found)));
+            }
+            socket.send_to(&answer.build_bytes_vec().expect("it fits"), from).expect("sent");
+        }
+    });
+    address
 }
 
 /// A proxy to a server that can be cut silently, as if the machine hung or the cable were pulled.

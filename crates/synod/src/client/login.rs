@@ -1,6 +1,7 @@
 //! The user for whom a client asks: a password is exchanged for a token, which all calls carry.
 
 use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use synod_server::api::errors;
 use synod_server::proto::etcdserverpb::AuthenticateRequest;
@@ -14,10 +15,12 @@ use tonic::{Code, Request, Status, transport};
 pub type Channel = InterceptedService<transport::Channel, Token>;
 
 /// A user with a password.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct User {
     name: String,
     password: String,
+    /// The token of the last login. A server spends some 100 ms on checking a password.
+    last_token: Arc<Mutex<Option<Token>>>,
 }
 
 impl fmt::Debug for User {
@@ -28,7 +31,11 @@ impl fmt::Debug for User {
 
 impl User {
     pub fn new(name: impl Into<String>, password: impl Into<String>) -> Self {
-        User { name: name.into(), password: password.into() }
+        User { name: name.into(), password: password.into(), last_token: Arc::default() }
+    }
+
+    fn last_token(&self) -> MutexGuard<'_, Option<Token>> {
+        self.last_token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A token; `None` if the servers do not want to know who asks.
@@ -59,11 +66,25 @@ impl Interceptor for Token {
 
 /// Logs in on a new connection.
 pub async fn log_in(channel: transport::Channel, user: Option<&User>) -> Result<Channel, Status> {
-    let token = match user {
-        None => None,
-        Some(user) => user.token(channel.clone()).await?,
-    };
-    let token = token.map(|token| token.parse()).transpose();
-    let token = token.map_err(|_| Status::internal("the server's token is no text"))?;
-    Ok(InterceptedService::new(channel, Token(token)))
+    let Some(user) = user else { return Ok(InterceptedService::new(channel, Token(None))) };
+    let token = user.token(channel.clone()).await?.map(|token| token.parse()).transpose();
+    let token = Token(token.map_err(|_| Status::internal("the server's token is no text"))?);
+    *user.last_token() = Some(token.clone());
+    Ok(InterceptedService::new(channel, token))
+}
+
+/// Sends a request with the last token, and logs in if there is none or the server refuses it.
+pub async fn call<T>(
+    channel: transport::Channel,
+    user: Option<&User>,
+    send: &impl AsyncFn(Channel) -> Result<T, Status>,
+) -> Result<T, Status> {
+    let outdated = [errors::INVALID_AUTH_TOKEN.text, errors::AUTH_OLD_REVISION.text, errors::USER_EMPTY.text];
+    if let Some(token) = user.and_then(|user| user.last_token().clone()) {
+        match send(InterceptedService::new(channel.clone(), token)).await {
+            Err(status) if outdated.contains(&status.message()) => {}
+            answer => return answer,
+        }
+    }
+    send(log_in(channel, user).await?).await
 }

@@ -28,11 +28,12 @@ impl Socket for UnixStream {}
 
 impl MaybeTlsStream {
     /// Connects to `path` if there is one, else to `host:port`, with a TLS handshake if there is a
-    /// configuration for it.
+    /// configuration for it. The certificate must be for `server_name`, or else for the host.
     pub async fn open(
         authority: &str,
         path: Option<&Path>,
         tls: Option<&Arc<ClientConfig>>,
+        server_name: Option<&str>,
     ) -> io::Result<Self> {
         let stream: Box<dyn Socket> = match path {
             Some(path) => Box::new(UnixStream::connect(path).await?),
@@ -44,7 +45,7 @@ impl MaybeTlsStream {
         };
         let Some(config) = tls else { return Ok(Self::Plain(stream)) };
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+        let host = server_name.unwrap_or(host.trim_start_matches('[').trim_end_matches(']')).to_owned();
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
         let connector = TlsConnector::from(Arc::clone(config));
         Ok(Self::Tls(Box::new(connector.connect(name, stream).await?)))

@@ -6,10 +6,11 @@
 //! slow. A write may have been executed, and repeating it is the user's decision, as with etcd's
 //! own client. If a server refuses a request, its own message is reported.
 //!
-//! The generated stubs do the rest. The client caches nothing and keeps no background connections,
-//! since a process lives for one command only.
+//! The generated stubs do the rest. The client keeps the user's token and no background
+//! connections, since a process lives for one command only.
 
 mod connection;
+mod discovery;
 mod endpoint;
 #[cfg(test)]
 pub mod fake;
@@ -43,6 +44,7 @@ use crate::go_syntax::duration;
 use happy_eyeballs::HappyEyeballs;
 
 pub use connection::{ClientConnection, Dialer};
+pub use discovery::Discovery;
 pub use endpoint::Endpoint;
 pub use login::{Channel, User};
 pub use metrics::resident_bytes;
@@ -62,10 +64,15 @@ pub struct Options {
     pub certificate: Option<PathBuf>,
     /// Its private key (PEM).
     pub private_key: Option<PathBuf>,
+    /// The name that the servers' certificates must have, instead of each endpoint's host.
+    pub server_name: Option<String>,
     /// Endpoints without a scheme are spoken to without TLS, unless there are certificates.
     pub insecure_transport: bool,
     /// Accept every certificate of a server.
     pub skip_verification: bool,
+    /// Behave as etcdctl where no server answers: dial again until the timeout, so that a script may
+    /// start a server and use it at once, and report the timeout in the words that scripts look for.
+    pub waits_for_server: bool,
     /// Timeout for connecting.
     pub dial_timeout: Duration,
     /// Timeout for an answer. By default it is [`COMMAND_TIMEOUT`], and requests that may take long
@@ -93,8 +100,10 @@ impl Options {
             authorities: None,
             certificate: None,
             private_key: None,
+            server_name: None,
             insecure_transport: true,
             skip_verification: false,
+            waits_for_server: false,
             dial_timeout: Duration::from_secs(5),
             command_timeout: None,
             keepalive_time: Duration::from_secs(10),
@@ -121,6 +130,7 @@ pub struct Client {
     endpoints: Vec<Endpoint>,
     command_timeout: Option<Duration>,
     user: Option<User>,
+    waits_for_server: bool,
 }
 
 impl Client {
@@ -130,6 +140,7 @@ impl Client {
             endpoints: Endpoint::all(options)?,
             command_timeout: options.command_timeout,
             user: options.user.clone(),
+            waits_for_server: options.waits_for_server,
         })
     }
 
@@ -141,8 +152,7 @@ impl Client {
     /// One client for each endpoint, with the endpoint as the user wrote it.
     pub fn each(&self) -> impl Iterator<Item = (String, Self)> {
         self.endpoints.iter().map(|endpoint| {
-            let (command_timeout, user) = (self.command_timeout, self.user.clone());
-            let alone = Self { endpoints: vec![endpoint.clone()], command_timeout, user };
+            let alone = Self { endpoints: vec![endpoint.clone()], user: self.user.clone(), ..*self };
             (endpoint.name().to_owned(), alone)
         })
     }
@@ -222,21 +232,20 @@ impl Client {
                         names.push(self.endpoints[index].name());
                         another.as_mut().reset(now + patience / self.endpoints.len() as u32);
                         wants_another = false;
-                        let (send, user) = (&send, self.user.as_ref());
-                        let answer = async move { send(login::log_in(channel, user).await?).await };
+                        let answer = login::call(channel, self.user.as_ref(), &send);
                         asked.push(Box::pin(async move { (index, answer.await) }));
                     }
-                    None if asked.is_empty() => return Err(nobody(&connecting)),
+                    None if asked.is_empty() => return Err(self.nobody(&connecting)),
                     None => wants_another = false,
                 },
                 () = &mut late, if !asked.is_empty() => {
                     let waited = duration::format(patience);
                     let names = names.join(", ");
                     let message = format!("{names} did not answer within {waited} (--command-timeout)");
-                    return Err(match repeat {
+                    return Err(self.timed_out(match repeat {
                         Repeat::Allowed => Failure::unreachable(message),
                         Repeat::Forbidden => unknown_outcome(message),
-                    });
+                    }));
                 }
                 () = &mut another, if !wants_another && repeat == Repeat::Allowed => {
                     another.as_mut().reset(Instant::now() + patience);
@@ -250,7 +259,7 @@ impl Client {
     /// and the connection.
     pub async fn connect(&self, first: usize) -> Result<(usize, Channel), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, first);
-        let Some((index, channel)) = connecting.next().await else { return Err(nobody(&connecting)) };
+        let Some((index, channel)) = connecting.next().await else { return Err(self.nobody(&connecting)) };
         let channel = self.within_command_timeout(login::log_in(channel, self.user.as_ref())).await?;
         Ok((index, channel.map_err(|status| failure_of(&status))?))
     }
@@ -260,13 +269,17 @@ impl Client {
         let patience = self.command_timeout.unwrap_or(COMMAND_TIMEOUT);
         tokio::time::timeout(patience, waiting).await.map_err(|_| {
             let waited = duration::format(patience);
-            Failure::unreachable(format!("no answer within {waited} (--command-timeout)"))
+            self.timed_out(Failure::unreachable(format!("no answer within {waited} (--command-timeout)")))
         })
     }
-}
 
-fn nobody(connecting: &HappyEyeballs<'_>) -> Failure {
-    Failure::unreachable(format!("no endpoint answers: {}", connecting.failures()))
+    fn nobody(&self, connecting: &HappyEyeballs<'_>) -> Failure {
+        self.timed_out(Failure::unreachable(format!("no endpoint answers: {}", connecting.failures())))
+    }
+
+    fn timed_out(&self, failure: Failure) -> Failure {
+        if self.waits_for_server { failure.within("context deadline exceeded") } else { failure }
+    }
 }
 
 /// A write was sent, and its outcome is unknown.

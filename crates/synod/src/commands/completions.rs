@@ -3,7 +3,7 @@
 use clap::CommandFactory as _;
 use clap_complete::Shell;
 
-use crate::cli::CommandLine;
+use crate::cli::{CommandLine, Program};
 use crate::config::catalogue::{self, Kind};
 use crate::config::help;
 use crate::failure::{Exit, Failure};
@@ -20,18 +20,29 @@ Examples:
 pub struct Arguments {
     /// The shell
     shell: Shell,
+    /// Leave out the descriptions of commands and flags
+    #[arg(long)]
+    no_descriptions: bool,
 }
 
-pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
+pub fn run(program: Program, arguments: &Arguments) -> Result<Exit, Failure> {
     use std::io::Write as _;
-    std::io::stdout().write_all(&script(arguments.shell))?;
+    std::io::stdout().write_all(&script(program, arguments))?;
     Ok(Exit::Fine)
 }
 
-fn script(shell: Shell) -> Vec<u8> {
+fn script(program: Program, arguments: &Arguments) -> Vec<u8> {
+    let mut command = if program.is_etcds_tool() { program.command() } else { with_flags_of_serve() };
+    if arguments.no_descriptions {
+        command = without_descriptions(command);
+    }
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut with_flags_of_serve(), "synod", &mut script);
+    clap_complete::generate(arguments.shell, &mut command, program.name(), &mut script);
     script
+}
+
+fn without_descriptions(command: clap::Command) -> clap::Command {
+    command.about(None).mut_args(|argument| argument.help(None)).mut_subcommands(without_descriptions)
 }
 
 /// The command line for those who only read about it. `serve` parses its own arguments, so its flags
@@ -60,10 +71,21 @@ pub fn with_flags_of_serve() -> clap::Command {
 mod tests {
     use super::*;
 
+    fn text(program: Program, shell: Shell, no_descriptions: bool) -> String {
+        String::from_utf8(script(program, &Arguments { shell, no_descriptions })).expect("text")
+    }
+
+    #[test]
+    fn a_script_is_for_the_name_of_the_program_and_may_lack_descriptions() {
+        let [with, without] = [false, true].map(|is_bare| text(Program::Etcdctl, Shell::Fish, is_bare));
+        assert!(with.contains("complete -c etcdctl") && with.contains("Read keys"));
+        assert!(without.contains("sort-by") && !without.contains("Read keys"));
+    }
+
     #[test]
     fn scripts_complete_the_flags_of_serve() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-            let script = String::from_utf8(script(shell)).expect("text");
+            let script = text(Program::Synod, shell, false);
             assert!(script.contains("initial-cluster-token") && script.contains("sort-by"), "{shell}");
         }
     }

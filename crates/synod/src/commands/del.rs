@@ -23,6 +23,9 @@ pub struct Arguments {
     /// Show what is deleted
     #[arg(long)]
     prev_kv: bool,
+    /// Confirm that a range is meant, as etcdctl asks for; it changes nothing
+    #[arg(long = "range", hide_short_help = true)]
+    _range: bool,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {

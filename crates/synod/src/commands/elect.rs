@@ -7,7 +7,7 @@ use synod_server::proto::etcdserverpb::{RangeRequest, RangeResponse};
 use synod_server::proto::v3electionpb::election_client::ElectionClient;
 use synod_server::proto::v3electionpb::{CampaignRequest, LeaderRequest, LeaderResponse};
 
-use super::session::{Interruption, Session, interrupted};
+use super::session::{DEFAULT_TTL_SECONDS, Interruption, Session, interrupted};
 use super::{Context, block_on};
 use crate::client::{self, Client, Repeat, failure_of, is_lost_connection};
 use crate::failure::{Exit, Failure};
@@ -18,8 +18,6 @@ Examples:
   synod elect primary --listen           show each leader
 ";
 
-/// Seconds after which another one leads if this process dies, as in etcdctl.
-const TTL_SECONDS: i64 = 60;
 /// Pause before a broken observation goes on at another endpoint.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -54,7 +52,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 
 async fn campaign(context: &Context, client: &Client, name: &str, proposal: &str) -> Result<Exit, Failure> {
     let mut interruption = Interruption::new()?;
-    let mut session = Session::open(client, TTL_SECONDS).await?;
+    let mut session = Session::open(client, DEFAULT_TTL_SECONDS).await?;
     let lease = session.lease;
     let result = tokio::select! {
         result = lead(context, client, name, proposal, lease) => result,

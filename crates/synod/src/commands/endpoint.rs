@@ -3,16 +3,20 @@
 //! Endpoints that do not answer are reported on standard error, the answers of the others are
 //! printed, and the exit code is 2.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Subcommand;
 use futures_util::future::join_all;
-use synod_server::proto::etcdserverpb::{HashKvRequest, MemberListRequest, RangeRequest, StatusRequest};
+use synod_server::api::errors;
+use synod_server::proto::etcdserverpb::{
+    AlarmRequest, HashKvRequest, HashKvResponse, MemberListRequest, RangeRequest, StatusRequest,
+};
 
 use super::{Context, block_on};
 use crate::client::{self, Client, Repeat};
 use crate::failure::{Exit, Failure};
+use crate::format::Format;
 use crate::format::cluster::{EndpointHashes, EndpointHealth, EndpointHealths, EndpointStatuses};
 use crate::note;
 
@@ -44,7 +48,7 @@ enum Action {
     /// Version, size, leadership and log position
     #[command(help_template = crate::cli::TEMPLATE, before_help = STATUS_EXAMPLES)]
     Status,
-    /// Whether the endpoint can serve a linearizable read
+    /// Whether the endpoint serves a linearizable read and has no alarm
     #[command(help_template = crate::cli::TEMPLATE, before_help = HEALTH_EXAMPLES)]
     Health,
     /// The hash of all keys up to a revision
@@ -103,6 +107,10 @@ async fn hash(context: &Context, client: &Client, revision: i64) -> Result<Exit,
     };
     for (endpoint, answer) in ask_all(client, ask).await {
         match answer {
+            // etcdctl 3.5 does not know this field.
+            Ok(hash) if context.is_etcds_tool() => {
+                answers.push((endpoint, HashKvResponse { hash_revision: 0, ..hash }));
+            }
             Ok(hash) => answers.push((endpoint, hash)),
             Err(failure) => missing.note("get the hash of endpoint", &endpoint, failure),
         }
@@ -111,25 +119,46 @@ async fn hash(context: &Context, client: &Client, revision: i64) -> Result<Exit,
     Ok(missing.exit(client))
 }
 
-/// An endpoint is healthy if it serves a linearizable read. The key need not exist.
 async fn health(context: &Context, client: &Client) -> Result<Exit, Failure> {
-    let ask = async |alone: Client| {
-        let begun = Instant::now();
-        let request = RangeRequest { key: Bytes::from_static(b"health"), ..RangeRequest::default() };
-        let send = async |channel| client::kv(channel).range(request.clone()).await;
-        let error = match alone.call(Repeat::Allowed, send).await {
-            Ok(_) => String::new(),
-            Err(failure) => failure.message.unwrap_or_default(),
-        };
-        (begun.elapsed(), error)
-    };
-    let answers = ask_all(client, ask).await;
+    let answers = ask_all(client, async |alone| check_health(&alone).await).await;
     let answers =
         answers.into_iter().map(|(endpoint, (took, error))| EndpointHealth { endpoint, took, error });
-    let answers: Vec<_> = answers.collect();
-    let failed = answers.iter().filter(|answer| !answer.error.is_empty()).count();
-    context.printer().print(&EndpointHealths(answers))?;
-    Ok(if failed == 0 { Exit::Fine } else { Exit::Bad })
+    let answers = EndpointHealths(answers.collect());
+    let mut printer = context.printer();
+    printer.print(&answers)?;
+    let mut result = Ok(Exit::Fine);
+    for EndpointHealth { endpoint, error, .. } in answers.0.iter().filter(|answer| !answer.error.is_empty()) {
+        if printer.format == Format::Simple {
+            note(format_args!("{endpoint} is unhealthy: failed to commit proposal: {error}"));
+        }
+        result = Err(Failure::refused("unhealthy cluster"));
+    }
+    result
+}
+
+/// How long a linearizable read took, and why the endpoint is unhealthy (empty if it is healthy).
+async fn check_health(endpoint: &Client) -> (Duration, String) {
+    let begun = Instant::now();
+    let request = RangeRequest { key: Bytes::from_static(b"health"), ..RangeRequest::default() };
+    let send = async |channel| client::kv(channel).range(request.clone()).await;
+    let read = endpoint.call(Repeat::Allowed, send).await;
+    let took = begun.elapsed();
+    // A server checks the user's rights after it has reached a quorum.
+    if let Err(Failure { message, .. }) = read
+        && message.as_deref() != Some(errors::PERMISSION_DENIED.text)
+    {
+        return (took, message.unwrap_or_default());
+    }
+    let send = async |channel| client::maintenance(channel).alarm(AlarmRequest::default()).await;
+    let error = match endpoint.call(Repeat::Allowed, send).await {
+        Ok(answer) if answer.alarms.is_empty() => String::new(),
+        Ok(answer) => {
+            let names = answer.alarms.iter().flat_map(|alarm| [alarm.alarm().as_str_name(), " "]);
+            ["Active Alarm(s): "].into_iter().chain(names).collect()
+        }
+        Err(failure) => failure.within("Unable to fetch the alarm list").message.unwrap_or_default(),
+    };
+    (took, error)
 }
 
 /// Sends a request to all endpoints concurrently, so that each has the whole timeout. Returns the

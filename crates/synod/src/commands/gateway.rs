@@ -4,6 +4,8 @@
 //! between the program and the member.
 
 use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,7 +16,8 @@ use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{Context, block_on};
-use crate::client::{self, Endpoint};
+use crate::client::{self, Discovery, Endpoint};
+use crate::config::dns;
 use crate::failure::{Exit, Failure};
 use crate::go_syntax::duration;
 use crate::note;
@@ -47,13 +50,22 @@ pub struct Arguments {
     /// How long a member that could not be reached is tried after all others
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "1m")]
     retry_delay: Duration,
+    /// Authorities of the certificates of members that --discovery-srv finds (PEM)
+    #[arg(long, value_name = "FILE")]
+    trusted_ca_file: Option<String>,
 }
 
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let Command::Start(arguments) = command;
-    let gateway = Gateway::new(&context.client_options()?, arguments.retry_delay)?;
+    let mut options = context.global.client_options(context.program)?;
     raise_file_limit();
     block_on(async {
+        if let Some(discovery) = context.global.discovery(false) {
+            let authorities = arguments.trusted_ca_file.as_ref().filter(|path| !path.is_empty());
+            options.authorities = authorities.map(PathBuf::from).or(options.authorities.take());
+            options.endpoints = discover(discovery, &options, &dns::name_servers()).await?;
+        }
+        let gateway = Gateway::new(&options, arguments.retry_delay)?;
         let address = &arguments.listen_addr;
         let refused = |error: io::Error| {
             let reason = match error.kind() {
@@ -67,6 +79,28 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         notify::tell(notify::READY);
         Arc::new(gateway).serve(&listener).await
     })
+}
+
+/// The members that SRV records list. Unless the records are trusted, each member must show a
+/// certificate for the domain. If none does, the given endpoints stay, as in etcd.
+async fn discover(
+    discovery: Discovery<'_>,
+    given: &client::Options,
+    servers: &[SocketAddr],
+) -> Result<Vec<String>, Failure> {
+    let found = discovery.apply(given.clone(), servers)?;
+    if discovery.is_insecure || found.endpoints == given.endpoints {
+        return Ok(found.endpoints);
+    }
+    let mut proven = Vec::new();
+    for endpoint in Endpoint::all(&found)? {
+        let opened = tokio::time::timeout(found.dial_timeout, endpoint.open()).await;
+        match opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            Ok(_) => proven.push(endpoint.name().to_owned()),
+            Err(error) => note(format_args!("ignoring discovered endpoint {}: {error}", endpoint.name())),
+        }
+    }
+    Ok(if proven.is_empty() { given.endpoints.clone() } else { proven })
 }
 
 struct Gateway {
@@ -179,8 +213,10 @@ impl Member {
 mod tests {
     use synod_testing::free_ports;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tonic::transport::{Identity, Server, ServerTlsConfig};
 
     use super::*;
+    use crate::client::fake::{self, Behaviour};
 
     /// A member that says its name and then what it hears.
     async fn member(name: u8, port: u16) {
@@ -198,7 +234,7 @@ mod tests {
     }
 
     /// Connects, says `hi`, and returns what comes back until the end.
-    async fn talk(gateway: std::net::SocketAddr) -> String {
+    async fn talk(gateway: SocketAddr) -> String {
         let mut stream = TcpStream::connect(gateway).await.expect("it listens");
         stream.write_all(b"hi").await.expect("it is there");
         stream.shutdown().await.expect("it is there");
@@ -208,7 +244,7 @@ mod tests {
         heard
     }
 
-    async fn gateway(members: &[u16]) -> (Arc<Gateway>, std::net::SocketAddr) {
+    async fn gateway(members: &[u16]) -> (Arc<Gateway>, SocketAddr) {
         let options = client::Options::to(members.iter().map(|port| format!("127.0.0.1:{port}")));
         let gateway = Arc::new(Gateway::new(&options, Duration::from_secs(60)).expect("endpoints"));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -231,6 +267,31 @@ mod tests {
         assert_eq!(heard, ["ahi", "chi", "chi", "ahi"], "the second was the turn of who is down");
         let is_avoided = |member: &Member| member.has_failed_within(gateway.retry_delay);
         assert_eq!(gateway.members.iter().map(is_avoided).collect::<Vec<_>>(), [false, true, false]);
+    }
+
+    #[tokio::test]
+    async fn a_discovered_member_must_have_a_certificate_for_the_domain() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let (mut authorities, mut records, mut urls) = (String::new(), Vec::new(), Vec::new());
+        for name in ["example.com", "localhost"] {
+            let signed = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
+            authorities += &signed.cert.pem();
+            let identity = Identity::from_pem(signed.cert.pem(), signed.signing_key.serialize_pem());
+            let builder = Server::builder().tls_config(ServerTlsConfig::new().identity(identity));
+            let server = fake::start_on(builder.expect("valid"), Behaviour::Serve, vec![]).await;
+            let port = server.endpoint.parse::<SocketAddr>().expect("an address").port();
+            records.push(("_etcd-client-ssl._tcp.example.com", "localhost", port));
+            urls.push(format!("https://localhost:{port}"));
+        }
+        let path = directory.path().join("authorities.pem");
+        std::fs::write(&path, authorities).expect("written");
+        let given = client::Options { authorities: Some(path), ..client::Options::to(["given:1"]) };
+        let found = async |is_insecure| {
+            let discovery = Discovery { domain: "example.com", name: "", is_insecure };
+            discover(discovery, &given, &[fake::name_server(records.clone())]).await.expect("records")
+        };
+        assert_eq!(found(false).await, urls[..1]);
+        assert_eq!(found(true).await.len(), 2);
     }
 
     #[tokio::test]

@@ -1,5 +1,8 @@
 //! The keys that a command applies to: one key, a range, a prefix, or all from a key on.
 
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
+
 use bytes::Bytes;
 
 use crate::failure::Failure;
@@ -8,9 +11,9 @@ use crate::failure::Failure;
 #[derive(Debug, clap::Args)]
 pub struct RangeArguments {
     /// The key
-    key: String,
+    key: OsString,
     /// The key after the last one of a range
-    range_end: Option<String>,
+    range_end: Option<OsString>,
     /// All keys that begin with the key
     #[arg(long)]
     prefix: bool,
@@ -23,6 +26,11 @@ impl RangeArguments {
     /// The selected keys.
     pub fn range(&self) -> Result<KeyRange, Failure> {
         KeyRange::from_arguments(&self.key, self.range_end.as_deref(), self.prefix, self.from_key)
+    }
+
+    /// The first key as it was given, for messages.
+    pub fn key(&self) -> &[u8] {
+        self.key.as_bytes()
     }
 }
 
@@ -40,8 +48,8 @@ const OPEN: &[u8] = b"\0";
 impl KeyRange {
     /// The range for a command's arguments.
     pub fn from_arguments(
-        key: &str,
-        range_end: Option<&str>,
+        key: impl AsRef<OsStr>,
+        range_end: Option<&OsStr>,
         prefix: bool,
         from_key: bool,
     ) -> Result<Self, Failure> {
@@ -55,6 +63,7 @@ impl KeyRange {
                 "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
             ));
         }
+        let key = key.as_ref();
         let start = Bytes::copy_from_slice(key.as_bytes());
         Ok(match range_end {
             Some(end) => Self { start, end: Bytes::copy_from_slice(end.as_bytes()) },
@@ -86,7 +95,7 @@ mod tests {
     use super::*;
 
     fn range(key: &str, end: Option<&str>, prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
-        let range = KeyRange::from_arguments(key, end, prefix, from_key).expect("valid");
+        let range = KeyRange::from_arguments(key, end.map(OsStr::new), prefix, from_key).expect("valid");
         (range.start.to_vec(), range.end.to_vec())
     }
 
@@ -106,7 +115,7 @@ mod tests {
     #[test]
     fn contradictions_are_refused() {
         assert!(KeyRange::from_arguments("a", None, true, true).is_err());
-        assert!(KeyRange::from_arguments("a", Some("b"), true, false).is_err());
-        assert!(KeyRange::from_arguments("a", Some("b"), false, true).is_err());
+        assert!(KeyRange::from_arguments("a", Some(OsStr::new("b")), true, false).is_err());
+        assert!(KeyRange::from_arguments("a", Some(OsStr::new("b")), false, true).is_err());
     }
 }

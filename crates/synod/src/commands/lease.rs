@@ -39,6 +39,13 @@ pub struct Arguments {
     action: Action,
 }
 
+impl Arguments {
+    /// Whether it grants or revokes a lease.
+    pub fn is_change(&self) -> bool {
+        matches!(self.action, Action::Grant { .. } | Action::Revoke { .. })
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Create a lease

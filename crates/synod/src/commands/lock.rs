@@ -37,13 +37,15 @@ pub struct Arguments {
     /// ETCD_LOCK_REV, and its exit code is that of this command
     #[arg(trailing_var_arg = true)]
     command: Vec<String>,
-    /// Seconds after which the lock is free if this process dies
+    /// Seconds after which the lock is free if this process dies; 0 for 60
     #[arg(long, default_value_t = 10, value_name = "SECONDS")]
     ttl: i64,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    context.printer().require_no_table()?;
+    if arguments.command.is_empty() {
+        context.printer().require_no_table()?;
+    }
     let client = context.client()?;
     block_on(async {
         let mut interruption = Interruption::new()?;

@@ -16,7 +16,8 @@ use synod_server::proto::mvccpb::event::EventType;
 
 use super::key_range::KeyRange;
 use super::watch::Session;
-use super::{Context, block_on};
+use super::{Context, block_on, password};
+use crate::cli::parse_switch;
 use crate::client::{self, Client, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::note;
@@ -59,9 +60,16 @@ pub struct Arguments {
     /// Private key of --dest-cert (PEM)
     #[arg(long, value_name = "FILE")]
     dest_key: Option<PathBuf>,
+    /// User at the destination; without a password it is asked for
+    #[arg(long, value_name = "NAME[:PASSWORD]")]
+    dest_user: Option<String>,
+    /// Password of --dest-user, which is then the name alone
+    #[arg(long, value_name = "PASSWORD")]
+    dest_password: Option<String>,
     /// =false: use TLS also without a certificate
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1)]
     #[arg(require_equals = true, action = clap::ArgAction::Set, value_name = "BOOL", hide_default_value = true)]
+    #[arg(value_parser = parse_switch)]
     dest_insecure_transport: bool,
 }
 
@@ -72,6 +80,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         ));
     }
     let source = context.client()?;
+    let (user, password) = (arguments.dest_user.as_deref(), arguments.dest_password.as_deref());
     let destination = Client::new(&client::Options {
         endpoints: vec![arguments.destination.clone()],
         authorities: arguments.dest_cacert.clone(),
@@ -79,7 +88,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         private_key: arguments.dest_key.clone(),
         insecure_transport: arguments.dest_insecure_transport,
         // The other cluster has users of its own, and must not learn this one's password.
-        user: None,
+        user: password::user(user, password, "Destination Password: ")?,
+        server_name: None,
         ..context.client_options()?
     })?;
     let mirror = Mirror { source, destination, names: Names::new(arguments), written: AtomicU64::new(0) };

@@ -12,7 +12,7 @@ use super::{Context, block_on};
 use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::format::Format;
-use crate::format::cluster::MembersChanged;
+use crate::format::cluster::{MembersChanged, hexadecimal_members_json};
 use crate::go_syntax::string_literal::quote;
 
 const LIST_EXAMPLES: &str = "\
@@ -90,7 +90,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         // Before the members are changed.
         printer.require_no_table()?;
         if printer.format == Format::Fields {
-            return Err(Failure::usage("fields not supported as output format"));
+            return Err(Failure::unsupported_format("fields"));
         }
     }
     let client = context.client()?;
@@ -104,14 +104,19 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         Action::List => {
             let request = MemberListRequest { linearizable: true };
             let send = async |channel| client::cluster(channel).member_list(request).await;
-            printer.print(&block_on(client.call(Repeat::Allowed, send))?)?;
+            let members = block_on(client.call(Repeat::Allowed, send))?;
+            if printer.format == Format::Json && printer.style.is_hexadecimal {
+                printer.line(format_args!("{}", hexadecimal_members_json(&members)))?;
+            } else {
+                printer.print(&members)?;
+            }
         }
         Action::Add { name, peer_urls, learner } => {
             let request = MemberAddRequest { peer_ur_ls: peer_urls, is_learner: learner };
             let added = change!(member_add, request.clone());
             printer.print(&MembersChanged::added(&added))?;
             if printer.format == Format::Simple {
-                printer.line(format_args!("\n{}", start_variables(&name, &added)))?;
+                printer.line(format_args!("\n{}", start_variables(&name, &request.peer_ur_ls, &added)))?;
             }
         }
         Action::Remove { id } => {
@@ -141,7 +146,7 @@ fn as_refusal(status: Status) -> Status {
 }
 
 /// The variables with which the new member is to be started.
-fn start_variables(name: &str, added: &MemberAddResponse) -> String {
+fn start_variables(name: &str, peer_urls: &[String], added: &MemberAddResponse) -> String {
     let own = added.member.clone().unwrap_or_default();
     let pairs = |member: &Member| -> Vec<String> {
         let name = if member.id == own.id { name } else { &member.name };
@@ -151,7 +156,7 @@ fn start_variables(name: &str, added: &MemberAddResponse) -> String {
     let variables = [
         ("ETCD_NAME", name.to_owned()),
         ("ETCD_INITIAL_CLUSTER", members.join(",")),
-        ("ETCD_INITIAL_ADVERTISE_PEER_URLS", own.peer_ur_ls.join(",")),
+        ("ETCD_INITIAL_ADVERTISE_PEER_URLS", peer_urls.join(",")),
         ("ETCD_INITIAL_CLUSTER_STATE", "existing".to_owned()),
     ];
     variables.map(|(name, value)| format!("{name}={}", quote(value.as_bytes()))).join("\n")
@@ -172,7 +177,7 @@ mod tests {
         let (own, members) = (Some(member(2, "")), vec![member(1, "n1"), member(2, "")]);
         let added = MemberAddResponse { header: None, member: own, members };
         assert_eq!(
-            start_variables("n2", &added),
+            start_variables("n2", &member(2, "").peer_ur_ls, &added),
             "ETCD_NAME=\"n2\"\n\
              ETCD_INITIAL_CLUSTER=\"n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380\"\n\
              ETCD_INITIAL_ADVERTISE_PEER_URLS=\"http://10.0.0.2:2380\"\n\

@@ -11,6 +11,7 @@ mod del;
 mod dev;
 mod elect;
 mod endpoint;
+pub mod exit_codes;
 mod gateway;
 mod get;
 mod key_range;
@@ -43,12 +44,15 @@ use clap::Subcommand;
 use rustix::fs::Mode;
 use rustix::process::umask;
 
-use crate::cli::{CommandLine, GlobalOptions};
+use crate::cli::{CommandLine, GlobalOptions, Program};
 use crate::client::{self, Client};
+use crate::config::dns;
 use crate::failure::{Exit, Failure};
 use crate::format::Printer;
+use exit_codes::ExitCodes;
 
 pub use key_range::prefix_end;
+pub use version::ETCD_VERSION;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -119,6 +123,7 @@ pub enum Command {
         arguments: Vec<std::ffi::OsString>,
     },
     /// Print the completion script of a shell
+    #[command(alias = "completion")]
     Completions(completions::Arguments),
     /// Write the manual pages
     Man(man::Arguments),
@@ -127,15 +132,21 @@ pub enum Command {
 }
 
 pub fn run(command_line: CommandLine) -> Result<Exit, Failure> {
-    let context = Context { global: command_line.global, options: OnceCell::new() };
+    let CommandLine { global, command, program } = command_line;
+    let codes = ExitCodes::of(&command, global.has_user());
+    let result = run_in(Context { global, program, options: OnceCell::new() }, command);
+    if program.is_etcds_tool() { codes.translate(result) } else { result }
+}
+
+fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
     if context.global.debug() {
         crate::serving::log::start_simply(crate::config::serve::LogLevel::Debug);
     }
-    if matches!(command_line.command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_)) {
+    if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_)) {
         // Their files contain all keys and values. Only the owner may read them, as with etcd.
         umask(Mode::RWXG | Mode::RWXO);
     }
-    match command_line.command {
+    match command {
         Command::Dev(arguments) => dev::run(arguments),
         Command::Serve(arguments) => serve::run(arguments),
         Command::Status(arguments) => status::run(&context, &arguments),
@@ -167,8 +178,11 @@ pub fn run(command_line: CommandLine) -> Result<Exit, Failure> {
         Command::Lab { .. } => Err(Failure::usage(
             "this program was built without the laboratory: build it without --no-default-features",
         )),
-        Command::Completions(arguments) => completions::run(&arguments),
+        Command::Completions(arguments) => completions::run(context.program, &arguments),
         Command::Man(arguments) => man::run(&arguments),
+        Command::Version(_) if context.is_etcds_tool() => {
+            context.printer().line(format_args!("{}", context.program.version())).map(|()| Exit::Fine)
+        }
         Command::Version(arguments) => version::run(&arguments),
     }
 }
@@ -177,11 +191,17 @@ pub fn run(command_line: CommandLine) -> Result<Exit, Failure> {
 #[derive(Debug)]
 pub struct Context {
     global: GlobalOptions,
+    program: Program,
     /// A password is asked for once.
     options: OnceCell<client::Options>,
 }
 
 impl Context {
+    /// Whether the program was started under the name `etcdctl` or `etcdutl`.
+    pub fn is_etcds_tool(&self) -> bool {
+        self.program.is_etcds_tool()
+    }
+
     pub fn client(&self) -> Result<Client, Failure> {
         Client::new(&self.client_options()?)
     }
@@ -190,7 +210,10 @@ impl Context {
         if let Some(options) = self.options.get() {
             return Ok(options.clone());
         }
-        let options = self.global.client_options()?;
+        let mut options = self.global.client_options(self.program)?;
+        if let Some(discovery) = self.global.discovery(true) {
+            options = discovery.apply(options, &dns::name_servers())?;
+        }
         Ok(self.options.get_or_init(|| options).clone())
     }
 

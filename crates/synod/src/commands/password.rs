@@ -4,16 +4,30 @@ use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
+use crate::client::User;
 use crate::failure::Failure;
 
-/// Asks for a password at the terminal.
+/// The user for the values of a pair of flags such as `--user` and `--password`. Asks for the
+/// password if neither has it.
+pub fn user(user: Option<&str>, password: Option<&str>, prompt: &str) -> Result<Option<User>, Failure> {
+    let Some(user) = user.filter(|user| !user.is_empty()) else { return Ok(None) };
+    let (name, password) = match (password, user.split_once(':')) {
+        (Some(password), _) if !password.is_empty() => (user, password.to_owned()),
+        (_, Some((name, password))) => (name, password.to_owned()),
+        (_, None) => (user, ask(prompt)?),
+    };
+    Ok(Some(User::new(name, password)))
+}
+
+/// Asks for a password at the terminal. Without one it is the next line of standard input.
 pub fn ask(prompt: &str) -> Result<String, Failure> {
-    let input = io::stdin();
-    if !input.is_terminal() {
-        return Err(Failure::usage(
-            "there is no terminal to ask for the password: give it as --user NAME:PASSWORD, or in \
-             --password or ETCDCTL_PASSWORD",
-        ));
+    if !io::stdin().is_terminal() {
+        return Some(read_line()?).filter(|password| !password.is_empty()).ok_or_else(|| {
+            Failure::usage(
+                "there is no terminal to ask for the password: give it as NAME:PASSWORD, in its flag \
+                 or variable, or as a line of standard input",
+            )
+        });
     }
     let failed = |error: io::Error| Failure::internal(format!("the password cannot be read: {error}"));
     eprint!("{prompt}");

@@ -1,6 +1,8 @@
 //! `synod put`: writes a key. The value is an argument or standard input.
 
+use std::ffi::OsString;
 use std::io::{IsTerminal as _, Read};
+use std::os::unix::ffi::OsStrExt as _;
 
 use bytes::Bytes;
 use synod_server::proto::etcdserverpb::PutRequest;
@@ -27,9 +29,9 @@ const VALUE_BYTES_MAX: u64 = 512 << 20;
 #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
 pub struct Arguments {
     /// The key
-    key: String,
+    key: OsString,
     /// The value; without it, standard input
-    value: Option<String>,
+    value: Option<OsString>,
     /// Lease to attach the key to (hexadecimal)
     #[arg(long, value_parser = parse_lease, value_name = "ID", default_value = "0", hide_default_value = true)]
     lease: i64,

@@ -125,9 +125,10 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         Command::RevokePermission { role, range } => {
             let KeyRange { start, end } = permitted(range)?;
             let what = match end.is_empty() {
-                true => format!("key {}", String::from_utf8_lossy(&start)),
-                false => format!("range {}", shown_range(&start, &end)),
+                true => [b"key ", range.key()].concat(),
+                false => [b"range ".to_vec(), shown_range(range.key(), &end)].concat(),
             };
+            let what = String::from_utf8_lossy(&what);
             let request = AuthRoleRevokePermissionRequest { role: role.clone(), key: start, range_end: end };
             let send = async |channel| client::auth(channel).role_revoke_permission(request.clone()).await;
             let header = block_on(client.call(Repeat::Forbidden, send))?.header;

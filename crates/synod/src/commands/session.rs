@@ -9,6 +9,9 @@ use super::lease::keep_alive;
 use crate::client::{self, Client, Repeat};
 use crate::failure::Failure;
 
+/// The life of a session in etcd's client, in seconds.
+pub const DEFAULT_TTL_SECONDS: i64 = 60;
+
 /// A lease of this process.
 pub struct Session<'c> {
     client: &'c Client,
@@ -17,8 +20,10 @@ pub struct Session<'c> {
 }
 
 impl<'c> Session<'c> {
+    /// Grants the lease. Without a positive time it has the default.
     pub async fn open(client: &'c Client, ttl_seconds: i64) -> Result<Self, Failure> {
-        let request = LeaseGrantRequest { ttl: ttl_seconds, id: 0 };
+        let ttl = if ttl_seconds > 0 { ttl_seconds } else { DEFAULT_TTL_SECONDS };
+        let request = LeaseGrantRequest { ttl, id: 0 };
         let send = async |channel| client::lease(channel).lease_grant(request).await;
         let lease = client.call(Repeat::Forbidden, send).await?.id;
         Ok(Session { client, lease, renewals: Box::pin(keep_alive(client, lease, false, |_| Ok(()))) })

@@ -8,6 +8,7 @@ use synod_server::proto::etcdserverpb::{
 };
 
 use super::{Context, block_on, password};
+use crate::cli::parse_switch;
 use crate::client::{self, Client, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::format::auth::{Changed, RolePermissions, UserRoles};
@@ -91,7 +92,7 @@ pub enum Command {
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Prompt {
     /// Ask at the terminal; false: read a line of standard input
-    #[arg(long, value_name = "BOOL", default_value = "true", hide_default_value = true)]
+    #[arg(long, action = clap::ArgAction::Set, value_name = "BOOL", default_value = "true", hide_default_value = true)]
     #[arg(value_parser = parse_switch, num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     interactive: bool,
 }
@@ -105,10 +106,6 @@ impl Command {
             _ => true,
         }
     }
-}
-
-fn parse_switch(text: &str) -> Result<bool, String> {
-    crate::go_syntax::parse_bool(text).ok_or_else(|| "expected true or false".into())
 }
 
 impl Prompt {

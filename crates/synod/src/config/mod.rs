@@ -22,7 +22,7 @@ pub mod catalogue;
 pub mod certificates;
 pub mod cluster;
 mod discovery;
-mod dns;
+pub mod dns;
 pub mod environment;
 pub mod file;
 pub mod flags;

@@ -2,10 +2,11 @@
 
 use std::io::{self, Write};
 
+use prost::Message as _;
 use synod_server::proto::authpb::{Permission, permission};
 use synod_server::proto::etcdserverpb::{
-    AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse, AuthUserListResponse,
-    ResponseHeader,
+    AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserAddResponse, AuthUserGetResponse,
+    AuthUserListResponse, ResponseHeader,
 };
 
 use super::json::{self, Object};
@@ -40,13 +41,8 @@ pub struct RolePermissions<'a> {
 }
 
 /// A range as etcdctl shows it, where an open one has no bracket at its end.
-pub fn shown_range(key: &[u8], end: &[u8]) -> String {
-    let key = String::from_utf8_lossy(key);
-    if end == OPEN {
-        format!("[{key}, <open ended>")
-    } else {
-        format!("[{key}, {})", String::from_utf8_lossy(end))
-    }
+pub fn shown_range(key: &[u8], end: &[u8]) -> Vec<u8> {
+    if end == OPEN { [b"[", key, b", <open ended>"].concat() } else { [b"[", key, b", ", end, b")"].concat() }
 }
 
 fn names(out: &mut dyn Write, label: &str, names: &[String]) -> io::Result<()> {
@@ -72,6 +68,11 @@ impl Answer for Changed {
     fn to_json(&self) -> String {
         Object::new().object("header", header_json(self.header.as_ref())).finish()
     }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        // The answers to all changes have the header alone.
+        Some(AuthUserAddResponse { header: self.header }.encode_to_vec())
+    }
 }
 
 impl Answer for UserRoles<'_> {
@@ -89,6 +90,10 @@ impl Answer for UserRoles<'_> {
     fn to_json(&self) -> String {
         with_names(self.answer.header.as_ref(), "roles", &self.answer.roles)
     }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        Some(self.answer.encode_to_vec())
+    }
 }
 
 impl Answer for AuthUserListResponse {
@@ -103,6 +108,10 @@ impl Answer for AuthUserListResponse {
 
     fn to_json(&self) -> String {
         with_names(self.header.as_ref(), "users", &self.users)
+    }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        Some(self.encode_to_vec())
     }
 }
 
@@ -119,6 +128,10 @@ impl Answer for AuthRoleListResponse {
     fn to_json(&self) -> String {
         with_names(self.header.as_ref(), "roles", &self.roles)
     }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        Some(self.encode_to_vec())
+    }
 }
 
 impl Answer for RolePermissions<'_> {
@@ -129,13 +142,10 @@ impl Answer for RolePermissions<'_> {
             for Permission { key, range_end, .. } in
                 self.answer.perm.iter().filter(|permission| permission.perm_type() != other)
             {
-                let shown = match range_end.is_empty() {
-                    true => String::from_utf8_lossy(key).into_owned(),
-                    false => shown_range(key, range_end),
-                };
-                write!(out, "\t{shown}")?;
+                let shown = if range_end.is_empty() { key.to_vec() } else { shown_range(key, range_end) };
+                out.write_all(&[b"\t", &shown[..]].concat())?;
                 if prefix_end(key) == *range_end {
-                    write!(out, " (prefix {})", String::from_utf8_lossy(key))?;
+                    out.write_all(&[b" (prefix ", &key[..], b")"].concat())?;
                 }
                 writeln!(out)?;
             }
@@ -165,6 +175,10 @@ impl Answer for RolePermissions<'_> {
             .list("perm", self.answer.perm.iter().map(permission))
             .finish()
     }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        Some(self.answer.encode_to_vec())
+    }
 }
 
 impl Answer for AuthStatusResponse {
@@ -183,5 +197,9 @@ impl Answer for AuthStatusResponse {
             .switch("enabled", self.enabled)
             .number("authRevision", self.auth_revision)
             .finish()
+    }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        Some(self.encode_to_vec())
     }
 }

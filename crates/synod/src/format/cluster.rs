@@ -52,6 +52,30 @@ impl Answer for MemberListResponse {
     }
 }
 
+/// The list for `-w json --hex`, whose ids survive readers that take numbers for floats. The
+/// spelling `clientURLS` is etcdctl's.
+pub fn hexadecimal_members_json(answer: &MemberListResponse) -> String {
+    let id = |id: u64| format!("{id:x}");
+    let urls = |urls: &[String]| match urls {
+        [] => "null".to_owned(),
+        urls => json::list(urls.iter().map(|url| json::string(url))),
+    };
+    let member = |member: &Member| {
+        Object::new()
+            .text("ID", &id(member.id))
+            .raw("name", &json::string(&member.name))
+            .raw("peerURLs", &urls(&member.peer_ur_ls))
+            .raw("clientURLS", &urls(&member.client_ur_ls))
+            .finish()
+    };
+    let header = answer.header.unwrap_or_default();
+    let header = Object::new()
+        .text("cluster_id", &id(header.cluster_id))
+        .text("member_id", &id(header.member_id))
+        .number_always("raft_term", header.raft_term);
+    Object::new().raw("header", &header.finish()).list("members", answer.members.iter().map(member)).finish()
+}
+
 fn member_json(member: &Member) -> String {
     let strings = |texts: &[String]| texts.iter().map(|text| json::string(text)).collect::<Vec<_>>();
     Object::new()
@@ -111,6 +135,15 @@ impl Answer for MembersChanged {
             .object("member", self.added.as_ref().map(member_json))
             .list("members", self.members.iter().map(member_json))
             .finish()
+    }
+
+    fn to_protobuf(&self) -> Option<Vec<u8>> {
+        let (header, members) = (self.header, self.members.clone());
+        Some(match self.added.clone() {
+            // The answers to a removal, an update and a promotion have the fields of a list.
+            None => MemberListResponse { header, members }.encode_to_vec(),
+            member => MemberAddResponse { header, member, members }.encode_to_vec(),
+        })
     }
 }
 
@@ -254,13 +287,10 @@ pub struct EndpointHealths(pub Vec<EndpointHealth>);
 
 impl Answer for EndpointHealths {
     fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        for EndpointHealth { endpoint, took, error } in &self.0 {
-            if error.is_empty() {
-                let took = duration::format(*took);
-                writeln!(out, "{endpoint} is healthy: successfully committed proposal: took = {took}")?;
-            } else {
-                writeln!(out, "{endpoint} is unhealthy: failed to commit proposal: {error}")?;
-            }
+        // The command reports the unhealthy ones on standard error.
+        for EndpointHealth { endpoint, took, .. } in self.0.iter().filter(|health| health.error.is_empty()) {
+            let took = duration::format(*took);
+            writeln!(out, "{endpoint} is healthy: successfully committed proposal: took = {took}")?;
         }
         Ok(())
     }

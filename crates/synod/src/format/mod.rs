@@ -89,7 +89,7 @@ impl<W: Write> Printer<W> {
             },
             Format::Protobuf => match answer.to_protobuf() {
                 Some(message) => self.out.write_all(&message)?,
-                None => return Err(Failure::usage("protobuf not supported as output format")),
+                None => return Err(Failure::unsupported_format("protobuf")),
             },
         }
         Ok(self.out.flush()?)
@@ -108,5 +108,5 @@ impl<W: Write> Printer<W> {
 }
 
 fn no_table() -> Failure {
-    Failure::usage("table not supported as output format")
+    Failure::unsupported_format("table")
 }

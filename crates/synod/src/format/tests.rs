@@ -339,6 +339,32 @@ fn changed_members() {
 }
 
 #[test]
+fn members_with_hexadecimal_ids() {
+    let member = Member { id: 0x1f, peer_ur_ls: vec!["http://b:1".into()], ..Member::default() };
+    assert_eq!(
+        cluster::hexadecimal_members_json(&MemberListResponse { header: header(0), members: vec![member] }),
+        "{\"header\":{\"cluster_id\":\"8cc9da78b36d1115\",\"member_id\":\"7\",\"raft_term\":2},\
+         \"members\":[{\"ID\":\"1f\",\"name\":\"\",\"peerURLs\":[\"http://b:1\"],\"clientURLS\":null}]}"
+    );
+}
+
+#[test]
+fn changes_and_lists_are_encoded_as_their_messages() {
+    fn decoded<M: prost::Message + Default>(answer: &impl Answer) -> M {
+        M::decode(&answer.to_protobuf().expect("a message")[..]).expect("valid")
+    }
+    let users = AuthUserListResponse { header: header(5), users: vec!["ann".into()] };
+    assert_eq!(decoded::<AuthUserListResponse>(&users), users);
+    let changed = auth::Changed { header: header(5), text: String::new() };
+    assert_eq!(decoded::<AuthRoleDeleteResponse>(&changed).header, header(5));
+    let members = vec![Member { id: 1, ..Member::default() }];
+    let removed = MembersChanged::of(2, "removed from", header(0), members.clone());
+    assert_eq!(decoded::<MemberRemoveResponse>(&removed).members, members);
+    let added = MemberAddResponse { header: header(0), member: members.first().cloned(), members };
+    assert_eq!(decoded::<MemberAddResponse>(&MembersChanged::added(&added)), added);
+}
+
+#[test]
 fn snapshots() {
     let status = SnapshotStatus { hash: 0x9583_9b50, revision: 3_512, entries: 115_969, bytes: 29_184_000 };
     assert_eq!(written(&status, Format::Simple), "95839b50, 3512, 115969, 29 MB\n");

@@ -98,7 +98,7 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
             let measured = block_on(async {
                 demand_no_keys(&client, prefix).await?;
                 let measured = bench::measure(context, &load).await;
-                clean_up(&client, prefix, *after).await?;
+                clean_up(context, &client, prefix, *after).await?;
                 measured
             })?;
             perf_verdict(context, rate.into(), &measured)
@@ -120,7 +120,7 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
                 let before = resident_bytes(&context.client_options()?).await?;
                 bench::fill(&Dialer::new(&context.client_options()?)?, &load).await?;
                 let filled = resident_bytes(&context.client_options()?).await;
-                clean_up(&client, prefix, *after).await?;
+                clean_up(context, &client, prefix, *after).await?;
                 Ok((before, filled?))
             })?;
             let used = (filled - before) / MEBIBYTE;
@@ -182,17 +182,22 @@ async fn demand_no_keys(client: &Client, prefix: &str) -> Result<(), Failure> {
     )))
 }
 
-async fn clean_up(client: &Client, prefix: &str, after: After) -> Result<(), Failure> {
+async fn clean_up(context: &Context, client: &Client, prefix: &str, after: After) -> Result<(), Failure> {
     let revision = bench::remove(client, prefix).await?;
+    let mut printer = context.printer();
     if after.auto_compact {
+        printer.line(format_args!("Compacting with revision {revision}"))?;
         let request = CompactionRequest { revision, physical: true };
         let send = async |channel| client::kv(channel).compact(request).await;
         client.call_patiently(Repeat::Forbidden, send).await?;
+        printer.line(format_args!("Compacted with revision {revision}"))?;
     }
     if after.auto_defrag {
-        for (_, member) in client.each() {
+        for (name, member) in client.each() {
+            printer.line(format_args!("Defragmenting {name:?}"))?;
             let send = async |channel| client::maintenance(channel).defragment(DefragmentRequest {}).await;
             member.call_patiently(Repeat::Allowed, send).await?;
+            printer.line(format_args!("Defragmented {name:?}"))?;
         }
     }
     Ok(())

@@ -19,13 +19,12 @@ mod compare;
 mod script;
 pub mod words;
 
-use std::io::{BufRead, IsTerminal as _};
+use std::io::IsTerminal as _;
 
 use super::{Context, block_on};
 use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::note;
-use script::Script;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,19 +56,17 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let mut printer = context.printer();
     printer.require_no_table()?;
     let client = context.client()?;
-    let prompts = arguments.interactive || std::io::stdin().is_terminal();
-    let request = read(std::io::stdin().lock(), prompts)?.into_request();
+    let is_typed = std::io::stdin().is_terminal();
+    let prompt = |section: &str| {
+        if arguments.interactive {
+            // If the reader is gone, printing the answer reports it.
+            let _ = context.printer().line(format_args!("{section}"));
+        } else if is_typed {
+            note(format_args!("{section}"));
+        }
+    };
+    let request = script::read(std::io::stdin().lock(), prompt).map_err(Failure::usage)?.into_request();
     let send = async |channel| client::kv(channel).txn(request.clone()).await;
     printer.print(&block_on(client.call(Repeat::Forbidden, send))?)?;
     Ok(Exit::Fine)
-}
-
-/// Reads a script, with prompts on standard error if the user types it.
-fn read(input: impl BufRead, prompts: bool) -> Result<Script, Failure> {
-    script::read(input, |section| {
-        if prompts {
-            note(format_args!("{section}"));
-        }
-    })
-    .map_err(Failure::usage)
 }

@@ -94,8 +94,7 @@ enum RequestCommand {
 fn parse_request(line: &str) -> Result<RequestOp, String> {
     let malformed = |problem: &str| format!("invalid txn request: {line} ({problem})");
     let words = words::split(line).map_err(|problem| malformed(&problem))?;
-    let words = crate::cli::plain_switches(words, &crate::cli::switch_names(&request_command()));
-    let parsed = RequestLine::try_parse_from(words).map_err(|error| {
+    let parsed: RequestLine = crate::cli::parse_script_line(words).map_err(|error| {
         let text = error.render().to_string();
         malformed(text.lines().next().unwrap_or_default().trim_start_matches("error: "))
     })?;
@@ -107,10 +106,6 @@ fn parse_request(line: &str) -> Result<RequestOp, String> {
     };
     let request = request.map_err(|failure| malformed(&failure.message.unwrap_or_default()))?;
     Ok(RequestOp { request: Some(request) })
-}
-
-fn request_command() -> clap::Command {
-    <RequestLine as clap::CommandFactory>::command()
 }
 
 #[cfg(test)]

@@ -1,26 +1,28 @@
 //! Splits a line into words: plain, in single quotes without escapes, or in double quotes with Go's
 //! escapes.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+
 use crate::go_syntax::string_literal::unquote_prefix;
 
-/// Splits a line. A plain word ends at the next space, and quotes within it are part of it. Words
-/// in double quotes must be valid UTF-8.
-pub fn split(line: &str) -> Result<Vec<String>, String> {
+/// Splits a line. A plain word ends at the next space, and quotes within it are part of it.
+pub fn split(line: &str) -> Result<Vec<OsString>, String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {
         let (word, after) = match first {
             '"' => {
                 let (bytes, after) = unquote_prefix(rest)?;
-                (String::from_utf8(bytes).map_err(|_| "a quoted word is not text in UTF-8")?, after)
+                (OsString::from_vec(bytes), after)
             }
             '\'' => {
                 let (word, after) = rest[1..].split_once('\'').ok_or("the closing ' is missing")?;
-                (word.to_owned(), after)
+                (word.into(), after)
             }
             _ => {
                 let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-                (rest[..end].to_owned(), &rest[end..])
+                (rest[..end].into(), &rest[end..])
             }
         };
         words.push(word);
@@ -47,7 +49,8 @@ mod tests {
         for (line, words) in table {
             assert_eq!(split(line).expect(line), words, "{line}");
         }
-        assert!(split("'a").is_err() && split("\"a").is_err() && split(r#""\xff""#).is_err());
+        assert!(split("'a").is_err() && split("\"a").is_err());
+        assert_eq!(split(r#""\xff""#).expect("bytes")[0].as_encoded_bytes(), [0xff]);
     }
 
     proptest! {

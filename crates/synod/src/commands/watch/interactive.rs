@@ -1,6 +1,7 @@
 //! `synod watch -i`: each line of standard input starts a watch or requests progress.
 
 use std::cell::RefCell;
+use std::ffi::OsString;
 use std::io::Write;
 use std::rc::Rc;
 
@@ -67,8 +68,8 @@ async fn follow<W: Write + 'static>(
                 continue;
             }
         };
-        match words.first().map(String::as_str) {
-            Some("watch") if progress.len() < WATCHES_MAX => match begin(&words[1..]) {
+        match words.first().and_then(|word| word.to_str()) {
+            Some("watch") if progress.len() < WATCHES_MAX => match begin(words[1..].to_vec()) {
                 Ok((session, command)) => {
                     progress.push(session.progress_requests());
                     watches.spawn_local(watch(client.clone(), printer.clone(), session, command));
@@ -86,8 +87,8 @@ async fn follow<W: Write + 'static>(
     }
 }
 
-fn begin(words: &[String]) -> Result<(Session, Vec<String>), String> {
-    let line = WatchLine::try_parse_from(words).map_err(|error| error.kind().to_string())?;
+fn begin(words: Vec<OsString>) -> Result<(Session, Vec<String>), String> {
+    let line: WatchLine = crate::cli::parse_script_line(words).map_err(|error| error.kind().to_string())?;
     let request = line.target.request().map_err(|failure| failure.message.unwrap_or_default())?;
     Ok((Session::new(request), line.target.command))
 }

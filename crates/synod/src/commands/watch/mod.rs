@@ -9,6 +9,8 @@ mod sink;
 #[cfg(test)]
 mod tests;
 
+use std::ffi::OsString;
+
 use synod_server::proto::etcdserverpb::WatchCreateRequest;
 
 use super::key_range::KeyRange;
@@ -39,12 +41,10 @@ pub struct Arguments {
 /// The watched keys, also of a line of an interactive session.
 #[derive(Debug, clap::Args)]
 struct Target {
-    /// The key
-    #[arg(env = "ETCDCTL_WATCH_KEY", hide_env = true)]
-    key: Option<String>,
-    /// The key after the last one of a range
-    #[arg(env = "ETCDCTL_WATCH_RANGE_END", hide_env = true)]
-    range_end: Option<String>,
+    /// The key [ETCDCTL_WATCH_KEY]
+    key: Option<OsString>,
+    /// The key after the last one of a range [ETCDCTL_WATCH_RANGE_END]
+    range_end: Option<OsString>,
     /// All keys that begin with the key
     #[arg(long)]
     prefix: bool,
@@ -68,7 +68,11 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     printer.require_no_table()?;
     let client = context.client()?;
     if arguments.interactive {
-        return block_on(interactive::run(client, printer));
+        let exit = block_on(interactive::run(client, printer))?;
+        return match context.is_etcds_tool() {
+            true => Err(Failure::usage("error reading watch request line: EOF")),
+            false => Ok(exit),
+        };
     }
     let mut session = Session::new(arguments.target.request()?);
     let mut sink = Sink::new(printer, arguments.target.command);
@@ -76,12 +80,22 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     Err(Failure::refused("watch is canceled by the server"))
 }
 
+impl Arguments {
+    pub fn is_interactive(&self) -> bool {
+        self.interactive
+    }
+}
+
 impl Target {
     fn request(&self) -> Result<WatchCreateRequest, Failure> {
-        let Some(key) = &self.key else {
+        let or_variable = |given: &Option<OsString>, name: &str| {
+            given.clone().or_else(|| std::env::var_os(name).filter(|value| !value.is_empty()))
+        };
+        let range_end = or_variable(&self.range_end, "ETCDCTL_WATCH_RANGE_END");
+        let Some(key) = or_variable(&self.key, "ETCDCTL_WATCH_KEY") else {
             return Err(Failure::usage("bad number of arguments: expected a key"));
         };
-        let range = KeyRange::from_arguments(key, self.range_end.as_deref(), self.prefix, false)
+        let range = KeyRange::from_arguments(key, range_end.as_deref(), self.prefix, false)
             .map_err(|_| Failure::usage("`range_end` and `--prefix` are mutually exclusive"))?;
         Ok(WatchCreateRequest {
             key: range.start,
