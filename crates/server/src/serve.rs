@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use synod_transport::{Reloadable, TlsOptions};
+use synod_transport::{ListenOptions, Reloadable, TlsOptions};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -74,6 +74,20 @@ impl Running {
     pub async fn start_with(
         options: ServeOptions,
         peer_tls: TlsOptions,
+        listeners: Vec<Listener>,
+        metrics: Metrics,
+    ) -> Result<Running, ServeError> {
+        Running::start_listening(options, peer_tls, ListenOptions::default(), listeners, metrics).await
+    }
+
+    /// As [`Running::start_with`], with further sockets for peers and with options for theirs.
+    ///
+    /// # Errors
+    /// As [`Running::start`].
+    pub async fn start_listening(
+        options: ServeOptions,
+        peer_tls: TlsOptions,
+        peer_sockets: ListenOptions,
         mut listeners: Vec<Listener>,
         metrics: Metrics,
     ) -> Result<Running, ServeError> {
@@ -86,7 +100,8 @@ impl Running {
         let metrics = Arc::new(metrics);
         let member_metrics = Arc::clone(&metrics);
         // Opening a store reads the disk, which must not block this runtime.
-        let start = move || Member::start_with(member, peer_tls, member_metrics, &runtime);
+        let start =
+            move || Member::start_listening(member, peer_tls, &peer_sockets, member_metrics, &runtime);
         let started = tokio::task::spawn_blocking(start).await;
         let member = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
@@ -19,6 +18,7 @@ use crate::log_throttle::LogThrottle;
 use crate::peer::{Admission, Peer};
 use crate::receive::receive;
 use crate::shared::{Shared, Stream};
+use crate::socket::FileListener;
 use crate::tls_errors::explain_tls;
 
 /// The wait after a failed accept. Usually there are no free file descriptors.
@@ -76,16 +76,40 @@ impl Handshakes {
     }
 }
 
+/// A socket on which peers are accepted.
+pub(crate) enum Listener {
+    Tcp(TcpListener),
+    File(FileListener),
+}
+
+impl Listener {
+    /// The next connection, and its origin for the log.
+    async fn accept(&self) -> io::Result<(Stream, String)> {
+        match self {
+            Listener::Tcp(socket) => {
+                let (tcp, mut remote) = socket.accept().await?;
+                // It fails only if the connection is lost already, which the handshake reports.
+                let _ = tcp.set_nodelay(true);
+                remote.set_ip(remote.ip().to_canonical());
+                Ok((Box::new(tcp), remote.to_string()))
+            }
+            Listener::File(socket) => {
+                Ok((Box::new(socket.accept().await?), socket.path().display().to_string()))
+            }
+        }
+    }
+}
+
 /// Runs until the task is aborted.
 pub(crate) async fn accept_all(
     shared: Arc<Shared>,
     handshakes: Arc<Handshakes>,
-    listener: TcpListener,
+    listener: Listener,
     is_plain: bool,
 ) {
     loop {
         match listener.accept().await {
-            Ok((tcp, remote)) => start_handshake(&shared, &handshakes, tcp, remote, is_plain),
+            Ok((stream, remote)) => start_handshake(&shared, &handshakes, stream, remote, is_plain),
             Err(error) => {
                 shared.accept_counters.errors.add(1);
                 if let Some(suppressed) = handshakes.admit_log() {
@@ -100,8 +124,8 @@ pub(crate) async fn accept_all(
 fn start_handshake(
     shared: &Arc<Shared>,
     handshakes: &Arc<Handshakes>,
-    tcp: TcpStream,
-    remote: SocketAddr,
+    stream: Stream,
+    remote: String,
     is_plain: bool,
 ) {
     shared.accept_counters.connections.add(1);
@@ -109,7 +133,7 @@ fn start_handshake(
     let mut pending = handshakes.pending();
     let id = pending.next_id;
     pending.next_id += 1;
-    let task = serve(Arc::clone(shared), Arc::clone(handshakes), tcp, remote, is_plain, id);
+    let task = serve(Arc::clone(shared), Arc::clone(handshakes), stream, remote, is_plain, id);
     let Some(handle) = shared.spawn(task) else { return };
     pending.tasks.insert(id, handle);
     if pending.tasks.len() > shared.config.limits.handshakes_max
@@ -123,13 +147,13 @@ fn start_handshake(
 async fn serve(
     shared: Arc<Shared>,
     handshakes: Arc<Handshakes>,
-    tcp: TcpStream,
-    remote: SocketAddr,
+    stream: Stream,
+    remote: String,
     is_plain: bool,
     id: u64,
 ) {
     let limit = shared.config.timeouts.handshake;
-    let outcome = timeout(limit, shake_hands(&shared, tcp, is_plain))
+    let outcome = timeout(limit, shake_hands(&shared, stream, is_plain))
         .await
         .unwrap_or(Err(HandshakeError::Timeout(limit)));
     if !handshakes.finish(id) {
@@ -152,7 +176,7 @@ async fn serve(
             };
             counter.add(1);
             if let Some(suppressed) = handshakes.admit_log() {
-                warn!(%remote, %error, suppressed, "peer connection not admitted");
+                warn!(%remote, %error, suppressed, "rejected connection on peer endpoint");
             }
         }
     }
@@ -160,14 +184,13 @@ async fn serve(
 
 async fn shake_hands(
     shared: &Shared,
-    tcp: TcpStream,
+    stream: Stream,
     is_plain: bool,
 ) -> Result<Option<(Stream, Arc<Peer>, Admission)>, HandshakeError> {
-    tcp.set_nodelay(true)?;
     let mut stream: Stream = match shared.tls().filter(|_| !is_plain) {
-        None => Box::new(tcp),
+        None => stream,
         Some(tls) => {
-            let stream = tls.acceptor.accept(tcp).await.map_err(HandshakeError::TlsHandshake)?;
+            let stream = tls.acceptor.accept(stream).await.map_err(HandshakeError::TlsHandshake)?;
             Box::new(stream)
         }
     };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
@@ -77,8 +77,13 @@ pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
         if begun.elapsed() > backoff_max {
             backoff.reset();
         }
+        let is_foreign = matches!(error, LinkError::Refused(Refusal::WrongCluster));
         let error = error.to_string();
         if let Some(suppressed) = log.admit(&error) {
+            if is_foreign {
+                // Start scripts wait for this field with etcd's value.
+                warn!(peer = format_args!("{:x}", peer.id), error = "cluster ID mismatch", "refused by peer");
+            }
             let addresses =
                 peer.addresses.borrow().iter().map(Address::to_string).collect::<Vec<_>>().join(",");
             warn!(peer = format_args!("{:x}", peer.id), addresses, %error, suppressed, "no link to peer");
@@ -108,7 +113,10 @@ async fn dial(shared: &Shared, peer: &Peer, turn: usize) -> LinkError {
         };
         match connect(shared, peer, &address).await {
             Ok((link, answer)) => {
-                info!(peer = format_args!("{:x}", peer.id), %address, "link to peer is up");
+                // Start scripts wait for these words of etcd.
+                let kind = if address.path().is_some() { "Unix" } else { "TCP" };
+                let id = format!("{:x}", peer.id);
+                info!(peer = %id, %address, "established {kind} streaming connection with remote peer");
                 run_link(shared, peer, link, answer).await
             }
             Err(error) => error,
@@ -123,9 +131,9 @@ async fn dial(shared: &Shared, peer: &Peer, turn: usize) -> LinkError {
 async fn connect(shared: &Shared, peer: &Peer, address: &Address) -> Result<(Connected, Answer), LinkError> {
     peer.counters.dials.add(1);
     let Timeouts { connect, handshake, .. } = shared.config.timeouts;
-    let tcp = connect_tcp(address, connect).await?;
+    let socket = open(address, connect).await?;
     timeout(handshake, async {
-        let mut connected = secure(shared.tls_to(address).as_deref(), tcp, address).await?;
+        let mut connected = secure(shared.tls_to(address).as_deref(), socket, address).await?;
         let answer = shake_hands(shared, peer, &mut connected.stream).await?;
         Ok((connected, answer))
     })
@@ -133,13 +141,22 @@ async fn connect(shared: &Shared, peer: &Peer, address: &Address) -> Result<(Con
     .map_err(|_| LinkError::HandshakeTimeout(handshake))?
 }
 
-async fn connect_tcp(address: &Address, limit: Duration) -> Result<TcpStream, LinkError> {
-    let tcp = timeout(limit, TcpStream::connect((address.host.as_str(), address.port)))
-        .await
-        .map_err(|_| LinkError::ConnectTimeout(limit))?
-        .map_err(LinkError::Connect)?;
-    tcp.set_nodelay(true).map_err(LinkError::Connect)?;
-    Ok(tcp)
+/// A connection before TLS.
+enum Socket {
+    Tcp(TcpStream),
+    File(UnixStream),
+}
+
+async fn open(address: &Address, limit: Duration) -> Result<Socket, LinkError> {
+    let opening = async {
+        if let Some(path) = address.path() {
+            return UnixStream::connect(path).await.map(Socket::File);
+        }
+        let tcp = TcpStream::connect((address.host.as_str(), address.port)).await?;
+        tcp.set_nodelay(true)?;
+        Ok(Socket::Tcp(tcp))
+    };
+    timeout(limit, opening).await.map_err(|_| LinkError::ConnectTimeout(limit))?.map_err(LinkError::Connect)
 }
 
 /// Connects without a handshake.
@@ -148,24 +165,33 @@ pub(crate) async fn connect_stream(
     address: &Address,
     limit: Duration,
 ) -> Result<Stream, LinkError> {
-    let tcp = connect_tcp(address, limit).await?;
-    Ok(secure(tls, tcp, address).await?.stream)
+    let socket = open(address, limit).await?;
+    Ok(secure(tls, socket, address).await?.stream)
 }
 
-/// A connection, with its socket for direct writes if it has no TLS.
+/// A connection, with its socket for direct writes if it is TCP without TLS.
 struct Connected {
     stream: Stream,
     socket: Option<Arc<TcpStream>>,
 }
 
-async fn secure(tls: Option<&Tls>, tcp: TcpStream, address: &Address) -> Result<Connected, LinkError> {
-    let Some(tls) = tls else {
-        let socket = Arc::new(tcp);
-        return Ok(Connected { stream: Box::new(SharedSocket(Arc::clone(&socket))), socket: Some(socket) });
+async fn secure(tls: Option<&Tls>, socket: Socket, address: &Address) -> Result<Connected, LinkError> {
+    let mut stream: Stream = match socket {
+        Socket::Tcp(tcp) if tls.is_none() => {
+            let socket = Arc::new(tcp);
+            return Ok(Connected {
+                stream: Box::new(SharedSocket(Arc::clone(&socket))),
+                socket: Some(socket),
+            });
+        }
+        Socket::Tcp(tcp) => Box::new(tcp),
+        Socket::File(file) => Box::new(file),
     };
-    let name = server_name(&address.host)?;
-    let stream = tls.connector.connect(name, tcp).await.map_err(LinkError::TlsHandshake)?;
-    Ok(Connected { stream: Box::new(stream), socket: None })
+    if let Some(tls) = tls {
+        let name = server_name(&address.certified_host())?;
+        stream = Box::new(tls.connector.connect(name, stream).await.map_err(LinkError::TlsHandshake)?);
+    }
+    Ok(Connected { stream, socket: None })
 }
 
 async fn shake_hands(shared: &Shared, peer: &Peer, stream: &mut Stream) -> Result<Answer, LinkError> {

@@ -1,4 +1,4 @@
-//! Frames between the nodes of a cluster, over TCP or mutual TLS.
+//! Frames between the nodes of a cluster, over TCP or Unix domain sockets, with or without TLS.
 //!
 //! # The problem
 //!
@@ -74,6 +74,7 @@ mod reloadable;
 mod restrictions;
 mod resumption;
 mod shared;
+mod socket;
 mod tls;
 mod tls_errors;
 mod transport;
@@ -95,6 +96,7 @@ pub use reloadable::Reloadable;
 pub use reloadable::Renewed;
 pub use restrictions::{Restricted, Restrictions, Revoked};
 pub use resumption::{disable_client_resumption, disable_server_resumption};
+pub use socket::{FileListener, ListenOptions, SocketOptions, bind_tcp};
 pub use tls::{TlsError, TlsFiles, TlsOptions};
 pub use tls_errors::explain_tls;
 pub use transport::{Delivery, StartError, Transport};

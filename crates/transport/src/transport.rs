@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
-use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
-use crate::accept::{Handshakes, accept_all};
+use crate::accept::{Handshakes, Listener, accept_all};
 use crate::config::ConfigError;
 use crate::counters::Counts;
 use crate::dial::keep_link;
 use crate::peer::Peer;
 use crate::queue::{Credit, NotSent, Payload};
 use crate::shared::{Link, Shared};
+use crate::socket::{FileListener, ListenOptions, bind_tcp};
 use crate::tls::{Tls, TlsError};
 use crate::window::Permit;
 use crate::{Address, Config, Greeter, PeerAddresses};
@@ -69,13 +69,20 @@ pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// An address cannot be bound.
-    #[error("cannot listen for peers on {address}: {source}")]
+    #[error("cannot listen for peers{}: {source}", on(address))]
     Listen {
-        /// The address.
+        /// The address; `0.0.0.0:0` for a Unix domain socket, whose path is in `source`.
         address: SocketAddr,
         /// Why.
         source: io::Error,
     },
+}
+
+/// Stands for a Unix domain socket in [`StartError::Listen`].
+const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
+fn on(address: &SocketAddr) -> String {
+    if *address == NO_ADDRESS { String::new() } else { format!(" on {address}") }
 }
 
 /// The links of one node to its peers. All methods can be called from any thread, and never wait
@@ -100,7 +107,7 @@ impl Transport {
         deliver: impl Fn(Delivery) + Send + Sync + 'static,
         runtime: &Handle,
     ) -> Result<Transport, StartError> {
-        Transport::start_any(config, None, deliver, runtime)
+        Transport::start_listening(config, &ListenOptions::default(), None, deliver, runtime)
     }
 
     /// As [`Transport::start`], with a greeter that judges each peer that has one, too. For these
@@ -114,25 +121,29 @@ impl Transport {
         deliver: impl Fn(Delivery) + Send + Sync + 'static,
         runtime: &Handle,
     ) -> Result<Transport, StartError> {
-        Transport::start_any(config, Some(greeter), deliver, runtime)
+        Transport::start_listening(config, &ListenOptions::default(), Some(greeter), deliver, runtime)
     }
 
-    fn start_any(
+    /// As [`Transport::start`] or [`Transport::start_with_greeter`], with further sockets and with
+    /// options for the sockets.
+    ///
+    /// # Errors
+    /// As [`Transport::start`].
+    pub fn start_listening(
         mut config: Config,
+        options: &ListenOptions,
         greeter: Option<Arc<dyn Greeter>>,
         deliver: impl Fn(Delivery) + Send + Sync + 'static,
         runtime: &Handle,
     ) -> Result<Transport, StartError> {
         config.check()?;
         let tls = config.tls.as_ref().map(|files| Tls::read(files, &config.tls_options)).transpose()?;
-        let mut listeners = Vec::new();
-        for address in &config.listen {
-            let listener = listen(*address, runtime);
-            let listener = listener.map_err(|source| StartError::Listen { address: *address, source })?;
-            listeners.push((listener, config.tls_options.plain_listeners.contains(address)));
-        }
-        let local_addresses =
-            listeners.iter().filter_map(|(listener, _)| listener.local_addr().ok()).collect();
+        let listeners = listen(&config, options, runtime)?;
+        let address = |(listener, _): &(Listener, bool)| match listener {
+            Listener::Tcp(socket) => socket.local_addr().ok(),
+            Listener::File(_) => None,
+        };
+        let local_addresses = listeners.iter().filter_map(address).collect();
         let peers = std::mem::take(&mut config.peers);
         let shared = Arc::new(Shared::new(config, tls, greeter, deliver, runtime));
         let handshakes = Arc::new(Handshakes::new());
@@ -280,9 +291,27 @@ impl Drop for Transport {
     }
 }
 
-fn listen(address: SocketAddr, runtime: &Handle) -> io::Result<TcpListener> {
-    let listener = std::net::TcpListener::bind(address)?;
-    listener.set_nonblocking(true)?;
+/// Binds all sockets, and says of each whether it is without TLS.
+fn listen(
+    config: &Config,
+    options: &ListenOptions,
+    runtime: &Handle,
+) -> Result<Vec<(Listener, bool)>, StartError> {
     let _inside = runtime.enter();
-    TcpListener::from_std(listener)
+    let mut listeners = Vec::new();
+    for &address in &config.listen {
+        let socket =
+            bind_tcp(address, options.sockets).map_err(|source| StartError::Listen { address, source })?;
+        listeners.push((Listener::Tcp(socket), config.tls_options.plain_listeners.contains(&address)));
+    }
+    for (paths, is_plain) in [(&options.plain_files, true), (&options.tls_files, false)] {
+        for path in paths {
+            let socket = FileListener::bind(path).map_err(|error| StartError::Listen {
+                address: NO_ADDRESS,
+                source: io::Error::new(error.kind(), format!("{}: {error}", path.display())),
+            })?;
+            listeners.push((Listener::File(socket), is_plain));
+        }
+    }
+    Ok(listeners)
 }

@@ -39,6 +39,10 @@ async fn follow(backend: &MemberBackend) {
         } else if last != leader {
             tracing::info!("{} leads", describe(id));
         }
+        if id == backend.config.member_id {
+            // Scripts look for these words of etcd.
+            tracing::info!("{id:x} became leader at term {}", backend.shared.raft_status().term);
+        }
         last = leader;
         drop(leaders.wait_for(|now| *now != leader).await);
     }

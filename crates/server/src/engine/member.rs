@@ -13,7 +13,7 @@ use synod_database::{
 };
 use synod_machine::{NodeId, Ticket};
 use synod_storage::wal::{Log, Progress};
-use synod_transport::{Delivery, Homes, Introduction, TlsOptions, Transport};
+use synod_transport::{Delivery, Homes, Introduction, ListenOptions, TlsOptions, Transport};
 use tokio::runtime::Handle;
 
 use super::admission::{self, Admission};
@@ -126,6 +126,20 @@ impl Member {
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
+        Member::start_listening(config, tls, &ListenOptions::default(), metrics, runtime)
+    }
+
+    /// As [`Member::start_with`], with further sockets for peers and with options for theirs.
+    ///
+    /// # Errors
+    /// As [`Member::start`].
+    pub fn start_listening(
+        config: MemberConfig,
+        tls: TlsOptions,
+        sockets: &ListenOptions,
+        metrics: Arc<Metrics>,
+        runtime: &Handle,
+    ) -> Result<Member, StartError> {
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
@@ -142,7 +156,8 @@ impl Member {
         shared.members.publish(&replica);
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
-        let transport = Arc::new(start_transport(&config, tls.clone(), directory_id, &shared, runtime)?);
+        let transport =
+            Arc::new(start_transport(&config, tls.clone(), sockets, directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), watchdog: None };
         let mut member = Member { config, shared, transport, threads };
         let segment_progress = Arc::clone(log.preparation());
@@ -296,6 +311,7 @@ fn create_node(
 fn start_transport(
     config: &Arc<MemberConfig>,
     tls: TlsOptions,
+    sockets: &ListenOptions,
     directory_id: u64,
     shared: &Arc<Shared>,
     runtime: &Handle,
@@ -336,7 +352,7 @@ fn start_transport(
         };
         shared.submit([input]);
     };
-    Ok(Transport::start_with_greeter(transport, greeter, deliver, runtime)?)
+    Ok(Transport::start_listening(transport, sockets, Some(greeter), deliver, runtime)?)
 }
 
 /// The ids of the members' data directories, as the members published them.

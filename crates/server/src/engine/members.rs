@@ -100,8 +100,15 @@ impl Members {
     pub fn peers(&self, config: &MemberConfig) -> Vec<PeerAddresses> {
         let addresses = |(id, urls): (NodeId, Vec<String>)| {
             let configured = config.members.iter().find(|member| member.id == id.0 && member.urls == urls);
-            let addresses =
-                configured.map_or_else(|| peer_url::addresses(&urls), |member| member.addresses.clone());
+            let plain: Vec<String> = urls.iter().filter(|url| peer_url::is_plain(url)).cloned().collect();
+            let addresses = match configured {
+                // A peer that is changing to TLS has URLs which need a certificate, and others.
+                _ if config.peer_tls.is_none() && (1..urls.len()).contains(&plain.len()) => {
+                    peer_url::addresses(&plain)
+                }
+                Some(member) => member.addresses.clone(),
+                None => peer_url::addresses(&urls),
+            };
             PeerAddresses { id: id.0, addresses }
         };
         self.with_peers(|peers| peers.members()).into_iter().map(addresses).collect()
@@ -257,7 +264,8 @@ pub async fn run(backend: MemberBackend) {
             saved = Some(membership);
         }
         if is_removed {
-            tracing::warn!("this member was removed from the cluster, and ends");
+            // Start scripts wait for these words of etcd.
+            tracing::warn!("the member has been permanently removed from the cluster");
             tokio::time::sleep(FAREWELL).await;
             let path = backend.config.data_dir.clone();
             return backend.shared.fail(StartError::Removed { path }.to_string());

@@ -54,16 +54,19 @@ impl MemberBackend {
         Ok(self.shared.members.state().all(&self.config))
     }
 
-    /// Members without certificates cannot reach one that demands TLS.
+    /// Members without certificates can reach another one only at a URL without TLS. A member that
+    /// is alone may announce any URL for its next start.
     fn check_urls(&self, action: &MembershipAction) -> Result<(), BackendError> {
         let urls = match action {
-            MembershipAction::Add(_, member) => &member.peer_urls[..],
-            MembershipAction::Update(_, peer_urls) => &peer_urls[..],
-            _ => &[],
+            MembershipAction::Add(_, member) => &member.peer_urls,
+            MembershipAction::Update(_, urls) if self.shared.members.state().all(&self.config).len() > 1 => {
+                urls
+            }
+            _ => return Ok(()),
         };
-        match self.config.peer_tls.is_none() && urls.iter().any(|url| !peer_url::is_plain(url)) {
+        match self.config.peer_tls.is_none() && !urls.iter().any(|url| peer_url::is_plain(url)) {
             true => Err(BackendError::Unsupported(
-                "a peer URL with https, while members have no --peer-cert-file and --peer-trusted-ca-file,",
+                "a peer URL with https and none with http, while members have no --peer-cert-file and --peer-trusted-ca-file,",
             )),
             false => Ok(()),
         }

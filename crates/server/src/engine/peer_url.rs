@@ -1,12 +1,14 @@
 //! Peer URLs as clients name them when they change the members.
 
-use http::Uri;
+use std::net::Ipv6Addr;
+
+use http::uri::Authority;
 use synod_transport::Address;
 
 /// Where the member of a peer URL is reached; `None` if the URL is not of the form
-/// `http://host:port` or `https://host:port`.
+/// `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`.
 pub fn address(url: &str) -> Option<Address> {
-    parse(url).map(|(_, address)| address)
+    parse(url).map(|url| url.address)
 }
 
 /// The addresses of several peer URLs.
@@ -16,28 +18,45 @@ pub fn addresses(urls: &[String]) -> Vec<Address> {
 
 /// Whether the member at a peer URL is reached without TLS.
 pub fn is_plain(url: &str) -> bool {
-    parse(url).is_some_and(|(scheme, _)| scheme == "http")
+    parse(url).is_some_and(|url| url.is_plain)
 }
 
 /// The URL in the form in which URLs are compared; `None` as for [`address`].
 pub fn normalize(url: &str) -> Option<String> {
-    parse(url).map(|(scheme, address)| format!("{scheme}://{address}").to_ascii_lowercase())
+    parse(url).map(|url| url.normalized)
 }
 
-fn parse(url: &str) -> Option<(&'static str, Address)> {
-    let url: Uri = url.parse().ok()?;
-    let scheme = match url.scheme_str()? {
-        "http" => "http",
-        "https" => "https",
+struct PeerUrl {
+    is_plain: bool,
+    address: Address,
+    normalized: String,
+}
+
+fn parse(url: &str) -> Option<PeerUrl> {
+    let (scheme, rest) = url.split_once("://")?;
+    let scheme = scheme.to_ascii_lowercase();
+    let (address, place) = match scheme.as_str() {
+        "unix" | "unixs" if !rest.is_empty() => (Address::of_file(rest), rest.to_owned()),
+        "http" | "https" => {
+            let address = host_and_port(rest.strip_suffix('/').unwrap_or(rest))?;
+            let place = address.to_string().to_ascii_lowercase();
+            (address, place)
+        }
         _ => return None,
     };
-    let has_more = !matches!(url.path(), "" | "/") || url.query().is_some();
-    let authority = url.authority()?.as_str();
-    if has_more || authority.contains('@') {
-        return None;
-    }
-    let address = authority.parse().ok()?;
-    Some((scheme, address))
+    Some(PeerUrl { is_plain: !scheme.ends_with('s'), address, normalized: format!("{scheme}://{place}") })
+}
+
+/// As in Go, brackets may hold any host, and an empty host is this machine.
+fn host_and_port(text: &str) -> Option<Address> {
+    let (host, port) = text.rsplit_once(':')?;
+    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(inner) if inner.parse::<Ipv6Addr>().is_err() => inner,
+        _ => host,
+    };
+    let authority: Authority =
+        format!("{}:{port}", if host.is_empty() { "localhost" } else { host }).parse().ok()?;
+    if host.contains('@') { None } else { authority.as_str().parse().ok() }
 }
 
 #[cfg(test)]
@@ -45,11 +64,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_scheme_a_host_and_a_port_make_a_peer_url() {
+    fn a_peer_url_has_a_host_and_a_port_or_a_path() {
         for (url, expected) in [
             ("http://10.0.0.1:2380", Some("http://10.0.0.1:2380")),
             ("https://N1.example:2380/", Some("https://n1.example:2380")),
             ("http://[::1]:2380", Some("http://[::1]:2380")),
+            ("http://[10.0.0.1]:2380", Some("http://10.0.0.1:2380")),
+            ("http://:2380", Some("http://localhost:2380")),
+            ("unix://N1:2380", Some("unix://N1:2380")),
+            ("unixs:///run/Peers", Some("unixs:///run/Peers")),
+            ("unix://", None),
+            ("http://a/b:1", None),
             ("10.0.0.1:2380", None),
             ("ftp://a:1", None),
             ("http://a", None),
@@ -60,7 +85,7 @@ mod tests {
         ] {
             assert_eq!(normalize(url).as_deref(), expected, "{url}");
             assert_eq!(address(url).is_some(), expected.is_some(), "{url}");
-            let is_http = expected.is_some_and(|url| url.starts_with("http:"));
+            let is_http = expected.is_some_and(|url| url.starts_with("http:") || url.starts_with("unix:"));
             assert_eq!(is_plain(url), is_http, "{url}");
         }
     }

@@ -2,20 +2,14 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::FileTypeExt as _;
-use std::os::unix::net::UnixStream as BlockingUnixStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use socket2::{Domain, Protocol, Socket, Type};
-use synod_transport::Reloadable;
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use synod_transport::{FileListener, Reloadable, SocketOptions, bind_tcp};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
 
 use super::door::{Access, Door, Scope};
-
-/// Connections that the system keeps until they are accepted.
-const BACKLOG_CONNECTIONS: i32 = 4_096;
 
 /// A bound socket, with its certificates.
 pub struct Listener {
@@ -26,17 +20,7 @@ pub struct Listener {
 
 enum ListeningSocket {
     Tcp(TcpListener),
-    File { socket: UnixListener, _file: SocketFile },
-}
-
-/// The file of a socket, which is removed when this is dropped.
-struct SocketFile(PathBuf);
-
-impl Drop for SocketFile {
-    fn drop(&mut self) {
-        // Without the file nobody finds the socket, so nothing is lost if somebody has removed it.
-        let _ = std::fs::remove_file(&self.0);
-    }
+    File(FileListener),
 }
 
 /// An accepted connection.
@@ -46,12 +30,25 @@ pub(super) enum Accepted {
 }
 
 impl Listener {
-    /// Binds `address`; port 0 picks a free one. Must be called within a runtime.
+    /// Binds `address`; port 0 picks a free one, and `0.0.0.0` and `[::]` accept both families.
+    /// Must be called within a runtime.
     ///
     /// # Errors
     /// The system's, with the address.
     pub fn bind(address: SocketAddr, tls: Option<Arc<Reloadable<ServerConfig>>>) -> io::Result<Listener> {
-        let socket = bind(address).map_err(|error| explain(&error, &address))?;
+        Listener::bind_with(address, SocketOptions::default(), tls)
+    }
+
+    /// As [`Listener::bind`], with options for the socket.
+    ///
+    /// # Errors
+    /// As [`Listener::bind`].
+    pub fn bind_with(
+        address: SocketAddr,
+        options: SocketOptions,
+        tls: Option<Arc<Reloadable<ServerConfig>>>,
+    ) -> io::Result<Listener> {
+        let socket = bind_tcp(address, options).map_err(|error| explain(&error, &address))?;
         Ok(Listener::new(ListeningSocket::Tcp(socket), tls))
     }
 
@@ -61,9 +58,8 @@ impl Listener {
     /// # Errors
     /// The system's, with the path.
     pub fn bind_file(path: &Path, tls: Option<Arc<Reloadable<ServerConfig>>>) -> io::Result<Listener> {
-        let socket = bind_file(path).map_err(|error| explain(&error, &path.display()))?;
-        let file = SocketFile(path.to_owned());
-        Ok(Listener::new(ListeningSocket::File { socket, _file: file }, tls))
+        let socket = FileListener::bind(path).map_err(|error| explain(&error, &path.display()))?;
+        Ok(Listener::new(ListeningSocket::File(socket), tls))
     }
 
     fn new(socket: ListeningSocket, tls: Option<Arc<Reloadable<ServerConfig>>>) -> Listener {
@@ -77,6 +73,14 @@ impl Listener {
         self
     }
 
+    /// Serves connections without TLS beside those with it, told apart by their first byte. It
+    /// has no effect on a socket of the file system.
+    #[must_use]
+    pub fn accepting_plain(mut self) -> Listener {
+        self.door.accepts_plain = true;
+        self
+    }
+
     /// The bound address.
     ///
     /// # Errors
@@ -84,7 +88,7 @@ impl Listener {
     pub fn address(&self) -> io::Result<SocketAddr> {
         match &self.socket {
             ListeningSocket::Tcp(socket) => socket.local_addr(),
-            ListeningSocket::File { .. } => Err(io::ErrorKind::Unsupported.into()),
+            ListeningSocket::File(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
 
@@ -94,11 +98,10 @@ impl Listener {
         match &self.socket {
             ListeningSocket::Tcp(socket) => {
                 let (stream, address) = socket.accept().await?;
-                Ok((Accepted::Tcp(stream), address.ip()))
+                Ok((Accepted::Tcp(stream), address.ip().to_canonical()))
             }
-            ListeningSocket::File { socket, .. } => {
-                let (stream, _) = socket.accept().await?;
-                Ok((Accepted::File(stream), Ipv4Addr::LOCALHOST.into()))
+            ListeningSocket::File(socket) => {
+                Ok((Accepted::File(socket.accept().await?), Ipv4Addr::LOCALHOST.into()))
             }
         }
     }
@@ -106,22 +109,4 @@ impl Listener {
 
 fn explain(error: &io::Error, address: &dyn std::fmt::Display) -> io::Error {
     io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
-}
-
-fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    // A restarted member can bind its port at once, though old connections linger in the system.
-    socket.set_reuse_address(true)?;
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    socket.listen(BACKLOG_CONNECTIONS)?;
-    TcpListener::from_std(socket.into())
-}
-
-fn bind_file(path: &Path) -> io::Result<UnixListener> {
-    let is_socket = std::fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket());
-    if is_socket && BlockingUnixStream::connect(path).is_err() {
-        std::fs::remove_file(path)?;
-    }
-    UnixListener::bind(path)
 }
