@@ -41,5 +41,8 @@ fn main() -> ExitCode {
 /// Writes a line to standard error, whole, so that a reader never sees half of it. Errors are
 /// ignored, since nobody can be told.
 pub(crate) fn note(message: std::fmt::Arguments<'_>) {
-    let _ = std::io::stderr().write_all(format!("{message}\n").as_bytes());
+    let message = message.to_string();
+    if !serving::log::note(&message) {
+        let _ = std::io::stderr().write_all(format!("{message}\n").as_bytes());
+    }
 }

@@ -7,6 +7,7 @@ mod restore;
 mod rotating_file;
 pub mod self_signed;
 mod shutdown;
+mod sockets;
 mod take_over;
 mod wal_dir;
 
@@ -19,9 +20,8 @@ use futures_util::FutureExt as _;
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_server::engine::{
-    AuthOptions, AutoCompaction, Jwt, KnownMember, MemberConfig, PeerMember, StartError,
+    AuthOptions, AutoCompaction, JoinError, Jwt, KnownMember, MemberConfig, PeerMember, StartError,
 };
-use synod_server::http::{Access, Listener, Scope};
 use synod_server::metrics::Metrics;
 use synod_server::serve::{Running, ServeOptions};
 use synod_server::tls::{ClientRestrictions, ServerFiles};
@@ -29,7 +29,7 @@ use synod_transport::{Address, Reloadable, TlsFiles as PeerTlsFiles, TlsOptions}
 use tokio::runtime::Runtime;
 
 use crate::config::certificates::TlsFiles;
-use crate::config::serve::{self, ServeConfig};
+use crate::config::serve::{self, ClusterState, ServeConfig};
 use crate::config::urls::{self, Url};
 use crate::failure::{Exit, Failure};
 pub use file_limit::raise_limit as raise_file_limit;
@@ -128,7 +128,8 @@ pub async fn start(config: &ServeConfig, threads: Threads) -> Result<Running, Fa
     if config.metrics == serve::Metrics::Extensive {
         metrics.measure_rpcs();
     }
-    let running = Running::start_with(options, peer_options(config)?, listeners(config)?, metrics).await;
+    let (peers, clients) = (sockets::for_peers(config), sockets::for_clients(config)?);
+    let running = Running::start_listening(options, peer_options(config)?, peers, clients, metrics).await;
     running.map_err(|error| Failure::internal(format!("member {} does not start: {error}", config.name)))
 }
 
@@ -200,11 +201,10 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
         forget_forced(&config.data_dir).map_err(failed)?;
         return Ok(None);
     }
-    if !config.data_dir.join("member").join("identity").exists() {
-        return Err(Failure::usage(format!(
-            "--force-new-cluster: {} has no data to go on with",
-            config.data_dir.display()
-        )));
+    if !has_identity(config) {
+        return Ok(Some(
+            "--force-new-cluster: the data directory is empty, so this member founds a cluster WITHOUT DATA, as etcd does. If it had data, stop it, and check --data-dir and its disk",
+        ));
     }
     let member = member(config)?;
     if can_be_forced(&config.data_dir)
@@ -223,6 +223,23 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
             "--force-new-cluster was carried out at an earlier start, or the directory was just restored: it does nothing until the member has started once without it"
         }
     }))
+}
+
+/// Refuses `--force-new-cluster` without data if the flags name other members: their data is the
+/// cluster's, and this member's disk is probably not mounted.
+pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
+    let is_alone = config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
+    if !config.force_new_cluster || is_alone || has_identity(config) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "--force-new-cluster: {} has no data to go on with. Is its disk mounted? To start without data, remove the flag",
+        config.data_dir.display()
+    )))
+}
+
+fn has_identity(config: &ServeConfig) -> bool {
+    config.data_dir.join("member").join("identity").exists()
 }
 
 /// Refuses to found a cluster that runs and knows this member, whose directory is empty.
@@ -266,7 +283,10 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
         is_own,
     );
     runtime_to_ask()?.block_on(joining).map_err(|error| {
-        Failure::usage(format!(
+        // A service manager tries again after this exit code: the others may be starting too.
+        let is_transient = matches!(error, JoinError::Unreachable(_)) && !others.is_empty();
+        let failure: fn(String) -> Failure = if is_transient { Failure::unreachable } else { Failure::usage };
+        failure(format!(
             "{}: {error}. If this member had data in {}: is its disk mounted? To found a cluster say --initial-cluster-state=new",
             config.name,
             config.data_dir.display()
@@ -289,6 +309,7 @@ fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {
     };
     edge.limits.request_bytes_max = config.request_bytes_max as usize;
     edge.limits.txn_operations_max = config.transaction_operations_max as usize;
+    edge.limits.streams_max = config.streams_max.unwrap_or(edge.limits.streams_max);
     edge.limits.lease_ttl_min = config.election_timeout * 3 / 2;
     Ok(ServeOptions {
         member: member(config)?,
@@ -302,67 +323,20 @@ fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {
     })
 }
 
-/// Binds all addresses for clients.
-fn listeners(config: &ServeConfig) -> Result<Vec<Listener>, Failure> {
-    let tls = config.client_tls.as_ref().map(server_tls).transpose()?;
-    let access = Arc::new(Access {
-        origins: config.cors.clone(),
-        hosts: config.host_whitelist.clone(),
-        has_gateway: config.enable_grpc_gateway,
-    });
-    let clients = if config.listen_client_http_urls.is_empty() { Scope::All } else { Scope::Grpc };
-    let mut listeners = Vec::new();
-    for (flag, urls, scope) in [
-        ("--listen-client-urls", &config.listen_client_urls, clients),
-        ("--listen-client-http-urls", &config.listen_client_http_urls, Scope::Http),
-        ("--listen-metrics-urls", &config.listen_metrics_urls, Scope::Metrics),
-    ] {
-        for url in urls {
-            let tls = tls.clone().filter(|_| url.is_tls);
-            let bound = match url.socket_path() {
-                Some(path) => Listener::bind_file(path, tls),
-                None => Listener::bind(bind(url)?, tls),
-            };
-            let failed = |error| {
-                let name = &config.name;
-                Failure::internal(format!(
-                    "member {name} does not start: {error}; stop what uses it, or listen elsewhere ({flag})"
-                ))
-            };
-            listeners.push(bound.map_err(failed)?.restricted(scope, Arc::clone(&access)));
-        }
-    }
-    Ok(listeners)
-}
-
 fn member(config: &ServeConfig) -> Result<MemberConfig, Failure> {
     let members = config.initial_cluster.iter().map(|member| PeerMember {
         id: member.id,
         name: member.name.clone(),
         urls: member.peer_urls.iter().map(Url::to_string).collect(),
-        addresses: member
-            .peer_urls
-            .iter()
-            .map(|url| Address { host: url.host.clone(), port: url.port })
-            .collect(),
+        addresses: member.peer_urls.iter().map(address).collect(),
     });
-    let urls = config.initial_cluster.iter().flat_map(|member| &member.peer_urls);
-    let peers_use_tls = urls.chain(&config.listen_peer_urls).any(|url| url.is_tls);
     Ok(MemberConfig {
         cluster_id: config.cluster_id,
         member_id: config.member_id,
         data_dir: config.data_dir.clone(),
         client_urls: config.advertise_client_urls.iter().map(Url::to_string).collect(),
-        listen_peers: config.listen_peer_urls.iter().map(bind).collect::<Result<_, _>>()?,
-        peer_tls: match (&config.peer_tls, peers_use_tls) {
-            (Some(files), true) => Some(peer_files(files, config.initial_cluster.len() == 1)?),
-            // Another member may come that demands TLS.
-            (Some(files), false) if files.trusted_authorities.is_some() => Some(peer_files(files, false)?),
-            (None, true) => {
-                return Err(Failure::usage("https peer URLs need --peer-cert-file and --peer-key-file"));
-            }
-            (_, false) => None,
-        },
+        listen_peers: sockets::peer_addresses(config).map(|(address, _)| address).collect(),
+        peer_tls: peer_tls(config)?,
         members: members.collect(),
         heartbeat: config.heartbeat_interval,
         election: config.election_timeout,
@@ -372,14 +346,38 @@ fn member(config: &ServeConfig) -> Result<MemberConfig, Failure> {
     })
 }
 
-fn bind(url: &Url) -> Result<std::net::SocketAddr, Failure> {
-    url.bind_address().ok_or_else(|| Failure::usage(format!("{url}: expected an address to listen on")))
+fn address(url: &Url) -> Address {
+    match url.host.as_str() {
+        path if url.is_file => Address::of_file(path),
+        // As in Go, an empty host is this machine.
+        "" => Address { host: "localhost".to_owned(), port: url.port },
+        host => Address { host: host.to_owned(), port: url.port },
+    }
+}
+
+/// The certificates for peers, if the member needs them or may need them later.
+fn peer_tls(config: &ServeConfig) -> Result<Option<PeerTlsFiles>, Failure> {
+    let members = &config.initial_cluster;
+    let Some(files) = &config.peer_tls else {
+        // While members change to TLS one by one, each has a URL without it too.
+        let mut others = members.iter().filter(|member| member.id != config.member_id);
+        return match others.any(|member| member.peer_urls.iter().all(|url| url.is_tls)) {
+            true => Err(Failure::usage("https peer URLs need --peer-cert-file and --peer-key-file")),
+            false => Ok(None),
+        };
+    };
+    let mut urls = members.iter().flat_map(|member| &member.peer_urls).chain(&config.listen_peer_urls);
+    // Another member may come that demands TLS.
+    let can_dial = files.trusted_authorities.is_some() || files.self_signed_years.is_some();
+    let is_needed = can_dial || urls.any(|url| url.is_tls);
+    is_needed.then(|| peer_files(files, members.len() == 1)).transpose()
 }
 
 /// Reads the certificates for clients.
 fn server_tls(files: &TlsFiles) -> Result<Arc<Reloadable<ServerConfig>>, Failure> {
     let mut restrictions = ClientRestrictions::default();
     restrictions.crl_file.clone_from(&files.revocation_list);
+    restrictions.allowed_common_names.clone_from(&files.allowed_common_names);
     for name in &files.allowed_host_names {
         let expected =
             |_| Failure::usage(format!("--client-cert-allowed-hostname {name:?}: expected a host"));
@@ -401,8 +399,8 @@ fn peer_options(config: &ServeConfig) -> Result<TlsOptions, Failure> {
         options.client_pair.clone_from(&files.client_pair);
         options.crl_file.clone_from(&files.revocation_list);
     }
-    let plain = config.listen_peer_urls.iter().filter(|url| !url.is_tls);
-    options.plain_listeners = plain.map(bind).collect::<Result<_, _>>()?;
+    let plain = sockets::peer_addresses(config).filter(|(_, has_tls)| !has_tls);
+    options.plain_listeners = plain.map(|(address, _)| address).collect();
     Ok(options)
 }
 

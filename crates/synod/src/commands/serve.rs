@@ -1,9 +1,15 @@
 //! `synod serve`: runs one member of a cluster, with etcd's flags.
 
-use synod_server::engine::Membership;
+use std::io::Write as _;
+use std::path::Path;
 
+use synod_server::engine::{Membership, StartError};
+
+use super::version;
+use crate::config::flags::{self, Question};
 use crate::config::serve::ClusterState;
-use crate::config::{self, ServeConfig};
+use crate::config::settings::ConfigError;
+use crate::config::{self, Given, ServeConfig};
 use crate::failure::{Exit, Failure};
 use crate::note;
 use crate::serving::{self, Stop, notify, self_signed};
@@ -26,28 +32,32 @@ impl Arguments {
 }
 
 pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
-    use std::io::Write as _;
-    let asks =
-        |names: [&str; 2]| arguments.flags.iter().any(|flag| names.contains(&flag.trim_start_matches('-')));
-    if asks(["help", "h"]) {
-        std::io::stdout().write_all(config::help::text().as_bytes())?;
-        return Ok(Exit::Fine);
+    let is_etcd = std::env::args_os().next().is_some_and(|program| Path::new(&program).ends_with("etcd"));
+    match flags::question(&arguments.flags) {
+        Some(Question::Help) => {
+            std::io::stdout().write_all(config::help::text().as_bytes())?;
+            return Ok(Exit::Fine);
+        }
+        Some(Question::Version) if is_etcd => return version::run_as_etcd(),
+        Some(Question::Version) => return version::run(&version::Arguments {}),
+        None => {}
     }
-    if asks(["version", "version=true"]) {
-        return super::version::run(&super::version::Arguments {});
-    }
-    let load = || {
-        let loaded = config::load(&arguments.flags, std::env::vars_os());
-        loaded.map_err(|error| Failure::usage(error.to_string()))
-    };
+    let given = read(&arguments.flags, is_etcd)?;
+    let load = || given.load().map_err(failure);
     let mut loaded = load()?;
+    serving::log::start(&loaded.config.log)?;
+    if is_removed(&loaded.config) {
+        // Start scripts wait for these words of etcd.
+        tracing::error!("the member has been permanently removed from the cluster");
+        return Ok(end_removed(&loaded.config));
+    }
     loaded.config.cipher_suites.clone().use_everywhere();
     self_signed::create(&loaded.config)?;
     check_files(&loaded.config)?;
-    serving::log::start(&loaded.config.log)?;
     if serving::take_over_etcd(&loaded.config)? {
         loaded = load()?;
     }
+    serving::check_forced(&loaded.config)?;
     if loaded.config.initial_cluster_state == ClusterState::Existing {
         serving::join(&loaded.config)?;
         loaded = load()?;
@@ -56,13 +66,42 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     }
     loaded.notes.extend(serving::force_new_cluster(&loaded.config)?.map(str::to_owned));
     for message in &loaded.notes {
-        // Who reads JSON can read nothing else.
         match loaded.config.log.is_json {
             true => tracing::warn!("{message}"),
             false => note(format_args!("Note: {message}")),
         }
     }
     start(loaded.config)
+}
+
+/// Reads the settings, and makes all further messages JSON if the log is to be.
+fn read(flags: &[String], is_etcd: bool) -> Result<Given, Failure> {
+    let mut given = Given::read(flags, std::env::vars_os());
+    if is_etcd && let Ok(given) = &mut given {
+        given.prefer_json();
+    }
+    let asks_for_json = || flags.join("=").contains("log-format=json");
+    if given.as_ref().map_or_else(|_| asks_for_json(), Given::logs_json) {
+        serving::log::use_json();
+    }
+    given.map_err(failure)
+}
+
+fn failure(error: ConfigError) -> Failure {
+    if error.is_transient {
+        Failure::unreachable(error.to_string())
+    } else {
+        Failure::usage(error.to_string())
+    }
+}
+
+/// Ends a removed member as etcd does, so that a service manager does not start it again.
+fn end_removed(config: &ServeConfig) -> Exit {
+    let reason = StartError::Removed { path: config.data_dir.clone() };
+    note(format_args!("Member {} ends: {reason}", config.name));
+    // systemd counts an end before this message as a failure, whatever the exit code.
+    notify::tell(notify::READY);
+    Exit::Fine
 }
 
 /// Serves until the process is told to stop.
@@ -84,6 +123,10 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
                 version = env!("CARGO_PKG_VERSION"),
                 "ready to serve client requests"
             );
+            for url in &config.listen_client_urls {
+                let manner = if url.is_tls { "securely" } else { "insecurely" };
+                tracing::info!(address = %url, "serving client traffic {manner}");
+            }
             notify::tell(notify::READY);
             std::future::pending().await
         };
@@ -97,11 +140,7 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
                 serving::stop(members).await;
                 Ok(Exit::Fine)
             }
-            Stop::Failed(name, reason) if is_removed(&config) => {
-                // As with etcd: a supervisor that restarts what fails has nothing to restart.
-                note(format_args!("Member {name} ends: {reason}"));
-                Ok(Exit::Fine)
-            }
+            Stop::Failed(..) if is_removed(&config) => Ok(end_removed(&config)),
             Stop::Failed(name, reason) => {
                 Err(Failure::internal(format!("member {name} has failed and stops: {reason}")))
             }
@@ -115,7 +154,7 @@ fn is_removed(config: &ServeConfig) -> bool {
 
 /// Checks files that the member would otherwise miss only later.
 fn check_files(config: &ServeConfig) -> Result<(), Failure> {
-    let tls = config.client_tls.iter().chain(&config.peer_tls);
+    let tls = config.served_client_tls().into_iter().chain(&config.peer_tls);
     let files = tls.flat_map(|tls| {
         let others = [tls.trusted_authorities.as_ref(), tls.revocation_list.as_ref()];
         let pair = tls.client_pair.iter().flat_map(|(certificate, key)| [Some(certificate), Some(key)]);
@@ -146,7 +185,11 @@ mod tests {
 
     #[test]
     fn a_missing_certificate_is_named() {
-        let flags = ["--cert-file=/nonexistent/c.pem", "--key-file=k"].map(String::from);
+        let flags =
+            ["--cert-file=/nonexistent/c.pem", "--key-file=k", "--listen-metrics-urls=https://[::1]:1"];
+        let flags = flags.map(String::from);
+        let unused = config::load(&flags[..2], []).expect("valid");
+        assert_eq!(check_files(&unused.config), Ok(()), "no URL has TLS");
         let loaded = config::load(&flags, []).expect("valid");
         let failure = check_files(&loaded.config).expect_err("missing");
         assert!(failure.message.expect("said").starts_with("/nonexistent/c.pem: "));

@@ -24,3 +24,10 @@ pub fn run(_: &Arguments) -> Result<Exit, Failure> {
     )?;
     Ok(Exit::Fine)
 }
+
+/// Prints the version as `etcd --version` does: scripts read the third word of the first line.
+pub fn run_as_etcd() -> Result<Exit, Failure> {
+    let version = env!("CARGO_PKG_VERSION");
+    writeln!(std::io::stdout(), "etcd Version: {ETCD_VERSION}\nServed by: Synod {version}")?;
+    Ok(Exit::Fine)
+}

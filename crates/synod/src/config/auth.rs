@@ -23,14 +23,15 @@ pub struct AuthConfig {
     pub certificate_users: bool,
 }
 
-/// Parses `--auth-token`. The error says what was expected.
-pub fn parse_tokens(text: &str) -> Result<Option<JwtFiles>, String> {
+/// Parses `--auth-token`. As in etcd an empty option counts as not given, and an unknown one is
+/// ignored: it is added to `notes`. The error says what was expected.
+pub fn parse_tokens(text: &str, notes: &mut Vec<String>) -> Result<Option<JwtFiles>, String> {
     let mut parts = text.split(',');
-    match parts.next() {
-        Some("simple") if text == "simple" => return Ok(None),
-        Some("jwt") => {}
+    let is_jwt = match parts.next() {
+        Some("simple") => false,
+        Some("jwt") => true,
         _ => return Err(EXPECTED.to_owned()),
-    }
+    };
     let mut files = JwtFiles { ttl: JWT_TTL, ..JwtFiles::default() };
     let mut seen = Vec::new();
     for part in parts {
@@ -40,21 +41,41 @@ pub fn parse_tokens(text: &str) -> Result<Option<JwtFiles>, String> {
         }
         seen.push(name);
         match name {
-            "sign-method" => files.method = value.to_owned(),
-            "priv-key" => files.private_key = Some(PathBuf::from(value)),
-            "pub-key" => files.public_key = Some(PathBuf::from(value)),
-            "ttl" => {
+            _ if value.is_empty() => {}
+            "sign-method" if is_jwt => files.method = value.to_owned(),
+            "priv-key" if is_jwt => files.private_key = Some(PathBuf::from(value)),
+            "pub-key" if is_jwt => files.public_key = Some(PathBuf::from(value)),
+            "ttl" if is_jwt => {
                 files.ttl = duration::parse(value).map_err(|_| format!("ttl as {}", duration::EXPECTED))?;
             }
-            _ => return Err(format!("{EXPECTED}; {name:?} is not known")),
+            _ => notes.push(format!("--auth-token: {name} is not an option of these tokens and is ignored")),
         }
     }
-    if files.method.is_empty() { Err(format!("a sign-method too: {EXPECTED}")) } else { Ok(Some(files)) }
+    if is_jwt && files.method.is_empty() {
+        return Err(format!("a sign-method too: {EXPECTED}"));
+    }
+    Ok(is_jwt.then_some(files))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse_tokens(text: &str) -> Result<Option<JwtFiles>, String> {
+        super::parse_tokens(text, &mut Vec::new())
+    }
+
+    #[test]
+    fn empty_and_unknown_options_are_ignored() {
+        let mut notes = Vec::new();
+        assert_eq!(super::parse_tokens("simple,ttl=1m", &mut notes), Ok(None));
+        let jwt = super::parse_tokens("jwt,sign-method=RS256,ttl=,pub-key=,private=x", &mut notes);
+        assert_eq!(jwt, Ok(Some(JwtFiles { method: "RS256".into(), ttl: JWT_TTL, ..JwtFiles::default() })));
+        assert!(
+            notes.len() == 2 && notes[0].contains("ttl is not") && notes[1].contains("private is not"),
+            "{notes:?}"
+        );
+    }
 
     #[test]
     fn tokens_are_described_as_for_etcd() {
@@ -75,12 +96,10 @@ mod tests {
     fn mistakes_are_named() {
         for (text, expected) in [
             ("jot", "simple, or jwt"),
-            ("simple,ttl=1m", "simple, or jwt"),
             ("jwt", "a sign-method too"),
             ("jwt,sign-method", "simple, or jwt"),
             ("jwt,sign-method=RS256,sign-method=RS512", "sign-method once"),
             ("jwt,sign-method=RS256,ttl=soon", "ttl as"),
-            ("jwt,sign-method=RS256,private=x", "\"private\" is not known"),
         ] {
             let error = parse_tokens(text).unwrap_err();
             assert!(error.contains(expected), "{text}: expected {expected:?}, found {error:?}");

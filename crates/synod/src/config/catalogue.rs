@@ -1,12 +1,12 @@
-//! Every flag of etcd 3.5, supported or refused with a reason.
+//! Every flag of etcd 3.4 to 3.6: supported, ignored with a note, or refused with a reason.
 //!
 //! A flag that is not supported may be given a neutral value, which requests nothing: unit files
-//! contain `--proxy=off`. The only flag that etcd 3.5 does not have is `--log-format`, of etcd 3.6.
+//! contain `--proxy=off`. A flag has the name that etcd 3.5 gives it, and may have aliases.
 
 mod refused;
 
 use super::settings::{ConfigError, Setting};
-use crate::go_syntax::{parse_bool, trim_quotes};
+use crate::go_syntax::{duration, parse_bool, parse_integer, trim_quotes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -41,37 +41,110 @@ pub struct RefusedFlag {
     pub reason: &'static str,
 }
 
+/// Other names of flags, each with the name in the catalogue. Most are those of etcd 3.6.
+const ALIASES: &[(&str, &str)] = &[
+    ("bootstrap-defrag-threshold-megabytes", "experimental-bootstrap-defrag-threshold-megabytes"),
+    ("compact-hash-check-time", "experimental-compact-hash-check-time"),
+    ("compaction-batch-limit", "experimental-compaction-batch-limit"),
+    ("compaction-sleep-interval", "experimental-compaction-sleep-interval"),
+    ("corrupt-check-time", "experimental-corrupt-check-time"),
+    ("distributed-tracing-address", "experimental-distributed-tracing-address"),
+    ("distributed-tracing-instance-id", "experimental-distributed-tracing-instance-id"),
+    ("distributed-tracing-sampling-rate", "experimental-distributed-tracing-sampling-rate"),
+    ("distributed-tracing-service-name", "experimental-distributed-tracing-service-name"),
+    ("downgrade-check-time", "experimental-downgrade-check-time"),
+    ("enable-distributed-tracing", "experimental-enable-distributed-tracing"),
+    ("max-learners", "experimental-max-learners"),
+    ("memory-mlock", "experimental-memory-mlock"),
+    ("peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification"),
+    ("snapshot-catchup-entries", "experimental-snapshot-catchup-entries"),
+    ("warning-apply-duration", "experimental-warning-apply-duration"),
+    ("warning-unary-request-duration", "experimental-warning-unary-request-duration"),
+    ("watch-progress-notify-interval", "experimental-watch-progress-notify-interval"),
+    ("experimental-backend-bbolt-freelist-type", "backend-bbolt-freelist-type"),
+    ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
+];
+
+/// A name that the catalogue knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Name {
+    /// As the user wrote it, which may be an alias.
+    pub written: &'static str,
+    /// The name in the catalogue.
+    pub flag: &'static str,
+    pub kind: Kind,
+}
+
 #[derive(Debug)]
-pub enum Lookup {
+enum Lookup {
     Known(&'static Flag),
     Refused(&'static RefusedFlag),
     Unknown,
 }
 
-/// Finds a flag by its name without dashes.
-pub fn find(name: &str) -> Lookup {
+fn find(name: &str) -> Lookup {
     let known = groups().flat_map(|(_, flags)| flags).find(|flag| flag.name == name);
     let refused = || refused::FLAGS.iter().find(|flag| flag.name == name);
     known.map(Lookup::Known).or_else(|| refused().map(Lookup::Refused)).unwrap_or(Lookup::Unknown)
 }
 
-/// The names of all flags, supported and refused.
+/// Finds a flag by its name or an alias, without dashes.
+pub fn name(written: &str) -> Option<Name> {
+    let alias = ALIASES.iter().find(|(alias, _)| *alias == written);
+    let (flag, kind) = match find(alias.map_or(written, |(_, flag)| flag)) {
+        Lookup::Known(flag) => (flag.name, flag.kind),
+        Lookup::Refused(flag) => (flag.name, flag.kind),
+        Lookup::Unknown => return None,
+    };
+    Some(Name { written: alias.map_or(flag, |(alias, _)| alias), flag, kind })
+}
+
+/// The names and aliases of all flags, supported and refused.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let known = groups().flat_map(|(_, flags)| flags).map(|flag| flag.name);
-    known.chain(refused::FLAGS.iter().map(|flag| flag.name))
+    known.chain(refused::FLAGS.iter().map(|flag| flag.name)).chain(ALIASES.iter().map(|(alias, _)| *alias))
 }
 
 /// The largest edit distance of a suggestion.
 const EDITS_MAX: usize = 4;
 
-/// A suggestion for an unknown name: the one with the smallest edit distance, preferably with
-/// `name` as a prefix, or else one that contains it.
+/// The flag to suggest for an unknown name.
 pub fn nearest(name: &str) -> Option<&'static str> {
+    nearest_of(name, names())
+}
+
+/// The candidate to suggest for an unknown name: one that ends with it after a dash, or the one
+/// with the smallest edit distance, preferably with `name` as a prefix, or else one that contains it.
+pub fn nearest_of(name: &str, candidates: impl Iterator<Item = &'static str>) -> Option<&'static str> {
+    let candidates: Vec<&str> = candidates.collect();
+    let suffix = format!("-{name}");
+    if let Some(longer) = candidates.iter().find(|known| known.ends_with(&suffix)) {
+        return Some(longer);
+    }
     let near_enough = EDITS_MAX.min(name.chars().count().div_ceil(3));
-    let edits = names().map(|known| (strsim::levenshtein(name, known), !known.starts_with(name), known));
+    let edits =
+        candidates.iter().map(|known| (strsim::levenshtein(name, known), !known.starts_with(name), *known));
     match edits.min() {
         Some((edits, _, known)) if edits <= near_enough => Some(known),
-        _ => names().find(|known| !name.is_empty() && known.contains(name)),
+        _ => candidates.into_iter().find(|known| !name.is_empty() && known.contains(name)),
+    }
+}
+
+/// Whether a flag takes a duration with a unit.
+pub fn is_duration(flag: &str) -> bool {
+    etcd_default(flag).is_some_and(|default| default != "0" && duration::parse(default).is_ok())
+}
+
+/// Whether a flag takes a whole number.
+pub fn is_number(flag: &str) -> bool {
+    etcd_default(flag).and_then(parse_integer::<i64>).is_some()
+}
+
+fn etcd_default(flag: &str) -> Option<&'static str> {
+    match find(flag) {
+        Lookup::Known(flag) => Some(flag.default),
+        Lookup::Refused(flag) => flag.neutral.split('|').next(),
+        Lookup::Unknown => None,
     }
 }
 
@@ -89,10 +162,8 @@ pub fn groups() -> impl Iterator<Item = (&'static str, &'static [Flag])> {
 
 /// The default value of a supported flag.
 pub fn default_of(name: &str) -> &'static str {
-    match find(name) {
-        Lookup::Known(flag) => flag.default,
-        _ => unreachable!("{name} is read as a setting but is not in the catalogue"),
-    }
+    etcd_default(name)
+        .unwrap_or_else(|| unreachable!("{name} is read as a setting but is not in the catalogue"))
 }
 
 /// Refuses an unsupported setting, or returns a note that it has no effect. `None` for a supported
@@ -100,10 +171,13 @@ pub fn default_of(name: &str) -> &'static str {
 pub fn check(setting: &Setting) -> Result<Option<String>, ConfigError> {
     let Lookup::Refused(flag) = find(setting.name()) else { return Ok(None) };
     let value = trim_quotes(&setting.value);
-    let is_neutral = flag.neutral.split('|').any(|neutral| match flag.kind {
+    let means = |neutral| match flag.kind {
         Kind::Switch => parse_bool(value) == parse_bool(neutral),
-        Kind::Value => value == neutral,
-    });
+        Kind::Value => {
+            value == neutral || duration::parse(value).is_ok_and(|time| Ok(time) == duration::parse(neutral))
+        }
+    };
+    let is_neutral = value.is_empty() || flag.neutral.split('|').any(means);
     match (is_neutral, flag.is_ignored) {
         (true, _) => Ok(None),
         (false, true) => Ok(Some(format!("{} has no effect: {}", setting.origin_name(), flag.reason))),
@@ -136,6 +210,7 @@ const MEMBER: &[Flag] = &[
     ),
     value("listen-peer-urls", "http://localhost:2380", "Addresses for other members."),
     value("advertise-client-urls", "http://localhost:2379", "Client URLs as others reach them."),
+    switch("socket-reuse-port", "Let other processes listen on the same ports (SO_REUSEPORT)."),
     switch("version", "Print the version and exit."),
 ];
 
@@ -162,8 +237,13 @@ const CLUSTER: &[Flag] = &[
 
 const LIMITS: &[Flag] = &[
     value("quota-backend-bytes", "0", "Bytes the store may take; 0 means 2 GiB, negative no limit."),
-    value("max-request-bytes", "1572864", "Largest request, in bytes."),
+    value("max-request-bytes", "1572864", "Largest request, in bytes; at most 16777216."),
     value("max-txn-ops", "128", "Most operations in a transaction."),
+    value(
+        "max-concurrent-streams",
+        "4294967295",
+        "Open calls of one client connection; the default means 4096.",
+    ),
     value("auto-compaction-mode", "periodic", "Forget history by age (periodic) or by count (revision)."),
     value("auto-compaction-retention", "0", "How much to keep: hours or 10m, or revisions. 0: all."),
     value(
@@ -186,6 +266,7 @@ const SECURITY: &[Flag] = &[
     value("bcrypt-cost", "10", "Cost of hashing a password, 4 to 31; one more doubles the time."),
     value("client-crl-file", "", "Certificates of clients that were revoked (PEM or DER)."),
     value("client-cert-allowed-hostname", "", "Hosts for one of which a client's certificate must be valid."),
+    value("client-cert-allowed-cn", "", "Common names, one of which a client's certificate must have."),
     switch("auto-tls", "Make a certificate for https client URLs, if none is given."),
     value("cipher-suites", "", "Cipher suites of TLS 1.2 by Go's names, separated by commas."),
     value("tls-min-version", "TLS1.2", "TLS1.2 or TLS1.3, for clients and peers."),
@@ -224,6 +305,7 @@ const OBSERVATION: &[Flag] = &[
         "As in {\"maxsize\": 100, \"maxage\": 7, \"maxbackups\": 10, \"compress\": true}: megabytes, days and files; 0: no limit.",
     ),
     value("log-format", "console", "console: lines to read. json: etcd's, one object a line."),
+    value("logger", "", "zap makes json the default of --log-format, as does a link named etcd."),
     value("metrics", "basic", "basic, or extensive for histograms of every request."),
     value("listen-metrics-urls", "", "Further addresses, for /metrics and /health alone."),
 ];
@@ -242,6 +324,13 @@ mod tests {
     }
 
     #[test]
+    fn every_alias_names_a_flag() {
+        for (alias, flag) in ALIASES {
+            assert_eq!(name(alias).map(|name| (name.written, name.flag)), Some((*alias, *flag)));
+        }
+    }
+
+    #[test]
     fn every_refusal_is_a_sentence_and_every_neutral_switch_a_switch() {
         for flag in refused::FLAGS {
             assert!(
@@ -251,7 +340,7 @@ mod tests {
                 flag.reason
             );
             if flag.kind == Kind::Switch {
-                assert!(parse_bool(flag.neutral).is_some(), "{}", flag.name);
+                assert!(flag.neutral.split('|').all(|value| parse_bool(value).is_some()), "{}", flag.name);
             }
         }
     }

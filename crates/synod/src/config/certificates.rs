@@ -47,7 +47,7 @@ struct Names {
     revocation_list: &'static str,
     /// A certificate and its key for dialing.
     client_pair: Option<[&'static str; 2]>,
-    common_names: Option<&'static str>,
+    common_names: &'static str,
     host_names: &'static str,
 }
 
@@ -60,7 +60,7 @@ const CLIENTS: Names = Names {
     folder: "fixtures/client",
     revocation_list: "client-crl-file",
     client_pair: None,
-    common_names: None,
+    common_names: "client-cert-allowed-cn",
     host_names: "client-cert-allowed-hostname",
 };
 
@@ -73,7 +73,7 @@ const PEERS: Names = Names {
     folder: "fixtures/peer",
     revocation_list: "peer-crl-file",
     client_pair: Some(["peer-client-cert-file", "peer-client-key-file"]),
-    common_names: Some("peer-cert-allowed-cn"),
+    common_names: "peer-cert-allowed-cn",
     host_names: "peer-cert-allowed-hostname",
 };
 
@@ -100,8 +100,8 @@ impl Reader<'_> {
     ) -> Result<Option<TlsFiles>, ConfigError> {
         let Names { certificate, authorities, authentication, .. } = names;
         let secure = listeners.iter().find(|(_, urls)| urls.iter().any(|url| url.is_tls));
-        let trusted_authorities = self.path(authorities);
-        let require_certificate = self.switch(authentication)? || trusted_authorities.is_some();
+        let mut trusted_authorities = self.path(authorities);
+        let mut require_certificate = self.switch(authentication)? || trusted_authorities.is_some();
         let Some((certificate_file, key_file, self_signed_years)) =
             self.pair(names, data_dir, secure.map(|(name, _)| *name))?
         else {
@@ -112,12 +112,24 @@ impl Reader<'_> {
             }
             return Ok(None);
         };
-        if require_certificate && trusted_authorities.is_none() {
+        let is_for_peers = names.client_pair.is_some();
+        // No authority has signed the certificates that members make themselves.
+        if require_certificate
+            && self_signed_years.is_some()
+            && (is_for_peers || trusted_authorities.is_none())
+        {
+            self.notes.push(format!(
+                "--{authentication} has no effect with --{}, as in etcd: certificates are not checked",
+                names.automatic
+            ));
+            (trusted_authorities, require_certificate) = (None, false);
+        }
+        if require_certificate && trusted_authorities.is_none() && secure.is_some() {
             return Err(self.setting(authentication).refused(format_args!(
                 "needs --{authorities}: the authorities that sign the certificates to be accepted"
             )));
         }
-        if secure.is_none() {
+        if secure.is_none() && self_signed_years.is_none() {
             let listen = listeners[0].0;
             // A member also shows it when it dials.
             self.notes.push(match names.client_pair {
@@ -129,7 +141,7 @@ impl Reader<'_> {
         }
         let client_pair = names.client_pair.map(|pair| self.client_pair(pair)).transpose()?.flatten();
         let revocation_list = self.path(names.revocation_list);
-        let allowed_common_names = names.common_names.map(|name| self.list(name)).unwrap_or_default();
+        let allowed_common_names = self.list(names.common_names);
         let allowed_host_names = self.list(names.host_names);
         let is_choosy =
             revocation_list.is_some() || !allowed_common_names.is_empty() || !allowed_host_names.is_empty();
@@ -178,13 +190,20 @@ impl Reader<'_> {
             (None, Some(_)) => {
                 Err(self.setting(private_key).refused(format_args!("needs --{certificate} too")))
             }
-            (None, None) if secure.is_some() && self.switch(names.automatic)? => {
-                let years = self.at_least_one("self-signed-cert-validity", "a number of years above 0")?;
+            // A member without an https URL needs one to dial the members that have one.
+            (None, None)
+                if (secure.is_some() || names.client_pair.is_some()) && self.switch(names.automatic)? =>
+            {
+                let years = self.number_or_default("self-signed-cert-validity", "a number of years")?;
                 let folder = data_dir.join(names.folder);
                 Ok(Some((folder.join("cert.pem"), folder.join("key.pem"), Some(years))))
             }
             (None, None) => match secure {
                 None => Ok(None),
+                // The words of etcd, which its tests wait for.
+                Some(listen @ "listen-metrics-urls") => Err(self.setting(listen).refused(
+                    "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",
+                )),
                 Some(listen) => Err(self.setting(listen).refused(format_args!(
                     "https needs a certificate: give --{certificate} and --{private_key}"
                 ))),

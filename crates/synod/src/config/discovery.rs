@@ -4,7 +4,7 @@
 //! `_etcd-server._tcp.DOMAIN` those with `http`; with `--discovery-srv-name N` the service is
 //! `etcd-server-ssl-N` or `etcd-server-N`. A member finds itself by its advertised peer URLs.
 
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::SocketAddr;
 
 use super::dns::{self, Target};
 use super::serve::ServeConfig;
@@ -30,24 +30,28 @@ pub fn resolve(settings: &Settings, servers: &[SocketAddr]) -> Result<Settings, 
         settings.given("discovery-srv-name").map_or(String::new(), |name| format!("-{}", name.value));
     let zone = domain.value.trim_matches('.');
     let names = SERVICES.map(|(service, is_tls)| (format!("_{service}{suffix}._tcp.{zone}"), is_tls));
-    let mut members = Vec::new();
+    let (mut members, mut problem) = (Vec::new(), None);
     for (name, is_tls) in &names {
-        let targets = dns::service(servers, name).map_err(|problem| domain.refused(problem))?;
-        members.extend(targets.into_iter().map(|target| url(target, *is_tls)));
+        match dns::service(servers, name) {
+            Ok(targets) => members.extend(targets.into_iter().map(|target| url(target, *is_tls))),
+            // As in etcd, the records of one service are enough.
+            Err(error) => problem = problem.or(Some(error)),
+        }
     }
     if members.is_empty() {
         let [(with, _), (without, _)] = names;
-        return Err(domain.refused(format_args!("expected SRV records of {with} or {without}, found none")));
+        let none = || format!("expected SRV records of {with} or {without}, found none");
+        return Err(domain.refused(problem.unwrap_or_else(none)).transient());
     }
     let own = ServeConfig::from_settings(&settings)?.config;
     let (name, advertised) = (own.name, own.initial_advertise_peer_urls);
-    let is_own = |member: &Url| advertised.iter().any(|url| url == member || is_same_address(url, member));
+    let is_own = |member: &Url| advertised.iter().any(|url| url.resolves_like(member));
     if !members.iter().any(is_own) {
         return Err(domain.refused(format_args!(
             "its records list {}, and none of them is this member, which is at {} (--initial-advertise-peer-urls)",
             urls::join(&members),
             urls::join(&advertised)
-        )));
+        )).transient());
     }
     // The others tell their names when they start.
     let member = |member: &Url| match is_own(member) {
@@ -63,16 +67,6 @@ fn url(Target { host, port }: Target, is_tls: bool) -> Url {
     Url { is_tls, is_file: false, host, port }
 }
 
-fn is_same_address(one: &Url, other: &Url) -> bool {
-    let addresses = |url: &Url| -> Vec<SocketAddr> {
-        (url.host.as_str(), url.port).to_socket_addrs().into_iter().flatten().collect()
-    };
-    one.may_equal(other) && {
-        let others = addresses(other);
-        addresses(one).iter().any(|address| others.contains(address))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::UdpSocket;
@@ -84,7 +78,7 @@ mod tests {
     use super::*;
     use crate::config::flags;
 
-    /// A name server that knows two members with TLS, and answers four questions.
+    /// A name server that knows two members with TLS, fails for those without, and answers four questions.
     fn server() -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
         let address = socket.local_addr().expect("an address");
@@ -108,6 +102,7 @@ mod tests {
                             ));
                         }
                     }
+                    "_etcd-server._tcp.example.com" => *answer.rcode_mut() = RCODE::ServerFailure,
                     _ => *answer.rcode_mut() = RCODE::NameError,
                 }
                 socket.send_to(&answer.build_bytes_vec().expect("it fits"), from).expect("sent");

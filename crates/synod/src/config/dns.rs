@@ -3,11 +3,11 @@
 
 use std::fmt;
 use std::io::{self, Read as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV6, TcpStream, UdpSocket};
 use std::time::{Duration, SystemTime};
 
 use simple_dns::rdata::RData;
-use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
+use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, header_buffer};
 
 /// How long to wait for an answer, and how often each server is asked, as in resolv.conf(5).
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -23,17 +23,30 @@ pub struct Target {
 
 /// The name servers of this machine.
 pub fn name_servers() -> Vec<SocketAddr> {
-    let text = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let mut servers: Vec<SocketAddr> = text
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("nameserver"))
-        .filter_map(|address| address.trim().parse::<IpAddr>().ok())
-        .map(|address| SocketAddr::new(address, PORT))
-        .collect();
+    servers_of(&std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default())
+}
+
+fn servers_of(resolv_conf: &str) -> Vec<SocketAddr> {
+    let address = |line: &str| {
+        let mut words = line.split(['#', ';']).next()?.split_whitespace();
+        words.next().filter(|word| *word == "nameserver")?;
+        server_address(words.next()?)
+    };
+    let mut servers: Vec<SocketAddr> = resolv_conf.lines().filter_map(address).collect();
     if servers.is_empty() {
         servers.push((Ipv4Addr::LOCALHOST, PORT).into());
     }
     servers
+}
+
+/// An IP address, which may have the name or number of an interface as its zone: `fe80::1%eth0`.
+fn server_address(text: &str) -> Option<SocketAddr> {
+    let Some((address, zone)) = text.split_once('%') else {
+        return Some(SocketAddr::new(text.parse::<IpAddr>().ok()?, PORT));
+    };
+    let of_name =
+        || std::fs::read_to_string(format!("/sys/class/net/{zone}/ifindex")).ok()?.trim().parse().ok();
+    Some(SocketAddrV6::new(address.parse().ok()?, PORT, 0, zone.parse().ok().or_else(of_name)?).into())
 }
 
 /// The targets of the SRV records with this name, sorted. None if there is no such name.
@@ -72,7 +85,8 @@ fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<Target>> {
     let mut answer = vec![0; usize::from(u16::MAX)];
     let bytes = socket.recv(&mut answer)?;
     answer.truncate(bytes);
-    if Packet::parse(&answer).is_ok_and(|packet| packet.has_flags(PacketFlag::TRUNCATION)) {
+    // Only the header is read: a truncated answer may end inside a record.
+    if header_buffer::has_flags(&answer, PacketFlag::TRUNCATION).unwrap_or(false) {
         answer = ask_by_tcp(server, &question)?;
     }
     targets(&answer, id)
@@ -107,6 +121,8 @@ fn targets(answer: &[u8], id: u16) -> io::Result<Vec<Target>> {
         _ => None,
     };
     let mut targets: Vec<Target> = packet.answers.iter().filter_map(target).collect();
+    // The target `.` says that there is no such service (RFC 2782).
+    targets.retain(|target| !target.host.is_empty());
     targets.sort();
     targets.dedup();
     Ok(targets)
@@ -129,20 +145,22 @@ mod tests {
     fn reply(question: &[u8], port: Option<u16>) -> Vec<u8> {
         let asked = Packet::parse(question).expect("a packet");
         let mut answer = Packet::new_reply(asked.id());
-        match port {
-            None => answer.set_flags(PacketFlag::TRUNCATION),
-            Some(port) => {
-                let target = Name::new("n1.example.com").expect("a name");
-                let found = RData::SRV(SRV { priority: 0, weight: 0, port, target });
-                answer.answers.push(ResourceRecord::new(
-                    asked.questions[0].qname.clone(),
-                    CLASS::IN,
-                    60,
-                    found,
-                ));
-            }
+        if port.is_none() {
+            answer.set_flags(PacketFlag::TRUNCATION);
+        }
+        for target in [".", "n1.example.com"] {
+            let (port, target) = (port.unwrap_or(1), Name::new(target).expect("a name"));
+            let found = RData::SRV(SRV { priority: 0, weight: 0, port, target });
+            answer.answers.push(ResourceRecord::new(asked.questions[0].qname.clone(), CLASS::IN, 60, found));
         }
         answer.build_bytes_vec().expect("it fits")
+    }
+
+    #[test]
+    fn name_servers_may_have_comments_and_zones() {
+        let text = "# nameserver 10.0.0.9\nnameserver 10.0.0.1 # ours\nnameserver\tfe80::1%2\nnameserver x\n";
+        let found: Vec<String> = servers_of(text).iter().map(ToString::to_string).collect();
+        assert_eq!(found, ["10.0.0.1:53", "[fe80::1%2]:53"]);
     }
 
     #[test]
@@ -153,7 +171,8 @@ mod tests {
         thread::spawn(move || {
             let mut question = [0; 512];
             let (bytes, from) = socket.recv_from(&mut question).expect("a question");
-            socket.send_to(&reply(&question[..bytes], None), from).expect("sent");
+            let whole = reply(&question[..bytes], None);
+            socket.send_to(&whole[..whole.len() - 5], from).expect("sent");
             let (mut stream, _) = listener.accept().expect("it asks again");
             let mut length = [0; 2];
             stream.read_exact(&mut length).expect("a length");

@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 
-use super::catalogue::{self, Lookup};
+use super::catalogue;
 use super::settings::{Origin, Setting, Settings, VARIABLE_PREFIX, variable_name};
 
 /// etcd's variables.
@@ -27,16 +27,13 @@ pub fn read(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Enviro
         if value.is_empty() {
             continue;
         }
-        let known = match catalogue::find(&flag.to_lowercase().replace('_', "-")) {
-            Lookup::Known(flag) if variable_name(flag.name) == name => flag.name,
-            Lookup::Refused(flag) if variable_name(flag.name) == name => flag.name,
-            _ => {
-                environment.unused.push(format!("{name} names no setting and is ignored"));
-                continue;
-            }
+        let known = catalogue::name(&flag.to_lowercase().replace('_', "-"));
+        let Some(known) = known.filter(|known| variable_name(known.written) == name) else {
+            environment.unused.push(format!("{name} names no setting and is ignored"));
+            continue;
         };
         match value.into_string() {
-            Ok(value) => environment.settings.set(Setting::new(known, value, Origin::Variable)),
+            Ok(value) => environment.settings.set(Setting::named(known, value, Origin::Variable)),
             Err(_) => environment.unused.push(format!("{name} is not text in UTF-8 and is ignored")),
         }
     }
@@ -50,7 +47,7 @@ impl Environment {
         let mut merged = self.settings;
         for flag in flags.iter() {
             if let Some(variable) = merged.get(flag.name()).filter(|variable| variable.value != flag.value) {
-                notes.push(format!("{} is ignored: --{} is given", variable.origin_name(), flag.name()));
+                notes.push(format!("{} is ignored: {} is given", variable.origin_name(), flag.origin_name()));
             }
             merged.set(flag.clone());
         }

@@ -16,7 +16,7 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::catalogue::{self, Lookup};
+use super::catalogue::{self, Name};
 use super::settings::{ConfigError, Origin, Setting, Settings};
 use crate::go_syntax::split_list;
 
@@ -33,18 +33,18 @@ pub fn parse(path: &Path, text: &str) -> Result<Settings, ConfigError> {
     })?;
     let mut settings = Settings::default();
     for (key, value) in table.get_ref() {
-        let name = match catalogue::find(key.get_ref()) {
-            Lookup::Known(flag) if flag.name != "config-file" && flag.name != "version" => flag.name,
-            Lookup::Known(flag) => {
-                return Err(at(key.span().start, format!("{} has no meaning in a file", flag.name)));
+        let known = match catalogue::name(key.get_ref()) {
+            Some(Name { flag: flag @ ("config-file" | "version"), .. }) => {
+                return Err(at(key.span().start, format!("{flag} has no meaning in a file")));
             }
-            Lookup::Refused(flag) => flag.name,
-            Lookup::Unknown => return Err(at(key.span().start, unknown(key.get_ref()))),
+            Some(known) => known,
+            None => return Err(at(key.span().start, unknown(key.get_ref()))),
         };
+        let name = known.written;
         let origin = Origin::File { path: path.to_owned(), line: line_at(key.span().start) };
         let text =
             text_of(name, value).map_err(|expected| at(value.span().start, format!("{name}: {expected}")))?;
-        settings.set(Setting::new(name, text, origin));
+        settings.set(Setting::named(known, text, origin));
     }
     Ok(settings)
 }

@@ -4,9 +4,32 @@
 //! follow `=`: `--client-cert-auth` alone is true, and the next word is not its value. If a flag is
 //! repeated, the last one wins. Only flags are allowed; `--` ends them.
 
-use super::catalogue::{self, Kind, Lookup};
+use super::catalogue::{self, Kind};
 use super::settings::{ConfigError, Origin, Setting, Settings};
 use crate::go_syntax::parse_bool;
+
+/// A request to print something instead of serving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    Help,
+    Version,
+}
+
+/// The question among the arguments after `serve`. The value of a flag is none: `--name h`.
+pub fn question(arguments: &[String]) -> Option<Question> {
+    let mut question = None;
+    let mut rest = arguments.iter();
+    while let Some(argument) = rest.next() {
+        let flag = argument.trim_start_matches('-');
+        match flag.split_once('=').unwrap_or((flag, "true")) {
+            ("help" | "h", _) => return Some(Question::Help),
+            ("version", value) => question = (parse_bool(value) == Some(true)).then_some(Question::Version),
+            _ if catalogue::name(flag).is_some_and(|name| name.kind == Kind::Value) => _ = rest.next(),
+            _ => {}
+        }
+    }
+    question
+}
 
 /// Parses the arguments after `serve`.
 pub fn parse(arguments: &[String]) -> Result<Settings, ConfigError> {
@@ -25,12 +48,8 @@ pub fn parse(arguments: &[String]) -> Result<Settings, ConfigError> {
                 "{argument:?} is not a flag: flags look like --name=n1"
             )));
         }
-        let (name, kind) = match catalogue::find(name) {
-            Lookup::Known(flag) => (flag.name, flag.kind),
-            Lookup::Refused(flag) => (flag.name, flag.kind),
-            Lookup::Unknown => return Err(unknown(name)),
-        };
-        let value = match (value, kind) {
+        let known = catalogue::name(name).ok_or_else(|| unknown(name))?;
+        let value = match (value, known.kind) {
             (Some(value), _) => value.to_owned(),
             (None, Kind::Switch) => "true".to_owned(),
             (None, Kind::Value) => rest
@@ -38,12 +57,17 @@ pub fn parse(arguments: &[String]) -> Result<Settings, ConfigError> {
                 .cloned()
                 .ok_or_else(|| ConfigError::general(format!("--{name}: expected a value after it")))?,
         };
-        settings.set(Setting::new(name, value, Origin::Flag));
+        settings.set(Setting::named(known, value, Origin::Flag));
     }
     Ok(settings)
 }
 
 fn not_a_flag(word: &str) -> ConfigError {
+    if word == "grpc-proxy" {
+        return ConfigError::general(
+            "Synod has no grpc-proxy. `synod gateway start` passes connections on, and --listen-metrics-urls serves metrics on a port of their own",
+        );
+    }
     let hint =
         if parse_bool(word).is_some() { "; a switch takes its value after =, as --flag=true" } else { "" };
     ConfigError::general(format!("'{word}' is not a valid flag{hint}"))

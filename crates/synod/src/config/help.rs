@@ -48,7 +48,7 @@ pub fn text() -> String {
             push_wrapped(&mut text, flag.help);
         }
     }
-    text.push_str("\nOther flags of etcd 3.5 are known. They have no effect or are refused, and the\nreason is given.\n");
+    text.push_str("\nThe other flags of etcd 3.4 to 3.6 are known. They have no effect or are\nrefused, and the reason is given.\n");
     text
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The fields with etcd's names and defaults.
 const EXPECTED: &str = "an object such as \
@@ -26,16 +26,20 @@ pub struct Rotation {
 }
 
 impl Rotation {
-    /// Reads etcd's object.
+    /// Reads etcd's object, whose keys may be in any case. Ignored fields are added to `notes`.
     ///
     /// # Errors
     /// What was expected instead.
-    pub fn parse(text: &str) -> Result<Rotation, &'static str> {
+    pub fn parse(text: &str, notes: &mut Vec<String>) -> Result<Rotation, &'static str> {
         let Ok(Value::Object(fields)) = serde_json::from_str(text) else { return Err(EXPECTED) };
+        let given = fields.into_iter().filter(|(_, value)| !value.is_null());
+        let fields: Map<String, Value> =
+            given.map(|(name, value)| (name.to_ascii_lowercase(), value)).collect();
         let known = ["maxsize", "maxage", "maxbackups", "localtime", "compress"];
-        if fields.keys().any(|name| !known.contains(&name.as_str())) {
-            return Err(EXPECTED);
-        }
+        let unknown = fields.keys().filter(|name| !known.contains(&name.as_str()));
+        notes.extend(
+            unknown.map(|name| format!("--log-rotation-config-json: {name} is not known and is ignored")),
+        );
         let number = |name| fields.get(name).map_or(Some(0), Value::as_u64).ok_or(EXPECTED);
         let switch = |name| fields.get(name).map_or(Some(false), Value::as_bool).ok_or(EXPECTED);
         let megabytes = match number("maxsize")? {
@@ -43,7 +47,9 @@ impl Rotation {
             given => given,
         };
         if switch("localtime")? {
-            return Err("`localtime` to be false: the names of old files have the time in UTC");
+            notes.push(
+                "--log-rotation-config-json: localtime has no effect: old files are named by UTC".into(),
+            );
         }
         Ok(Rotation {
             bytes_max: megabytes.saturating_mul(1 << 20),
@@ -60,20 +66,26 @@ impl Rotation {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<Rotation, &'static str> {
+        Rotation::parse(text, &mut Vec::new())
+    }
+
     #[test]
     fn etcds_object_is_read_and_others_are_explained() {
         let default =
             r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#;
         let whole = Rotation { bytes_max: 100 << 20, age_max: None, files_max: None, is_compressed: false };
-        assert_eq!(Rotation::parse(default), Ok(whole));
-        assert_eq!(Rotation::parse("{}"), Ok(whole));
-        let given = Rotation::parse(r#"{"maxsize": 1, "maxage": 2, "maxbackups": 3, "compress": true}"#);
+        assert_eq!(parse(default), Ok(whole));
+        assert_eq!(parse("{}"), Ok(whole));
+        let given = parse(r#"{"MaxSize": 1, "maxage": 2, "maxbackups": 3, "compress": true}"#);
         let age_max = Some(Duration::from_secs(2 * 24 * 3600));
         let expected = Rotation { bytes_max: 1 << 20, age_max, files_max: Some(3), is_compressed: true };
         assert_eq!(given, Ok(expected));
-        for wrong in ["", "7", "{", r#"{"maxsize": "1"}"#, r#"{"maxsize": -1}"#, r#"{"size": 1}"#] {
-            assert_eq!(Rotation::parse(wrong), Err(EXPECTED), "{wrong}");
+        for wrong in ["", "7", "{", r#"{"maxsize": "1"}"#, r#"{"maxsize": -1}"#] {
+            assert_eq!(parse(wrong), Err(EXPECTED), "{wrong}");
         }
-        assert!(Rotation::parse(r#"{"localtime": true}"#).is_err_and(|expected| expected.contains("UTC")));
+        let mut notes = Vec::new();
+        assert_eq!(Rotation::parse(r#"{"localtime": true, "size": 1}"#, &mut notes), Ok(whole));
+        assert!(notes[0].contains("size is not known") && notes[1].contains("UTC"), "{notes:?}");
     }
 }

@@ -14,8 +14,8 @@
 //! ids are derived from the same data as etcd's, but with another hash.
 //!
 //! [`flags`], [`environment`], [`file`] and [`yaml`] parse their sources into [`settings`], which are strings
-//! with an origin. [`serve`] validates them. None of these use the disk or the network, so they are
-//! tested as plain functions. Only [`load`] reads files and the member's directory.
+//! with an origin. [`serve`] validates them. These are tested as plain functions. Only
+//! [`Given`] reads files and the member's directory.
 
 pub mod auth;
 pub mod catalogue;
@@ -27,7 +27,9 @@ pub mod environment;
 pub mod file;
 pub mod flags;
 pub mod help;
+pub mod listeners;
 pub mod log_rotation;
+mod members;
 pub mod serve;
 pub mod settings;
 mod stored_membership;
@@ -39,7 +41,7 @@ use std::path::Path;
 
 pub use cluster::restored_cluster_id;
 pub use serve::ServeConfig;
-use settings::{ConfigError, Settings};
+use settings::{ConfigError, Origin, Setting, Settings};
 
 /// The largest configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -52,16 +54,59 @@ pub struct Loaded {
     pub notes: Vec<String>,
 }
 
-/// Loads the configuration of a member that is about to serve: from arguments and variables, from
-/// the configuration file if they name one, and from the member's directory if it has data.
+/// The settings of all sources, before they are validated.
+#[derive(Debug)]
+pub struct Given {
+    settings: Settings,
+    notes: Vec<String>,
+}
+
+impl Given {
+    /// Reads arguments and variables, or the configuration file if they name one.
+    pub fn read(
+        arguments: &[String],
+        variables: impl IntoIterator<Item = (OsString, OsString)>,
+    ) -> Result<Given, ConfigError> {
+        let flags = flags::parse(arguments)?;
+        let environment = environment::read(variables);
+        let named = flags.given("config-file").or_else(|| environment.settings.given("config-file"));
+        let (settings, notes) = match named {
+            Some(path) => read_file(Path::new(&path.value), &flags, &environment.settings)?,
+            None => environment.merge_under(flags),
+        };
+        Ok(Given { settings, notes })
+    }
+
+    /// Makes etcd's JSON the default format of the log.
+    pub fn prefer_json(&mut self) {
+        if self.settings.given("logger").is_none() {
+            self.settings.set(Setting::new("logger", "zap", Origin::Default));
+        }
+    }
+
+    /// Whether the log is in JSON. This is known even if other settings are invalid.
+    pub fn logs_json(&self) -> bool {
+        serve::logs_json(&self.settings).unwrap_or(false)
+    }
+
+    /// The configuration of a member that is about to serve, with the members that its directory
+    /// knows.
+    pub fn load(&self) -> Result<Loaded, ConfigError> {
+        stored_membership::reconcile(&self.settings).map(|loaded| self.with_notes(loaded))
+    }
+
+    fn with_notes(&self, loaded: Loaded) -> Loaded {
+        Loaded { notes: [self.notes.clone(), loaded.notes].concat(), ..loaded }
+    }
+}
+
+/// Reads and loads in one step.
+#[cfg(test)]
 pub fn load(
     arguments: &[String],
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Loaded, ConfigError> {
-    let (settings, mut notes) = settings(arguments, variables)?;
-    let mut loaded = stored_membership::reconcile(&settings)?;
-    notes.append(&mut loaded.notes);
-    Ok(Loaded { config: loaded.config, notes })
+    Given::read(arguments, variables)?.load()
 }
 
 /// Loads the configuration without the member's directory.
@@ -69,23 +114,8 @@ pub fn load_flags(
     arguments: &[String],
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Loaded, ConfigError> {
-    let (settings, mut notes) = settings(arguments, variables)?;
-    let mut loaded = ServeConfig::from_settings(&settings)?;
-    notes.append(&mut loaded.notes);
-    Ok(Loaded { config: loaded.config, notes })
-}
-
-fn settings(
-    arguments: &[String],
-    variables: impl IntoIterator<Item = (OsString, OsString)>,
-) -> Result<(Settings, Vec<String>), ConfigError> {
-    let flags = flags::parse(arguments)?;
-    let environment = environment::read(variables);
-    let named = flags.given("config-file").or_else(|| environment.settings.given("config-file"));
-    match named {
-        Some(path) => read_file(Path::new(&path.value), &flags, &environment.settings),
-        None => Ok(environment.merge_under(flags)),
-    }
+    let given = Given::read(arguments, variables)?;
+    ServeConfig::from_settings(&given.settings).map(|loaded| given.with_notes(loaded))
 }
 
 fn read_file(
@@ -102,14 +132,16 @@ fn read_file(
     let text = String::from_utf8(bytes)
         .map_err(|_| unreadable("it is not in UTF-8: save it anew in that encoding".to_owned()))?;
     let text = text.trim_start_matches('\u{feff}');
-    let settings = if yaml::is_yaml(path, text) { yaml::parse(path, text) } else { file::parse(path, text) }?;
+    let (settings, mut notes) = match yaml::is_yaml(path, text) {
+        true => yaml::parse(path, text)?,
+        false => (file::parse(path, text)?, Vec::new()),
+    };
     let ignored: Vec<String> = flags
         .iter()
         .chain(variables.iter())
         .filter(|setting| setting.name() != "config-file")
         .map(|setting| setting.origin_name())
         .collect();
-    let mut notes = Vec::new();
     if !ignored.is_empty() {
         notes.push(format!("{} alone is used; ignored: {}", path.display(), ignored.join(", ")));
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use synod_transport::CipherSuites;
@@ -12,10 +11,11 @@ use super::auth::{self, AuthConfig};
 use super::catalogue;
 use super::certificates::TlsFiles;
 use super::cluster::{self, InitialMember};
+use super::listeners::{self, Place};
 use super::log_rotation::Rotation;
 use super::settings::{ConfigError, FREE_TEXTS, Origin, Setting, Settings};
 use super::urls::{self, Url};
-use crate::go_syntax::{duration, parse_bool, split_list, trim_quotes};
+use crate::go_syntax::{duration, parse_bool, parse_integer, split_list, trim_quotes};
 
 /// The default quota of the store, in bytes.
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
@@ -23,6 +23,12 @@ pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 const QUOTA_BYTES_WISE_MAX: u64 = 8 << 30;
 /// Above this request limit there is a note.
 const REQUEST_BYTES_WISE_MAX: u64 = 10 << 20;
+/// The largest request limit: a record of the log and a frame between members have this size.
+const REQUEST_BYTES_MAX: u32 = 16 << 20;
+/// The part of a record that is kept for the headers around a request.
+const REQUEST_HEADERS_BYTES: u32 = 64 << 10;
+/// The shortest interval of progress notifications, as in etcd.
+const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The costs that a password can be hashed with.
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 /// The longest election timeout, as in etcd.
@@ -41,16 +47,18 @@ pub struct ServeConfig {
     pub data_dir: PathBuf,
     /// For the log, if it has a directory of its own.
     pub wal_dir: Option<PathBuf>,
-    /// Where clients are served. Each has a [`Url::bind_address`].
+    /// Where clients are served. No listen URL has a host name; see [`listeners`].
     pub listen_client_urls: Vec<Url>,
     pub advertise_client_urls: Vec<Url>,
-    /// Where other members are served. Each has a [`Url::bind_address`].
+    /// Where other members are served.
     pub listen_peer_urls: Vec<Url>,
     pub initial_advertise_peer_urls: Vec<Url>,
     /// Addresses for requests without gRPC. If there are any, the client URLs serve gRPC alone.
     pub listen_client_http_urls: Vec<Url>,
-    /// Additional addresses for metrics and health. Each has a [`Url::bind_address`].
+    /// Additional addresses for metrics and health.
     pub listen_metrics_urls: Vec<Url>,
+    /// Whether other processes may listen on the same ports.
+    pub reuse_port: bool,
     /// Web origins whose scripts may read responses; `None` for all.
     pub cors: Option<BTreeSet<String>>,
     /// Names by which HTTP requests without TLS may call this member; `None` for all.
@@ -74,6 +82,8 @@ pub struct ServeConfig {
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: u32,
     pub transaction_operations_max: u32,
+    /// Open streams of a client connection; `None` for the server's own limit.
+    pub streams_max: Option<u32>,
     pub auto_compaction: AutoCompaction,
     /// Interval of progress notifications for a watch without events.
     pub watch_progress_notify_interval: Duration,
@@ -158,8 +168,7 @@ impl ServeConfig {
         let listen_client_http_urls = read.listen_urls("listen-client-http-urls")?;
         let listen_peer_urls = read.listen_urls("listen-peer-urls")?;
         let listen_metrics_urls = read.listen_urls("listen-metrics-urls")?;
-        let initial_advertise_peer_urls = read.advertise_urls("initial-advertise-peer-urls")?;
-        let initial_cluster = read.initial_cluster(&name, &token, &initial_advertise_peer_urls)?;
+        let (initial_cluster, own) = read.initial_cluster(&name, &token, &listen_peer_urls)?;
         let (heartbeat_interval, election_timeout) = read.raft_times()?;
         let data_dir = read.data_dir(&name)?;
         let for_clients = &[
@@ -169,17 +178,20 @@ impl ServeConfig {
         ];
         let client_tls = read.client_tls(&data_dir, for_clients)?;
         let config = Self {
-            member_id: own_id(&initial_cluster, &name),
+            member_id: own.id,
             cluster_id: cluster::cluster_id(&initial_cluster, &token),
             cipher_suites: read.cipher_suites()?,
             advertise_client_urls: read.advertise_client_urls()?,
             initial_cluster_state: read.cluster_state()?,
             force_new_cluster: read.switch("force-new-cluster")?,
             snapshot_entries: read
-                .at_least_one("snapshot-count", "a number of entries above 0, such as 100000")?,
+                .number_or_default("snapshot-count", "a number of entries, such as 100000")?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
-            transaction_operations_max: read.at_least_one("max-txn-ops", "a number above 0, such as 128")?,
+            transaction_operations_max: read.number_or_default("max-txn-ops", "a number, such as 128")?,
+            streams_max: Some(read.number_or_default("max-concurrent-streams", "a number, such as 1000")?)
+                .filter(|streams| *streams < u32::MAX),
+            reuse_port: read.switch("socket-reuse-port")?,
             auto_compaction: read.auto_compaction()?,
             watch_progress_notify_interval: read.progress_interval()?,
             auth: read.auth()?,
@@ -189,13 +201,13 @@ impl ServeConfig {
             host_whitelist: read.names("host-whitelist"),
             enable_grpc_gateway: read.switch("enable-grpc-gateway")?,
             log: read.log()?,
-            metrics: read.metrics()?,
+            metrics: read.metrics(),
             name,
             data_dir,
             wal_dir: read.path("wal-dir"),
             listen_client_urls,
             listen_peer_urls,
-            initial_advertise_peer_urls,
+            initial_advertise_peer_urls: own.peer_urls,
             listen_client_http_urls,
             listen_metrics_urls,
             initial_cluster,
@@ -205,16 +217,28 @@ impl ServeConfig {
         };
         Ok(Loaded { config, notes: read.notes })
     }
+
+    /// The URLs at which clients and probes are served.
+    pub fn client_listen_urls(&self) -> impl Iterator<Item = &Url> {
+        self.listen_client_urls.iter().chain(&self.listen_client_http_urls).chain(&self.listen_metrics_urls)
+    }
+
+    /// The certificates for clients, if a URL has TLS. Otherwise their files need not exist.
+    pub fn served_client_tls(&self) -> Option<&TlsFiles> {
+        self.client_tls.as_ref().filter(|_| self.client_listen_urls().any(|url| url.is_tls))
+    }
 }
 
-fn own_id(members: &[InitialMember], name: &str) -> u64 {
-    let own = members.iter().find(|member| is_named(member, name));
-    own.expect("the cluster was checked to name this member").id
-}
-
-/// Names in a list are stored without surrounding quotes and spaces.
-fn is_named(member: &InitialMember, name: &str) -> bool {
-    member.name == trim_quotes(name)
+/// Whether the settings ask for a log in JSON.
+pub(super) fn logs_json(settings: &Settings) -> Result<bool, ConfigError> {
+    let Some(format) = settings.given("log-format") else {
+        return Ok(settings.given("logger").is_some_and(|logger| logger.value == "zap"));
+    };
+    match format.value.to_ascii_lowercase().as_str() {
+        "json" => Ok(true),
+        "console" => Ok(false),
+        _ => Err(format.expected("json or console")),
+    }
 }
 
 /// Reads the settings one by one, with their defaults.
@@ -230,7 +254,7 @@ impl Reader<'_> {
         self.settings.given(name).unwrap_or_else(default)
     }
 
-    fn is_given(&self, name: &str) -> bool {
+    pub(super) fn is_given(&self, name: &str) -> bool {
         self.settings.given(name).is_some()
     }
 
@@ -253,18 +277,21 @@ impl Reader<'_> {
         self.setting(name).value
     }
 
-    fn number<T: FromStr>(&self, name: &'static str, expected: &str) -> Result<T, ConfigError> {
+    fn number<T: TryFrom<i128>>(&self, name: &'static str, expected: &str) -> Result<T, ConfigError> {
         let setting = self.setting(name);
-        setting.value.parse().map_err(|_| setting.expected(expected))
+        parse_integer(&setting.value).ok_or_else(|| setting.expected(expected))
     }
 
-    pub(super) fn at_least_one<T: FromStr + PartialEq + Default>(
+    /// A number for which 0 means the default.
+    pub(super) fn number_or_default<T: TryFrom<i128>>(
         &self,
         name: &'static str,
         expected: &str,
     ) -> Result<T, ConfigError> {
-        let number = self.number(name, expected)?;
-        if number == T::default() { Err(self.setting(name).expected(expected)) } else { Ok(number) }
+        match self.number::<i128>(name, expected)? {
+            0 => Ok(parse_integer(catalogue::default_of(name)).expect("the default is a number")),
+            _ => self.number(name, expected),
+        }
     }
 
     pub(super) fn switch(&self, name: &'static str) -> Result<bool, ConfigError> {
@@ -306,22 +333,26 @@ impl Reader<'_> {
 
     fn listen_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
         let urls = self.urls(name)?;
-        if name == "listen-peer-urls"
-            && let Some(url) = urls.iter().find(|url| url.is_file)
-        {
-            let expected = format_args!("an address and a port; {url} is for clients on this machine");
-            return Err(self.setting(name).expected(expected));
+        let may_be_shared = |place| name.starts_with("listen-client") && matches!(place, Place::Tcp(_));
+        let sockets = listeners::sockets(&urls);
+        if sockets.iter().any(|socket| socket.has_tls && socket.has_plain && !may_be_shared(socket.place)) {
+            return Err(self.setting(name).expected("a socket of its own for the URL with TLS"));
         }
         match urls.iter().find(|url| !url.is_file && url.bind_address().is_none()) {
             None => Ok(urls),
             Some(url) => Err(self.setting(name).expected(format_args!(
-                "an address to listen on, such as http://0.0.0.0:{}; {:?} is a name",
-                url.port, url.host
+                "an address to listen on, such as http://0.0.0.0:{}; {}",
+                url.port,
+                if url.host.is_empty() {
+                    format!("{url} has none")
+                } else {
+                    format!("{:?} is a name", url.host)
+                }
             ))),
         }
     }
 
-    fn advertise_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
+    pub(super) fn advertise_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
         let urls = self.urls(name)?;
         match urls.iter().find(|url| url.host.is_empty()) {
             None => Ok(urls),
@@ -332,7 +363,9 @@ impl Reader<'_> {
     }
 
     fn advertise_client_urls(&self) -> Result<Vec<Url>, ConfigError> {
-        if self.is_given("listen-client-urls") && !self.is_given("advertise-client-urls") {
+        // etcd asks for it beside the flag only, and is content with an empty value.
+        let listens = matches!(self.setting("listen-client-urls").origin, Origin::Flag | Origin::Variable);
+        if listens && self.settings.get("advertise-client-urls").is_none() {
             return Err(self.setting("advertise-client-urls").refused(
                 "required when --listen-client-urls is set: say by which URLs clients reach this member",
             ));
@@ -340,40 +373,7 @@ impl Reader<'_> {
         self.advertise_urls("advertise-client-urls")
     }
 
-    /// The initial members. They must include this one, with its advertised peer URLs.
-    fn initial_cluster(
-        &self,
-        name: &str,
-        token: &str,
-        advertised: &[Url],
-    ) -> Result<Vec<InitialMember>, ConfigError> {
-        let mut setting = self.setting("initial-cluster");
-        if !self.is_given("initial-cluster") {
-            setting.value =
-                advertised.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",");
-        }
-        let members =
-            cluster::parse_members(&setting.value, token).map_err(|expected| setting.expected(expected))?;
-        let Some(own) = members.iter().find(|member| is_named(member, name)) else {
-            let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-            return Err(setting.expected(format_args!(
-                "this member's name {name:?} (--name) among the members; there are {}",
-                names.join(", ")
-            )));
-        };
-        let covers =
-            |some: &[Url], all: &[Url]| some.iter().all(|url| all.iter().any(|other| url.may_equal(other)));
-        if !covers(&own.peer_urls, advertised) || !covers(advertised, &own.peer_urls) {
-            return Err(setting.refused(format_args!(
-                "says that {name} is at {}, but --initial-advertise-peer-urls says {}: make them equal",
-                urls::join(&own.peer_urls),
-                urls::join(advertised)
-            )));
-        }
-        Ok(members)
-    }
-
-    fn cluster_state(&self) -> Result<ClusterState, ConfigError> {
+    pub(super) fn cluster_state(&self) -> Result<ClusterState, ConfigError> {
         let setting = self.setting("initial-cluster-state");
         match setting.value.to_ascii_lowercase().as_str() {
             "new" => Ok(ClusterState::New),
@@ -384,7 +384,10 @@ impl Reader<'_> {
 
     fn milliseconds(&self, name: &'static str, example: u32) -> Result<Duration, ConfigError> {
         let expected = format!("a whole number of milliseconds above 0, such as {example}");
-        self.at_least_one(name, &expected).map(Duration::from_millis)
+        match self.number(name, &expected)? {
+            0 => Err(self.setting(name).expected(expected)),
+            milliseconds => Ok(Duration::from_millis(milliseconds)),
+        }
     }
 
     fn raft_times(&self) -> Result<(Duration, Duration), ConfigError> {
@@ -421,32 +424,42 @@ impl Reader<'_> {
     }
 
     fn request_bytes_max(&mut self) -> Result<u32, ConfigError> {
-        let bytes: u32 =
-            self.at_least_one("max-request-bytes", "a number of bytes above 0, such as 1572864")?;
-        if u64::from(bytes) > REQUEST_BYTES_WISE_MAX {
+        let bytes: u64 = self.number_or_default("max-request-bytes", "a number of bytes, such as 1572864")?;
+        let Some(allowed) = u32::try_from(bytes).ok().filter(|bytes| *bytes <= REQUEST_BYTES_MAX) else {
+            return Err(self.setting("max-request-bytes").expected(format_args!(
+                "at most {REQUEST_BYTES_MAX} (16 MiB): the log takes no larger request. Lower the value"
+            )));
+        };
+        if bytes > REQUEST_BYTES_WISE_MAX {
             self.notes.push(format!(
                 "--max-request-bytes {bytes} is more than the suggested {REQUEST_BYTES_WISE_MAX}"
             ));
         }
-        Ok(bytes)
+        Ok(allowed.min(REQUEST_BYTES_MAX - REQUEST_HEADERS_BYTES))
     }
 
     /// A period without a unit is in hours.
-    fn auto_compaction(&self) -> Result<AutoCompaction, ConfigError> {
+    fn auto_compaction(&mut self) -> Result<AutoCompaction, ConfigError> {
         let mode = self.setting("auto-compaction-mode");
         let retention = self.setting("auto-compaction-retention");
-        let number = retention.value.parse::<u32>().ok();
+        let number = retention.value.parse::<u64>().ok();
         let compaction = match (mode.value.to_ascii_lowercase().as_str(), number) {
             ("periodic" | "revision", Some(0)) => AutoCompaction::Off,
             ("periodic", Some(hours)) => {
-                AutoCompaction::Periodic(Duration::from_secs(u64::from(hours) * 3600))
+                AutoCompaction::Periodic(Duration::from_secs(hours.min(u32::MAX.into()) * 3600))
             }
             ("periodic", None) => {
                 AutoCompaction::Periodic(duration::parse(&retention.value).map_err(|_| {
                     retention.expected(format_args!("hours as a number, or {}", duration::EXPECTED))
                 })?)
             }
-            ("revision", Some(revisions)) => AutoCompaction::Revisions(u64::from(revisions)),
+            ("revision", Some(revisions)) => AutoCompaction::Revisions(revisions),
+            // etcd counts its nanoseconds as revisions, which are never reached.
+            ("revision", None) if duration::parse(&retention.value).is_ok() => {
+                let name = retention.origin_name();
+                self.notes.push(format!("{name} is a time, but the mode is revision: nothing is compacted"));
+                AutoCompaction::Off
+            }
             ("revision", None) => return Err(retention.expected("a number of revisions, such as 1000")),
             _ => return Err(mode.expected("periodic or revision")),
         };
@@ -455,10 +468,12 @@ impl Reader<'_> {
     }
 
     fn progress_interval(&self) -> Result<Duration, ConfigError> {
-        let setting = self.setting("experimental-watch-progress-notify-interval");
+        let name = "experimental-watch-progress-notify-interval";
+        let setting = self.setting(name);
         match duration::parse(&setting.value) {
-            Ok(interval) if !interval.is_zero() => Ok(interval),
-            _ => Err(setting.expected(duration::EXPECTED)),
+            Ok(Duration::ZERO) => Ok(duration::parse(catalogue::default_of(name)).expect("it is a duration")),
+            Ok(interval) => Ok(interval.max(PROGRESS_INTERVAL_MIN)),
+            Err(_) => Err(setting.expected(duration::EXPECTED)),
         }
     }
 
@@ -472,19 +487,14 @@ impl Reader<'_> {
         (!names.is_empty() && !names.contains("*")).then_some(names)
     }
 
-    fn log(&self) -> Result<Log, ConfigError> {
-        let format = self.setting("log-format");
-        let is_json = match format.value.to_ascii_lowercase().as_str() {
-            "json" => true,
-            "console" => false,
-            _ => return Err(format.expected("json or console")),
-        };
+    fn log(&mut self) -> Result<Log, ConfigError> {
+        let is_json = logs_json(self.settings)?;
         let outputs = self.setting("log-outputs");
         let mut outputs: Vec<LogOutput> = split_list(&outputs.value)
             .map(|output| match output {
                 // systemd keeps in its journal what a service says on standard error.
-                "default" | "stderr" | "systemd/journal" => LogOutput::Stderr,
-                "stdout" => LogOutput::Stdout,
+                "default" | "stderr" | "/dev/stderr" | "systemd/journal" => LogOutput::Stderr,
+                "stdout" | "/dev/stdout" => LogOutput::Stdout,
                 file => LogOutput::File(PathBuf::from(file)),
             })
             .collect();
@@ -501,7 +511,10 @@ impl Reader<'_> {
             }
             true => {
                 let setting = self.setting("log-rotation-config-json");
-                Some(Rotation::parse(&setting.value).map_err(|expected| setting.expected(expected))?)
+                Some(
+                    Rotation::parse(&setting.value, &mut self.notes)
+                        .map_err(|expected| setting.expected(expected))?,
+                )
             }
         };
         Ok(Log { level: self.log_level()?, is_json, outputs, rotation })
@@ -509,11 +522,13 @@ impl Reader<'_> {
 
     fn auth(&mut self) -> Result<AuthConfig, ConfigError> {
         let tokens = self.setting("auth-token");
-        let jwt = auth::parse_tokens(&tokens.value).map_err(|expected| tokens.expected(expected))?;
-        let seconds = self.at_least_one("auth-token-ttl", "a number of seconds above 0, such as 300")?;
+        let jwt = auth::parse_tokens(&tokens.value, &mut self.notes)
+            .map_err(|expected| tokens.expected(expected))?;
+        let seconds = self.number_or_default("auth-token-ttl", "a number of seconds, such as 300")?;
         let mut bcrypt_cost = self.number("bcrypt-cost", "a number from 4 to 31, such as 10")?;
         if !BCRYPT_COSTS.contains(&bcrypt_cost) {
-            self.notes.push(format!("--bcrypt-cost {bcrypt_cost} cannot be: 10 is used, as in etcd"));
+            self.notes
+                .push(format!("--bcrypt-cost {bcrypt_cost} is not from 4 to 31: 10 is used, as in etcd"));
             bcrypt_cost = 10;
         }
         Ok(AuthConfig {
@@ -529,20 +544,23 @@ impl Reader<'_> {
         Ok(match setting.value.to_ascii_lowercase().as_str() {
             "debug" => LogLevel::Debug,
             "info" => LogLevel::Info,
-            "warn" => LogLevel::Warn,
+            "warn" | "warning" => LogLevel::Warn,
             "error" => LogLevel::Error,
-            "panic" => LogLevel::Panic,
+            "dpanic" | "panic" => LogLevel::Panic,
             "fatal" => LogLevel::Fatal,
             _ => return Err(setting.expected("debug, info, warn, error, panic or fatal")),
         })
     }
 
-    fn metrics(&self) -> Result<Metrics, ConfigError> {
+    fn metrics(&mut self) -> Metrics {
         let setting = self.setting("metrics");
         match setting.value.to_ascii_lowercase().as_str() {
-            "basic" => Ok(Metrics::Basic),
-            "extensive" => Ok(Metrics::Extensive),
-            _ => Err(setting.expected("basic or extensive")),
+            "basic" => Metrics::Basic,
+            "extensive" => Metrics::Extensive,
+            _ => {
+                self.notes.push(format!("{}; basic is used", setting.expected("basic or extensive")));
+                Metrics::Basic
+            }
         }
     }
 }

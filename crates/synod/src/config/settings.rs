@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+use super::catalogue::Name;
 use crate::go_syntax::trim_quotes;
 
 /// Settings whose values are used exactly as given.
@@ -35,6 +36,8 @@ pub enum Origin {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
     name: &'static str,
+    /// The name as the user wrote it: an alias, or a key in a section.
+    written: &'static str,
     pub value: String,
     pub origin: Origin,
 }
@@ -42,7 +45,12 @@ pub struct Setting {
 impl Setting {
     /// Creates a setting with a name from the catalogue.
     pub fn new(name: &'static str, value: impl Into<String>, origin: Origin) -> Self {
-        Self { name, value: value.into(), origin }
+        Self { name, written: name, value: value.into(), origin }
+    }
+
+    /// Creates a setting with a name that the user wrote.
+    pub fn named(name: Name, value: impl Into<String>, origin: Origin) -> Self {
+        Self { written: name.written, ..Self::new(name.flag, value, origin) }
     }
 
     pub fn name(&self) -> &'static str {
@@ -52,9 +60,9 @@ impl Setting {
     /// The setting as the user wrote it: a flag, a variable, or a line of a file.
     pub fn origin_name(&self) -> String {
         match &self.origin {
-            Origin::Flag | Origin::Default => format!("--{}", self.name),
-            Origin::Variable => variable_name(self.name),
-            Origin::File { path, line } => format!("{}:{line}: {}", path.display(), self.name),
+            Origin::Flag | Origin::Default => format!("--{}", self.written),
+            Origin::Variable => variable_name(self.written),
+            Origin::File { path, line } => format!("{}:{line}: {}", path.display(), self.written),
         }
     }
 
@@ -107,17 +115,26 @@ impl Settings {
 /// An invalid configuration. The message names the flag, variable or line of the file and says what
 /// was expected. If the remedy is not obvious, it says that too.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConfigError(String);
+pub struct ConfigError {
+    message: String,
+    /// Whether another start may succeed with the same configuration.
+    pub is_transient: bool,
+}
 
 impl ConfigError {
     pub fn general(message: impl Into<String>) -> Self {
-        Self(message.into())
+        Self { message: message.into(), is_transient: false }
+    }
+
+    /// Marks an error that comes from the network.
+    pub fn transient(self) -> Self {
+        Self { is_transient: true, ..self }
     }
 }
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.0)
+        formatter.write_str(&self.message)
     }
 }
 

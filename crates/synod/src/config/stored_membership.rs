@@ -15,7 +15,7 @@
 //! A member that joins learns from the others who they are (`serving::join`), which makes its
 //! directory one with data.
 
-use synod_server::engine::{KnownMember, Membership, StartError, cluster_id_of};
+use synod_server::engine::{KnownMember, Membership, cluster_id_of, has_data_of_etcd};
 
 use super::Loaded;
 use super::cluster::{self, InitialMember};
@@ -25,8 +25,15 @@ use super::urls::{self, Url};
 use super::{discovery, dns};
 
 /// Flags that create a cluster, and are ignored later.
-const FOUNDING: &[&str] =
-    &["initial-cluster", "initial-advertise-peer-urls", "initial-cluster-token", "initial-cluster-state"];
+const FOUNDING: &[&str] = &[
+    "initial-cluster",
+    "initial-advertise-peer-urls",
+    "initial-cluster-token",
+    "initial-cluster-state",
+    "discovery",
+    "discovery-endpoints",
+    "discovery-token",
+];
 
 /// The configuration for these settings and the data directory that they name.
 pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
@@ -43,8 +50,12 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     {
         return Err(ConfigError::general(problem));
     }
-    let settings = discovery::resolve(settings, &dns::name_servers())?;
-    let mut loaded = ServeConfig::from_settings(&settings)?;
+    let resolved = discovery::resolve(settings, &dns::name_servers());
+    let mut loaded = match resolved.and_then(|settings| ServeConfig::from_settings(&settings)) {
+        // etcd's data knows its members too, and they are read once it is taken over.
+        Err(_) if has_data_of_etcd(data_dir) => return Ok(later),
+        loaded => loaded?,
+    };
     if problem.is_some() {
         // The id of a restored cluster does not follow from the flags.
         loaded.config.cluster_id = cluster_id_of(data_dir).unwrap_or(loaded.config.cluster_id);
@@ -65,8 +76,8 @@ fn use_stored_members(
 ) -> Result<Loaded, ConfigError> {
     let config = &mut loaded.config;
     if membership.is_removed() {
-        let path = config.data_dir.clone();
-        return Err(ConfigError::general(StartError::Removed { path }.to_string()));
+        // It ends at once, and needs no members for that.
+        return Ok(loaded);
     }
     let mut members = members(membership)
         .map_err(|problem| ConfigError::general(format!("{}: {problem}", config.data_dir.display())))?;

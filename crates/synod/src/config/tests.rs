@@ -10,6 +10,8 @@ use synod_transport::CipherSuites;
 use super::serve::{AutoCompaction, ClusterState, LogLevel, LogOutput, Metrics, QUOTA_BYTES_DEFAULT};
 use super::*;
 
+mod etcds_rules;
+
 fn from_flags(arguments: &[&str]) -> Result<ServeConfig, String> {
     from_all(arguments, &[]).map(|loaded| loaded.config)
 }
@@ -97,6 +99,9 @@ fn general_effects() -> Vec<Effect> {
             |c| c.log.rotation.is_some_and(|rotation| rotation.bytes_max == 1 << 20),
         ),
         ("wal-dir", "w", &[], |c| c.wal_dir.as_deref() == Some(Path::new("w"))),
+        ("logger", "zap", &[], |c| c.log.is_json),
+        ("socket-reuse-port", "true", &[], |c| c.reuse_port),
+        ("max-concurrent-streams", "3", &[], |c| c.streams_max == Some(3)),
         ("metrics", "extensive", &[], |c| c.metrics == Metrics::Extensive),
     ]
 }
@@ -157,6 +162,9 @@ fn tls_effects() -> Vec<Effect> {
             &["--cert-file=c", "--key-file=k", "--trusted-ca-file=a"],
             |c| c.client_tls.as_ref().is_some_and(|tls| tls.allowed_host_names == ["h"]),
         ),
+        ("client-cert-allowed-cn", "a", &["--cert-file=c", "--key-file=k", "--trusted-ca-file=a"], |c| {
+            c.client_tls.as_ref().is_some_and(|tls| tls.allowed_common_names == ["a"])
+        }),
         (
             "auto-tls",
             "true",
@@ -285,11 +293,11 @@ fn wrong_values_are_named_with_what_was_expected() {
         (&["--heartbeat-interval=0"], "above 0"),
         (&["--election-timeout=499"], "at least 5 times --heartbeat-interval, which is 100 ms"),
         (&["--election-timeout=50001"], "at most 50000 milliseconds"),
-        (&["--snapshot-count=0"], "above 0"),
+        (&["--max-request-bytes=16777217"], "at most 16777216 (16 MiB)"),
         (&["--max-request-bytes=-1"], "a number of bytes"),
         (&["--quota-backend-bytes=2GiB"], "a number of bytes"),
         (&["--auto-compaction-mode=never"], "periodic or revision"),
-        (&["--auto-compaction-mode=revision", "--auto-compaction-retention=1h"], "a number of revisions"),
+        (&["--auto-compaction-mode=revision", "--auto-compaction-retention=all"], "a number of revisions"),
         (&["--auto-compaction-retention=soon"], "hours as a number, or a duration"),
         (&["--listen-client-urls=http://n1:2379", "--advertise-client-urls=http://a:1"], "\"n1\" is a name"),
         (&["--listen-client-urls=http://0.0.0.0:2379"], "--advertise-client-urls: required when"),
@@ -304,10 +312,13 @@ fn wrong_values_are_named_with_what_was_expected() {
         (&["--name=../x"], "plain file name"),
         (&["--cert-file=c"], "--cert-file: needs --key-file too"),
         (&["--peer-key-file=k"], "--peer-key-file: needs --peer-cert-file too"),
-        (&["--client-cert-auth", "--cert-file=c", "--key-file=k"], "needs --trusted-ca-file"),
+        (
+            &["--client-cert-auth", "--cert-file=c", "--key-file=k", "--listen-metrics-urls=https://[::1]:1"],
+            "needs --trusted-ca-file",
+        ),
         (&["--listen-peer-urls=https://0.0.0.0:1"], "https needs a certificate: give --peer-cert-file"),
         (&["--log-level=loud"], "debug, info, warn, error, panic or fatal"),
-        (&["--experimental-watch-progress-notify-interval=0s"], "a duration"),
+        (&["--experimental-watch-progress-notify-interval=5"], "a duration"),
     ];
     for (arguments, part) in table {
         let error = from_flags(arguments).expect_err(part);
@@ -321,8 +332,8 @@ fn flags_of_etcd_that_are_missing_are_refused_by_name_from_every_source() {
     assert!(error.starts_with("--discovery: not supported: there is no discovery service yet"), "{error}");
     let error = from_all(&[], &[("ETCD_PROXY", "on")]).expect_err("unsupported");
     assert!(error.starts_with("ETCD_PROXY: not supported:"), "{error}");
-    let error = from_toml("\nsocket-reuse-port = true\n").expect_err("unsupported");
-    assert!(error.starts_with("synod.toml:2: socket-reuse-port: not supported:"), "{error}");
+    let error = from_toml("\ndiscovery-token = 't'\n").expect_err("unsupported");
+    assert!(error.starts_with("synod.toml:2: discovery-token: not supported:"), "{error}");
     assert!(from_flags(&["--auto-tls=false", "--pre-vote", "--enable-v2=0", "--proxy", "off"]).is_ok());
 }
 

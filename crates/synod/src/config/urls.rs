@@ -2,7 +2,7 @@
 //! system.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
 
 use crate::go_syntax::split_list;
@@ -55,10 +55,12 @@ impl Url {
         let missing_port = || format!("{EXPECTED}; {text:?} does not have the form host:port");
         let (host, port) = rest.rsplit_once(':').ok_or_else(missing_port)?;
         let port = port.parse().map_err(|_| format!("{EXPECTED}; {port:?} is not a port"))?;
-        let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-            Some(inner) => inner.parse::<std::net::Ipv6Addr>().map_err(|_| missing_port())?.to_string(),
-            None if host.contains([':', '[', ']', ' ']) => return Err(missing_port()),
-            None => host.to_ascii_lowercase(),
+        // As in Go, brackets may hold any host: charts put them around every address of a pod.
+        let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let host = match inner.and_then(|inner| inner.parse::<Ipv6Addr>().ok()) {
+            Some(address) => address.to_string(),
+            None if inner.unwrap_or(host).contains([':', '[', ']', ' ']) => return Err(missing_port()),
+            None => inner.unwrap_or(host).to_ascii_lowercase(),
         };
         Ok(Self { is_tls, is_file: false, host, port })
     }
@@ -93,7 +95,24 @@ impl Url {
             (None, None) => self.host == other.host,
             _ => true,
         };
-        self.is_tls == other.is_tls && self.port == other.port && hosts_may_equal
+        self.has_same_port(other) && hosts_may_equal
+    }
+
+    /// Whether two URLs are equal, or differ in hosts that have a common address. It asks the
+    /// machine's resolver about host names.
+    pub fn resolves_like(&self, other: &Self) -> bool {
+        let addresses = |url: &Url| -> Vec<SocketAddr> {
+            (url.host.as_str(), url.port).to_socket_addrs().into_iter().flatten().collect()
+        };
+        self == other
+            || !self.is_file && self.has_same_port(other) && {
+                let others = addresses(other);
+                addresses(self).iter().any(|address| others.contains(address))
+            }
+    }
+
+    fn has_same_port(&self, other: &Self) -> bool {
+        (self.is_tls, self.is_file, self.port) == (other.is_tls, other.is_file, other.port)
     }
 }
 
@@ -132,7 +151,7 @@ mod tests {
         ] {
             assert_eq!(Url::parse(text).map(|url| url.to_string()).as_deref(), Ok(text));
         }
-        for text in ["HTTP://N1:80", "http://n1:80/"] {
+        for text in ["HTTP://N1:80", "http://n1:80/", "http://[n1]:80"] {
             assert_eq!(Url::parse(text).map(|url| url.to_string()).as_deref(), Ok("http://n1:80"));
         }
     }
@@ -148,7 +167,7 @@ mod tests {
             ("http://a:99999", "not a port"),
             ("http://a:1/v3", "more than a host"),
             ("http://::1:2379", "host:port"),
-            ("http://[zz]:1", "host:port"),
+            ("http://[z:z]:1", "host:port"),
             ("", "no scheme"),
         ];
         for (text, part) in table {
@@ -170,6 +189,7 @@ mod tests {
             |text: &str| Url::parse(text).expect("a URL").bind_address().map(|address| address.to_string());
         assert_eq!(bind("http://localhost:1").as_deref(), Some("127.0.0.1:1"));
         assert_eq!(bind("http://[::1]:1").as_deref(), Some("[::1]:1"));
+        assert_eq!(bind("http://[10.0.0.5]:1").as_deref(), Some("10.0.0.5:1"));
         assert_eq!(bind("http://n1.example:1"), None);
         assert_eq!(bind("http://:1"), None);
         assert_eq!(bind("unix:///run/synod.sock"), None);

@@ -1,4 +1,4 @@
-//! Go's syntax for durations, string literals and booleans, as far as etcd's users see it.
+//! Go's syntax for durations, string literals, integers and booleans, as far as etcd's users see it.
 //!
 //! etcd's flags contain `2s` and `-client-cert-auth=T`, `etcdctl -w fields` prints keys as Go
 //! string literals, and transaction scripts quote keys in the same way. Only these forms are
@@ -16,6 +16,21 @@ pub fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
+/// Parses an integer as Go's flags do: with a sign, `_` between digits, and `0x`, `0o`, `0b` or a
+/// leading `0` for other bases. `None` too if it does not fit into `T`.
+pub fn parse_integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text).to_ascii_lowercase();
+    if !digits.starts_with(|c: char| c.is_ascii_digit()) || digits.contains(['-', '+']) {
+        return None;
+    }
+    let digits = digits.replace('_', "");
+    let prefixed = |(prefix, radix)| Some((digits.strip_prefix(prefix)?, radix));
+    let other_base = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8)].into_iter().find_map(prefixed);
+    let number = other_base.and_then(|(digits, radix)| i128::from_str_radix(digits, radix).ok());
+    let number = number.or_else(|| digits.parse().ok())?;
+    T::try_from(if text.starts_with('-') { -number } else { number }).ok()
+}
+
 /// Removes spaces, Windows line ends and quotes around a value. A shell removes quotes in
 /// environment files, `docker --env-file` does not.
 pub fn trim_quotes(text: &str) -> &str {
@@ -30,7 +45,19 @@ pub fn split_list(text: &str) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse_bool, split_list};
+    use super::{parse_bool, parse_integer, split_list};
+
+    #[test]
+    fn integers_are_those_of_go() {
+        for (text, number) in
+            [("0", 0), ("-1", -1), ("+10_000", 10_000), ("0x1F", 31), ("010", 8), ("0b11", 3)]
+        {
+            assert_eq!(parse_integer::<i16>(text), Some(number), "{text}");
+        }
+        for other in ["", "_1", "--1", "0x-1", "0x", "1e3", "1k", "40000"] {
+            assert_eq!(parse_integer::<i16>(other), None, "{other:?}");
+        }
+    }
 
     #[test]
     fn lists_are_read_as_scripts_and_files_leave_them() {

@@ -4,6 +4,7 @@ use std::fmt::{self, Write as _};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
@@ -18,6 +19,36 @@ use super::rotating_file::RotatingFile;
 use crate::config::log_rotation::Rotation;
 use crate::config::serve::{Log, LogLevel, LogOutput};
 use crate::failure::Failure;
+
+/// Whether messages on standard error are in JSON, whose readers can read nothing else.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+/// Whether the log goes to files only.
+static IS_ELSEWHERE: AtomicBool = AtomicBool::new(false);
+
+/// Makes [`note`] and panics write JSON.
+pub fn use_json() {
+    IS_JSON.store(true, Ordering::Relaxed);
+    std::panic::set_hook(Box::new(|panic| crate::note(format_args!("Error: {panic}"))));
+}
+
+/// Writes a message to standard error in JSON if the log has that format, and returns whether it
+/// did. An error goes to the files of the log too, since it says why the member ends.
+pub fn note(message: &str) -> bool {
+    let error = message.strip_prefix("Error: ");
+    let log = || match error {
+        Some(error) => tracing::error!("{error}"),
+        None => tracing::warn!("{}", message.trim_start_matches("Note: ")),
+    };
+    if error.is_some() && IS_ELSEWHERE.load(Ordering::Relaxed) {
+        log();
+    }
+    let is_json = IS_JSON.load(Ordering::Relaxed);
+    if is_json {
+        let subscriber = tracing_subscriber::fmt().with_writer(io::stderr).event_format(Json).finish();
+        tracing::subscriber::with_default(subscriber, log);
+    }
+    is_json
+}
 
 /// Logs from now on, as `RUST_LOG` says or else from the configured level on.
 pub fn start(log: &Log) -> Result<(), Failure> {
@@ -37,6 +68,8 @@ pub fn start(log: &Log) -> Result<(), Failure> {
         .with_writer(move || Outputs(Arc::clone(&outputs)))
         .with_ansi(is_terminal && std::env::var_os("NO_COLOR").is_none())
         .with_target(false);
+    let is_file = |output: &LogOutput| matches!(output, LogOutput::File(_));
+    IS_ELSEWHERE.store(log.outputs.iter().all(is_file), Ordering::Relaxed);
     // Fails in tests that have already initialized it.
     let _ = match log.is_json {
         true => builder.event_format(Json).try_init(),
@@ -112,10 +145,13 @@ where
         let mut fields = Fields::default();
         event.record(&mut fields);
         write!(out, r#"{{"level":"{level}","ts":"{time}""#)?;
-        if let (Some(file), Some(line)) = (metadata.file(), metadata.line()) {
-            let file = file.rsplit_once("src/").map_or(file, |(_, file)| file);
-            write!(out, r#","caller":{}"#, Value::from(format!("{file}:{line}")))?;
-        }
+        let caller = match (metadata.file(), metadata.line()) {
+            (Some(file), Some(line)) => {
+                format!("{}:{line}", file.rsplit_once("src/").map_or(file, |(_, file)| file))
+            }
+            _ => metadata.target().to_owned(),
+        };
+        write!(out, r#","caller":{}"#, Value::from(caller))?;
         write!(out, r#","msg":{}"#, Value::from(fields.message))?;
         for (name, value) in fields.others {
             write!(out, ",{}:{value}", Value::from(name))?;

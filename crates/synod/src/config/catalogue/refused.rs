@@ -1,4 +1,4 @@
-//! The flags of etcd 3.5 that are not supported, with their neutral values and the reasons.
+//! The flags of etcd 3.4 to 3.6 that are not supported, with their neutral values and the reasons.
 //!
 //! A neutral value requests nothing; etcd's default is always one. Other values are refused if the
 //! member would not do what its operator relies on. Where they only tune a part that Synod does not
@@ -29,6 +29,8 @@ const CORRUPTION: &str =
     "what is read from a disk is always checked, and members are compared every ten minutes";
 const CHECKPOINT: &str = "the remaining time of long leases is always recorded; remove the flag";
 const KEEPALIVE: &str = "the server's keep-alive times are fixed; remove the flag";
+const DOWNGRADE: &str = "a cluster is not downgraded by a request; remove the flag";
+const OBSOLETE: &str = "etcd ignores it too; remove the flag";
 const COMPACTION: &str = "compaction paces itself; remove the flag";
 
 /// The refused flags, in the order of etcd's help.
@@ -37,22 +39,12 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("max-wals", "5", "the log keeps what recovery needs and no more; remove the flag")),
     ignored(switch("initial-election-tick-advance", "true", "nothing ticks here; remove the flag")),
     ignored(value("backend-bbolt-freelist-type", "map", BBOLT)),
-    ignored(value("backend-batch-interval", "|0s|0|100ms", BBOLT)),
+    ignored(value("backend-batch-interval", "0s|100ms", BBOLT)),
     ignored(value("backend-batch-limit", "0|10000", BBOLT)),
-    ignored(value(
-        "max-concurrent-streams",
-        "4294967295",
-        "the number of streams is bounded by the server; remove the flag",
-    )),
     ignored(value("grpc-keepalive-min-time", "5s", KEEPALIVE)),
     ignored(value("grpc-keepalive-interval", "2h", KEEPALIVE)),
     ignored(value("grpc-keepalive-timeout", "20s", KEEPALIVE)),
-    switch("socket-reuse-port", "false", "two servers on one port would share a cluster's clients by chance"),
-    ignored(switch(
-        "socket-reuse-address",
-        "false",
-        "addresses in TIME_WAIT are always taken; remove the flag",
-    )),
+    ignored(switch("socket-reuse-address", "false|true", "ports are always bound with SO_REUSEADDR")),
     ignored(value(
         "raft-read-timeout",
         "5s",
@@ -65,8 +57,28 @@ pub const FLAGS: &[RefusedFlag] = &[
     )),
     // Clustering.
     value("discovery", "", DISCOVERY),
-    value("discovery-fallback", "proxy|exit", DISCOVERY),
-    value("discovery-proxy", "", DISCOVERY),
+    value("discovery-endpoints", "", DISCOVERY),
+    value("discovery-token", "", DISCOVERY),
+    ignored(value("discovery-fallback", "proxy|exit", DISCOVERY)),
+    ignored(value("discovery-proxy", "", DISCOVERY)),
+    ignored(value("discovery-dial-timeout", "2s", DISCOVERY)),
+    ignored(value("discovery-request-timeout", "5s", DISCOVERY)),
+    ignored(value("discovery-keepalive-time", "2s", DISCOVERY)),
+    ignored(value("discovery-keepalive-timeout", "6s", DISCOVERY)),
+    ignored(switch("discovery-insecure-transport", "true", DISCOVERY)),
+    ignored(switch("discovery-insecure-skip-tls-verify", "false", DISCOVERY)),
+    ignored(value("discovery-cert", "", DISCOVERY)),
+    ignored(value("discovery-key", "", DISCOVERY)),
+    ignored(value("discovery-cacert", "", DISCOVERY)),
+    ignored(value("discovery-user", "", DISCOVERY)),
+    ignored(value("discovery-password", "", DISCOVERY)),
+    ignored(value("experimental-max-learners", "1", "a cluster has one learner at a time")),
+    ignored(value(
+        "force-new-cluster-bump-amount",
+        "0",
+        "the revision stays as it is; `synod snapshot restore --bump-revision` raises it",
+    )),
+    ignored(switch("next-cluster-version-compatible", "false", DOWNGRADE)),
     ignored(switch("strict-reconfig-check", "true", "changes that would lose the quorum are always refused")),
     ignored(switch(
         "pre-vote",
@@ -74,8 +86,8 @@ pub const FLAGS: &[RefusedFlag] = &[
         "elections always begin with a pre-vote, so that a returning member disturbs nobody",
     )),
     ignored(switch("enable-v2", "false", V2)),
-    value("experimental-enable-v2v3", "", V2),
-    ignored(value("v2-deprecation", "not-yet", V2)),
+    ignored(value("experimental-enable-v2v3", "", V2)),
+    ignored(value("v2-deprecation", "not-yet|write-only", V2)),
     value("proxy", "off", PROXY),
     ignored(value("proxy-failure-wait", "5000", PROXY)),
     ignored(value("proxy-refresh-interval", "30000", PROXY)),
@@ -92,15 +104,25 @@ pub const FLAGS: &[RefusedFlag] = &[
     )),
     // Observation.
     ignored(switch("enable-pprof", "false", "profiles of a Go program do not exist here; use perf")),
-    ignored(value("logger", "zap", "there is one logger; remove the flag")),
+    ignored(value("log-output", "default", "use --log-outputs")),
     ignored(value("log-package-levels", "", "one level holds for all parts; use --log-level")),
-    switch("debug", "false", "use --log-level=debug"),
+    ignored(switch("debug", "false", "use --log-level=debug")),
     ignored(switch("experimental-enable-distributed-tracing", "false", TRACING)),
     ignored(value("experimental-distributed-tracing-address", "localhost:4317", TRACING)),
     ignored(value("experimental-distributed-tracing-service-name", "etcd", TRACING)),
     ignored(value("experimental-distributed-tracing-instance-id", "", TRACING)),
     ignored(value("experimental-distributed-tracing-sampling-rate", "0", TRACING)),
     // Features.
+    ignored(value(
+        "feature-gates",
+        "",
+        "checks for corruption and lease checkpoints are always on, and other gates do not exist here",
+    )),
+    ignored(value(
+        "experimental-warning-unary-request-duration",
+        "300ms|0s",
+        "the threshold of slow requests is fixed; remove the flag",
+    )),
     ignored(switch("experimental-initial-corrupt-check", "false", CORRUPTION)),
     ignored(value("experimental-corrupt-check-time", "0s", CORRUPTION)),
     ignored(switch("experimental-compact-hash-check-enabled", "false", CORRUPTION)),
@@ -109,11 +131,7 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(switch("experimental-enable-lease-checkpoint-persist", "false", CHECKPOINT)),
     ignored(value("experimental-compaction-batch-limit", "1000|0", COMPACTION)),
     ignored(value("experimental-compaction-sleep-interval", "0s|10ms", COMPACTION)),
-    ignored(value(
-        "experimental-downgrade-check-time",
-        "5s",
-        "a cluster is not downgraded by a request; remove the flag",
-    )),
+    ignored(value("experimental-downgrade-check-time", "5s", DOWNGRADE)),
     ignored(value(
         "experimental-warning-apply-duration",
         "100ms",
@@ -140,6 +158,20 @@ pub const FLAGS: &[RefusedFlag] = &[
         "5000",
         "the log behind a snapshot is kept by size; remove the flag",
     )),
+    // Of etcd 0.4.
+    ignored(switch("cluster-active-size", "false", OBSOLETE)),
+    ignored(switch("cluster-remove-delay", "false", OBSOLETE)),
+    ignored(switch("cluster-sync-interval", "false", OBSOLETE)),
+    ignored(switch("config", "false", OBSOLETE)),
+    ignored(switch("force", "false", OBSOLETE)),
+    ignored(switch("max-result-buffer", "false", OBSOLETE)),
+    ignored(switch("max-retry-attempts", "false", OBSOLETE)),
+    ignored(switch("peer-heartbeat-interval", "false", OBSOLETE)),
+    ignored(switch("peer-election-timeout", "false", OBSOLETE)),
+    ignored(switch("retry-interval", "false", OBSOLETE)),
+    ignored(switch("snapshot", "false", OBSOLETE)),
+    ignored(switch("v", "false", OBSOLETE)),
+    ignored(switch("vv", "false", OBSOLETE)),
     // Unsafe.
     ignored(switch(
         "unsafe-no-fsync",

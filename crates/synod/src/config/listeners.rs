@@ -1,0 +1,76 @@
+//! The sockets that a list of listen URLs stands for.
+
+use std::net::SocketAddr;
+use std::path::Path;
+
+use super::urls::Url;
+
+/// A socket to listen on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Socket<'u> {
+    pub place: Place<'u>,
+    /// Whether a URL with TLS names it.
+    pub has_tls: bool,
+    /// Whether a URL without TLS names it.
+    pub has_plain: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place<'u> {
+    Tcp(SocketAddr),
+    File(&'u Path),
+}
+
+impl Place<'_> {
+    fn is_unspecified(self) -> bool {
+        matches!(self, Place::Tcp(address) if address.ip().is_unspecified())
+    }
+
+    /// `0.0.0.0` and `[::]` are the same, since each stands for both families.
+    fn is_same(self, other: Place<'_>) -> bool {
+        match (self, other) {
+            (Place::Tcp(one), Place::Tcp(another)) if self.is_unspecified() && other.is_unspecified() => {
+                one.port() == another.port()
+            }
+            _ => self == other,
+        }
+    }
+}
+
+/// One socket for each place among the URLs; a host name is no place. The unspecified addresses
+/// come last, so that they can leave IPv6 to a socket that has their port there.
+pub fn sockets(urls: &[Url]) -> Vec<Socket<'_>> {
+    let mut sockets: Vec<Socket<'_>> = Vec::new();
+    for url in urls {
+        let Some(place) = url.socket_path().map(Place::File).or(url.bind_address().map(Place::Tcp)) else {
+            continue;
+        };
+        match sockets.iter_mut().find(|socket| socket.place.is_same(place)) {
+            Some(socket) if url.is_tls => socket.has_tls = true,
+            Some(socket) => socket.has_plain = true,
+            None => sockets.push(Socket { place, has_tls: url.is_tls, has_plain: !url.is_tls }),
+        }
+    }
+    sockets.sort_by_key(|socket| socket.place.is_unspecified());
+    sockets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::urls::parse_list;
+
+    #[test]
+    fn urls_of_one_place_share_a_socket() {
+        let urls = "http://0.0.0.0:1,http://[::]:1,http://localhost:2,https://127.0.0.1:2,unixs://a:1";
+        let urls = parse_list(urls).expect("they are URLs");
+        let tcp = |address: &str| Place::Tcp(address.parse().expect("an address"));
+        let found: Vec<_> =
+            sockets(&urls).iter().map(|one| (one.place, one.has_plain, one.has_tls)).collect();
+        let file = Place::File(Path::new("a:1"));
+        assert_eq!(
+            found,
+            [(tcp("127.0.0.1:2"), true, true), (file, false, true), (tcp("0.0.0.0:1"), true, false)]
+        );
+    }
+}

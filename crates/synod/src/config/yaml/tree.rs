@@ -1,0 +1,119 @@
+//! The first document of a YAML text as a tree.
+//!
+//! The library's own tree has no lines and refuses repeated keys, so this one is built from the
+//! parser's events.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::str::Chars;
+
+use yaml_rust2::parser::{Event, Parser};
+use yaml_rust2::scanner::TScalarStyle;
+
+/// These two limits bound the depth of the tree, and with it the use of the stack.
+const DEPTH_MAX: usize = 16;
+const ANCHORS_MAX: usize = 128;
+
+#[derive(Clone, Debug)]
+pub enum Node {
+    Null,
+    Scalar(Rc<str>),
+    List(Rc<[Node]>),
+    /// In the order of the text, with repeated keys.
+    Table(Rc<[Entry]>),
+}
+
+#[derive(Clone, Debug)]
+pub struct Entry {
+    pub key: Rc<str>,
+    /// The line of the key, from 1.
+    pub line: usize,
+    pub value: Node,
+}
+
+/// A line, and the problem there.
+pub type SyntaxError = (usize, String);
+
+/// Parses the first document; [`Node::Null`] if there is none.
+pub fn parse(text: &str) -> Result<Node, SyntaxError> {
+    let mut builder = Builder { parser: Parser::new_from_str(text), anchors: BTreeMap::new() };
+    loop {
+        match builder.next()? {
+            (Event::StreamStart | Event::DocumentStart, _) => {}
+            (event, line) => return Ok(builder.node(event, line, 0)?.unwrap_or(Node::Null)),
+        }
+    }
+}
+
+struct Builder<'t> {
+    parser: Parser<Chars<'t>>,
+    anchors: BTreeMap<usize, Node>,
+}
+
+impl Builder<'_> {
+    fn next(&mut self) -> Result<(Event, usize), SyntaxError> {
+        match self.parser.next_token() {
+            Ok((event, marker)) => Ok((event, marker.line())),
+            Err(error) => Err((error.marker().line(), error.info().to_owned())),
+        }
+    }
+
+    /// The next node and its line; `None` at the end of a list or a table.
+    fn child(&mut self, depth: usize) -> Result<Option<(Node, usize)>, SyntaxError> {
+        let (event, line) = self.next()?;
+        Ok(self.node(event, line, depth + 1)?.map(|node| (node, line)))
+    }
+
+    /// The node that begins with `event`; `None` if the event ends one.
+    fn node(&mut self, event: Event, line: usize, depth: usize) -> Result<Option<Node>, SyntaxError> {
+        if depth > DEPTH_MAX || self.anchors.len() > ANCHORS_MAX {
+            return Err((line, format!("expected at most {DEPTH_MAX} levels and {ANCHORS_MAX} anchors")));
+        }
+        let (node, anchor) = match event {
+            Event::Scalar(text, TScalarStyle::Plain, anchor, _)
+                if matches!(text.as_str(), "" | "~" | "null" | "Null" | "NULL") =>
+            {
+                (Node::Null, anchor)
+            }
+            Event::Scalar(text, _, anchor, _) => (Node::Scalar(text.into()), anchor),
+            Event::Alias(anchor) => (self.anchors.get(&anchor).cloned().unwrap_or(Node::Null), 0),
+            Event::SequenceStart(anchor, _) => {
+                let mut items = Vec::new();
+                while let Some((item, _)) = self.child(depth)? {
+                    items.push(item);
+                }
+                (Node::List(items.into()), anchor)
+            }
+            Event::MappingStart(anchor, _) => (Node::Table(self.entries(depth)?.into()), anchor),
+            _ => return Ok(None),
+        };
+        if anchor != 0 {
+            self.anchors.insert(anchor, node.clone());
+        }
+        Ok(Some(node))
+    }
+
+    /// The entries of a table, with those that `<<` takes from other tables.
+    fn entries(&mut self, depth: usize) -> Result<Vec<Entry>, SyntaxError> {
+        let (mut entries, mut merged) = (Vec::new(), BTreeMap::new());
+        while let Some((key, line)) = self.child(depth)? {
+            let value = self.child(depth)?.map_or(Node::Null, |(value, _)| value);
+            let Node::Scalar(key) = key else { return Err((line, "expected a name as the key".into())) };
+            if &*key != "<<" {
+                entries.push(Entry { key, line, value });
+                continue;
+            }
+            let sources = if let Node::List(items) = &value { items } else { std::slice::from_ref(&value) };
+            for source in sources {
+                let Node::Table(source) = source else { return Err((line, "<<: expected a table".into())) };
+                for entry in source.iter() {
+                    merged.entry(Rc::clone(&entry.key)).or_insert_with(|| entry.clone());
+                }
+            }
+        }
+        for entry in &entries {
+            merged.remove(&entry.key);
+        }
+        Ok(merged.into_values().chain(entries).collect())
+    }
+}
