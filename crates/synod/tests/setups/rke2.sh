@@ -1,0 +1,42 @@
+# The static pod of RKE2, with three settings from its etcd-arg at the end of the file.
+# Endpoint: https://127.0.0.1:$CLIENT
+cat >config <<END
+advertise-client-urls: https://127.0.0.1:$CLIENT
+data-dir: $DATA
+election-timeout: 5000
+experimental-initial-corrupt-check: true
+experimental-watch-progress-notify-interval: 5000000000
+heartbeat-interval: 500
+initial-advertise-peer-urls: https://127.0.0.1:$PEER
+initial-cluster: server-1a2b3c4d=https://127.0.0.1:$PEER
+initial-cluster-state: new
+listen-client-http-urls: https://127.0.0.1:$EXTRA
+listen-client-urls: https://127.0.0.1:$CLIENT
+listen-metrics-urls: http://127.0.0.1:$METRICS
+listen-peer-urls: https://127.0.0.1:$PEER
+log-outputs:
+- stderr
+logger: zap
+name: server-1a2b3c4d
+snapshot-count: 10000
+client-transport-security:
+  cert-file: $PKI/member.crt
+  client-cert-auth: true
+  key-file: $PKI/member.key
+  trusted-ca-file: $PKI/ca.crt
+peer-transport-security:
+  cert-file: $PKI/member.crt
+  client-cert-auth: true
+  key-file: $PKI/member.key
+  trusted-ca-file: $PKI/ca.crt
+socket-options:
+  reuse-address: true
+  reuse-port: true
+auto-compaction-retention: 1h
+cipher-suites:
+- TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384
+- TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384
+quota-backend-bytes: 8.589934592e+09
+END
+export FILE_HASH=0123abcd NO_PROXY=.svc,.cluster.local
+exec "$ETCD" --config-file=config
