@@ -23,6 +23,8 @@ pub enum AutoCompaction {
 
 /// How often [`AutoCompaction::Periodic`] records the newest revision.
 const RECORDS_PER_PERIOD: u32 = 10;
+/// [`AutoCompaction::Periodic`] compacts once in its period, but at least so often, as in etcd.
+const PERIODIC_EVERY_MAX: Duration = Duration::from_secs(3600);
 /// How often [`AutoCompaction::Revisions`] compacts, as in etcd.
 const REVISIONS_EVERY: Duration = Duration::from_secs(300);
 
@@ -30,39 +32,83 @@ const REVISIONS_EVERY: Duration = Duration::from_secs(300);
 pub async fn compact_history(backend: MemberBackend, mode: AutoCompaction) {
     let every = match mode {
         AutoCompaction::Off => return,
-        AutoCompaction::Periodic(period) => (period / RECORDS_PER_PERIOD).max(Duration::from_millis(100)),
+        AutoCompaction::Periodic(period) => {
+            (period.min(PERIODIC_EVERY_MAX) / RECORDS_PER_PERIOD).max(Duration::from_millis(100))
+        }
         AutoCompaction::Revisions(_) => REVISIONS_EVERY,
     };
     let mut ticks = interval(every);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut records: VecDeque<(Instant, Revision)> = VecDeque::new();
+    let mut schedule = Schedule::default();
     loop {
-        ticks.tick().await;
-        let now = Instant::now();
+        let now = ticks.tick().await;
         let revision = backend.position().revision;
         let target = match mode {
             AutoCompaction::Off => return,
             AutoCompaction::Revisions(kept) => {
                 revision.saturating_sub(i64::try_from(kept).unwrap_or(i64::MAX))
             }
-            AutoCompaction::Periodic(period) => {
-                records.push_back((now, revision));
-                let mut old = 0;
-                while let Some((at, recorded)) = records.front()
-                    && now.duration_since(*at) >= period
-                {
-                    old = *recorded;
-                    records.pop_front();
-                }
-                old
-            }
+            AutoCompaction::Periodic(period) => schedule.target(period, now, revision),
         };
         let leads = backend.leads();
         if leads && target > backend.shared.compacted() {
             match backend.propose(Operation::Compact { revision: target }).await {
-                Ok(_) => tracing::info!(revision = target, "compacted history"),
+                Ok(_) => {
+                    schedule.compacted_at = Some(now);
+                    tracing::info!(revision = target, "compacted history");
+                }
                 Err(error) => tracing::warn!(revision = target, %error, "history was not compacted"),
             }
         }
+    }
+}
+
+/// The state of [`AutoCompaction::Periodic`].
+#[derive(Default)]
+struct Schedule {
+    /// The newest revision at past times, the oldest first.
+    records: VecDeque<(Instant, Revision)>,
+    /// The newest revision that is older than the period.
+    old: Revision,
+    compacted_at: Option<Instant>,
+}
+
+impl Schedule {
+    /// Records the newest revision, and returns the revision to compact at; 0 if none is due.
+    fn target(&mut self, period: Duration, now: Instant, revision: Revision) -> Revision {
+        self.records.push_back((now, revision));
+        while let Some((at, recorded)) = self.records.front()
+            && now.duration_since(*at) >= period
+        {
+            self.old = *recorded;
+            self.records.pop_front();
+        }
+        let is_due = self.compacted_at.is_none_or(|at| now - at >= period.min(PERIODIC_EVERY_MAX));
+        if is_due { self.old } else { 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The minutes and revisions of the compactions of a store that gets one revision a minute.
+    fn compactions(period_minutes: u64, minutes: i64) -> Vec<(i64, Revision)> {
+        let (mut schedule, began) = (Schedule::default(), Instant::now());
+        let compaction = |minute: i64| {
+            let now = began + Duration::from_secs(60 * minute.unsigned_abs());
+            let target = schedule.target(Duration::from_secs(60 * period_minutes), now, minute + 1);
+            (target > 0).then(|| {
+                schedule.compacted_at = Some(now);
+                (minute, target)
+            })
+        };
+        (0..=minutes).filter_map(compaction).collect()
+    }
+
+    #[test]
+    fn history_is_compacted_once_in_a_period_and_at_least_hourly() {
+        assert_eq!(compactions(10, 35), [(10, 1), (20, 11), (30, 21)]);
+        assert_eq!(compactions(180, 310), [(180, 1), (240, 61), (300, 121)]);
     }
 }
