@@ -52,7 +52,9 @@ impl<K: Kv> Replica<K> {
             list.readmit(*id, member.clone());
         }
         let has_started = |id| self.members.contains_key(&id);
+        let is_promotion = matches!(change.action, MembershipAction::Promote(_));
         let list = MemberList::changed(self.list.as_ref(), index, change, has_started)?;
+        self.tally.promotions += u64::from(is_promotion);
         // Nobody would lower the alarms of a removed member.
         let alarms = self.cluster.alarms.len();
         self.cluster.alarms.retain(|alarm| !list.is_former(alarm.member));

@@ -14,6 +14,7 @@ pub(crate) mod metadata;
 mod recovery;
 mod restore;
 mod snapshots;
+mod tally;
 
 use std::collections::BTreeMap;
 
@@ -41,6 +42,7 @@ use self::metadata::{META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, ME
 pub use self::metadata::{member_list_of, members_of};
 pub use self::recovery::Replayed;
 pub use self::restore::{Importing, Restored, Restoring};
+pub use self::tally::Tally;
 
 /// The most watch outputs that are read from history before other jobs have their turn.
 const CATCH_UP_OUTPUTS_MAX: usize = 64;
@@ -122,6 +124,7 @@ pub struct Replica<K: Kv> {
     compacting: bool,
     /// Steps of the sweep that are not being made durable yet.
     sweep_steps: u32,
+    tally: Tally,
 }
 
 /// What a node needs to know about earlier boots.
@@ -181,6 +184,7 @@ impl<K: Kv> Replica<K> {
             awaiting_compaction: Vec::new(),
             compacting: true,
             sweep_steps: 0,
+            tally: Tally::default(),
         };
         replica.load()?;
         Ok(replica)
@@ -251,6 +255,16 @@ impl<K: Kv> Replica<K> {
     /// The number of watches that are behind.
     pub fn watches_behind(&self) -> usize {
         self.hub.behind()
+    }
+
+    /// Whether compacted history, or the keys of a large deletion, are still being removed.
+    pub fn is_compacting(&self) -> bool {
+        self.compacting
+    }
+
+    /// The counts of what was applied since the last call.
+    pub fn take_tally(&mut self) -> Tally {
+        std::mem::take(&mut self.tally)
     }
 
     /// Does one job.
@@ -513,8 +527,13 @@ impl<K: Kv> Replica<K> {
         revision_events: Option<&mut RevisionEvents>,
     ) -> Reply {
         if let Err(error) = self.check(caller, operation) {
+            self.tally.count(operation, None, 0);
             return Reply::Denied(error);
         }
+        let lease_keys = match operation {
+            Operation::LeaseRevoke { id } => expect_engine(self.store.lease_keys(*id)).len() as u64,
+            _ => 0,
+        };
         let collect = if revision_events.is_some() { Events::Collect } else { Events::Skip };
         let index = match self.config.flaws.apply_again_after_restart {
             true => index.0.max(self.store.applied_index() + 1),
@@ -527,6 +546,7 @@ impl<K: Kv> Replica<K> {
             after == before || after == before + 1,
             "expected revision {before} or the next one after entry {index}, found {after}"
         );
+        self.tally.count(operation, done.outcome.as_ref().ok(), lease_keys);
         match (operation, &done.outcome) {
             (Operation::LeaseRevoke { id }, Ok(_)) => applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {

@@ -291,6 +291,13 @@ impl Shard {
         }
     }
 
+    /// How many members get a heartbeat too late if its timer fires `delay` after its time. As in
+    /// etcd, a heartbeat is too late when the next one should have left already.
+    pub fn late_heartbeats(&self, delay: Duration) -> u64 {
+        let peers = self.raft.progress().filter(|_| delay > self.config.raft.heartbeat);
+        peers.map_or(0, |peers| peers.len() as u64)
+    }
+
     /// Handles a message of this group.
     pub fn receive(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Fx<'_, '_>) {
         let group = self.group;

@@ -271,6 +271,16 @@ impl Hub {
         let revision = history.revision();
         let WatchCreate { id, range, start_revision, no_put, no_delete, prev_kv } = create;
         self.remove((stream, id));
+        // As in etcd, where -1 is the compacted revision until the first compaction.
+        let compacted = if history.compacted() == 0 { -1 } else { history.compacted() };
+        if start_revision < compacted.min(0) {
+            out.push((stream, WatchOutput::Created { id, revision }));
+            out.push((
+                stream,
+                WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) },
+            ));
+            return;
+        }
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
         self.streams
             .entry(stream)

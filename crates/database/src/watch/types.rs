@@ -30,7 +30,8 @@ pub struct WatchCreate {
     pub id: WatchId,
     /// Never empty.
     pub range: KeyRange,
-    /// The first revision to report; 0 for the next one. May be in the future.
+    /// The first revision to report; 0 for the next one. May be in the future. A negative one
+    /// counts as compacted, except for -1 before the first compaction, which is like 0.
     pub start_revision: Revision,
     /// Report no puts.
     pub no_put: bool,
