@@ -135,7 +135,7 @@ pub trait Backend: Send + Sync + 'static {
         keys: bool,
     ) -> impl Future<Output = Result<Option<LeaseTimeToLive>, BackendError>> + Send;
 
-    /// Every lease, in no particular order.
+    /// Every lease; those that expire first come first, as far as this member knows.
     fn leases(&self) -> impl Future<Output = Result<Vec<LeaseId>, BackendError>> + Send;
 
     /// The members, by ascending id.
@@ -160,7 +160,7 @@ pub trait Backend: Send + Sync + 'static {
     /// This member's sizes and log positions.
     fn status(&self) -> impl Future<Output = Result<Status, BackendError>> + Send;
 
-    /// A hash of this member's whole store.
+    /// A hash of this member's keys, leases and users.
     fn hash(&self) -> impl Future<Output = Result<Read<u32>, BackendError>> + Send;
 
     /// A hash of all keys up to `revision`; 0 or less for the newest. Members with the same
@@ -272,12 +272,21 @@ pub trait Backend: Send + Sync + 'static {
         async { Err(AuthError::NotEnabled.into()) }
     }
 
-    /// Reads something, whoever asks, to see whether that works.
+    /// Reads something, whoever asks and whatever alarm is raised, to see whether that works.
     fn probe(&self, consistency: Consistency) -> impl Future<Output = Result<(), BackendError>> + Send {
         async move {
             let range = KeyRange::all();
             let request = RangeRequest { range, limit: 1, keys_only: true, ..RangeRequest::default() };
             self.range(request, consistency).await.map(drop)
+        }
+    }
+
+    /// The number of keys in this member's store, for its metrics. It needs no permission.
+    fn count_keys(&self) -> impl Future<Output = Result<i64, BackendError>> + Send {
+        async move {
+            let request =
+                RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
+            Ok(self.range(request, Consistency::Serializable).await?.response.count)
         }
     }
 
@@ -410,6 +419,12 @@ pub trait WatchControls: Send {
 
     /// Reports that an output with events was taken.
     fn taken(&mut self) {}
+
+    /// The same, with the number of its events.
+    fn taken_events(&mut self, events: usize) {
+        let _ = events;
+        self.taken();
+    }
 }
 
 /// A lease's times and keys.

@@ -3,26 +3,36 @@
 //!
 //! Each metric is a handle that any thread can change without a lock. The exposition is Prometheus'
 //! text format 0.0.4, which adds `_total` to the names of counters. A counter that etcd names
-//! without `_total` is a gauge here.
+//! without `_total` is a gauge here, and is exposed as a counter.
 
+mod applies;
+mod clients;
 mod exposition;
 mod process;
 mod rpc;
+mod snapshots;
 
-use std::sync::Mutex;
+use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, NoLabelSet};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
+use synod_database::Tally;
 use synod_transport::Counts;
 
+use applies::ApplyDurations;
 pub use exposition::CONTENT_TYPE;
 #[allow(deprecated, reason = "kept for users of the former name")]
 pub use rpc::Call;
 pub use rpc::{Rpc, RpcCounters, RpcMetrics};
+pub(crate) use snapshots::SnapshotMetrics;
 
 use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
 use crate::backend::{Identity, Position, Status};
@@ -32,7 +42,7 @@ use crate::health::Health;
 pub type FloatGauge = Gauge<f64, AtomicU64>;
 
 macro_rules! metrics {
-    ($($(#[doc = $doc:literal])* $field:ident: $kind:ty = $name:literal, $make:expr;)*) => {
+    ($($(#[doc = $doc:literal])* $field:ident: $kind:ty = $name:literal $(| $alias:literal)*, $make:expr;)*) => {
         /// Every metric of a member.
         pub struct Metrics {
             registry: Mutex<Registry>,
@@ -40,6 +50,9 @@ macro_rules! metrics {
             pub rpc: RpcMetrics,
             /// The health of the member's parts.
             pub health: Health,
+            pub(crate) apply_durations: Arc<ApplyDurations>,
+            pub(crate) snapshots_sent: SnapshotMetrics,
+            pub(crate) snapshots_received: SnapshotMetrics,
             $($(#[doc = $doc])* pub $field: $kind,)*
         }
 
@@ -48,13 +61,22 @@ macro_rules! metrics {
             pub fn new() -> Self {
                 let mut registry = Registry::default();
                 let rpc = RpcMetrics::register(&mut registry);
-                $(let $field: $kind = register(&mut registry, $name, concat!($($doc),*), $make);)*
-                Metrics { registry: Mutex::new(registry), rpc, health: Health::default(), $($field),* }
+                let apply_durations = collect(&mut registry, ApplyDurations::default());
+                let snapshots_sent = SnapshotMetrics::register(&mut registry, "send", "To");
+                let snapshots_received = SnapshotMetrics::register(&mut registry, "receive", "From");
+                $(
+                    let help = concat!($($doc),*);
+                    let $field: $kind = register(&mut registry, $name, help, $make);
+                    $(register(&mut registry, $alias, help, $field.clone());)*
+                )*
+                let (registry, health) = (Mutex::new(registry), Health::default());
+                Metrics { registry, rpc, health, apply_durations, snapshots_sent, snapshots_received, $($field),* }
             }
         }
     };
 }
 
+// Names after `|` are further names that etcd has, or had in 3.4, for the same number.
 metrics! {
     /// Whether a leader is known.
     has_leader: Gauge = "etcd_server_has_leader", Gauge::default();
@@ -74,6 +96,26 @@ metrics! {
     proposals_failed: Counter = "etcd_server_proposals_failed", Counter::default();
     /// Linearizable reads whose confirmation failed.
     read_indexes_failed: Counter = "etcd_server_read_indexes_failed", Counter::default();
+    /// Linearizable reads whose confirmation timed out.
+    slow_read_indexes: Counter = "etcd_server_slow_read_indexes", Counter::default();
+    /// Heartbeats that left more than one interval too late, for each member that got them.
+    late_heartbeats: Counter = "etcd_server_heartbeat_send_failures", Counter::default();
+    /// Learners that were promoted while this member was the leader.
+    promotions: Gauge = "etcd_server_learner_promote_successes", Gauge::default();
+    /// Promotions that were asked of this member and refused.
+    promotion_failures: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_server_learner_promote_failures", Family::default();
+    /// Whether this member is receiving a snapshot of the leader.
+    snapshot_applying: Gauge = "etcd_server_snapshot_apply_in_progress_total", Gauge::default();
+    /// Seconds that it took to receive and store a snapshot of the leader.
+    snapshot_save_seconds: Histogram = "etcd_snap_db_save_total_duration_seconds", Histogram::new(latencies(0.1, 10));
+    /// Seconds that it took to make a snapshot of the leader durable.
+    snapshot_sync_seconds: Histogram = "etcd_snap_db_fsync_duration_seconds", Histogram::new(latencies(0.001, 14));
+    /// The last result of each check of /livez and /readyz: 1 if it passed.
+    check_results: Family<[(&'static str, &'static str); 2], Gauge> = "etcd_server_healthcheck", Family::default();
+    /// Checks of /livez and /readyz, by result.
+    checks: Family<[(&'static str, &'static str); 3], Counter> = "etcd_server_healthchecks", Family::default();
+    /// The revision of users and roles.
+    auth_revision: Gauge = "etcd_debugging_auth_revision", Gauge::default();
     /// Applies that were slow.
     slow_applies: Counter = "etcd_server_slow_apply", Counter::default();
     /// The space quota in bytes.
@@ -97,27 +139,49 @@ metrics! {
     log_released: Counter = "synod_raft_log_released_entries", Counter::default();
     /// Bytes written to the log.
     wal_write_bytes: Gauge = "etcd_disk_wal_write_bytes_total", Gauge::default();
-    /// Seconds of each commit of the store.
-    backend_commit_seconds: Histogram = "etcd_disk_backend_commit_duration_seconds", Histogram::new(latencies(0.001, 14));
+    /// Seconds of each write to the log, without its fsync.
+    wal_write_seconds: Histogram = "etcd_disk_wal_write_duration_seconds", Histogram::new(latencies(0.001, 14));
+    /// Seconds of each defragmentation.
+    defrag_seconds: Histogram = "etcd_disk_backend_defrag_duration_seconds", Histogram::new(latencies(0.1, 13));
+    /// Whether a defragmentation is under way.
+    defragmenting: Gauge = "etcd_disk_defrag_inflight", Gauge::default();
+    /// Seconds of each snapshot for a client.
+    backup_seconds: Histogram = "etcd_disk_backend_snapshot_duration_seconds", Histogram::new(latencies(0.01, 17));
+    /// Seconds of each hash of the whole store.
+    hash_seconds: Histogram = "etcd_mvcc_hash_duration_seconds", Histogram::new(latencies(0.01, 15));
+    /// Seconds of each hash of the keys up to a revision.
+    hash_kv_seconds: Histogram = "etcd_mvcc_hash_rev_duration_seconds", Histogram::new(latencies(0.01, 15));
+    /// Seconds of each durable commit of the store, which also is the snapshot that shortens the log.
+    backend_commit_seconds: Histogram = "etcd_disk_backend_commit_duration_seconds" | "etcd_snap_fsync_duration_seconds" | "etcd_debugging_snap_save_total_duration_seconds", Histogram::new(latencies(0.001, 14));
     /// Seconds of each commit that is not durable yet.
     apply_seconds: Histogram = "synod_server_apply_duration_seconds", Histogram::new(latencies(0.0001, 16));
     /// Bytes the store takes on disk.
-    store_bytes: Gauge = "etcd_mvcc_db_total_size_in_bytes", Gauge::default();
+    store_bytes: Gauge = "etcd_mvcc_db_total_size_in_bytes" | "etcd_debugging_mvcc_db_total_size_in_bytes", Gauge::default();
     /// Bytes of those that hold live data.
     store_bytes_in_use: Gauge = "etcd_mvcc_db_total_size_in_use_in_bytes", Gauge::default();
-    /// Range requests seen by this member.
-    ranges: Counter = "etcd_mvcc_range", Counter::default();
-    /// Put requests seen by this member.
-    puts: Counter = "etcd_mvcc_put", Counter::default();
-    /// DeleteRange requests seen by this member.
-    deletes: Counter = "etcd_mvcc_delete", Counter::default();
-    /// Txn requests seen by this member.
-    txns: Counter = "etcd_mvcc_txn", Counter::default();
+    /// Ranges read in this member's store, also by transactions and their comparisons.
+    ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range", Counter::default();
+    /// Puts applied to this member's store, also in transactions.
+    puts: Counter = "etcd_mvcc_put" | "etcd_debugging_mvcc_put", Counter::default();
+    /// Deletions applied to this member's store, also in transactions and at the end of leases.
+    deletes: Counter = "etcd_mvcc_delete" | "etcd_debugging_mvcc_delete", Counter::default();
+    /// Uses of this member's store with more than one read or write.
+    txns: Counter = "etcd_mvcc_txn" | "etcd_debugging_mvcc_txn", Counter::default();
+    /// Bytes of the keys and values that were put.
+    put_bytes: Gauge = "etcd_debugging_mvcc_total_put_size_in_bytes", Gauge::default();
+    /// Versions of keys that compaction has removed.
+    compacted_versions: Counter = "etcd_debugging_mvcc_db_compaction_keys", Counter::default();
+    /// When the last compaction ended, in seconds since 1970; 0 if none has since the start.
+    compacted_at_seconds: Gauge = "etcd_debugging_mvcc_db_compaction_last", Gauge::default();
+    /// Milliseconds from each compaction until its history was removed.
+    compaction_millis: Histogram = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", Histogram::new(latencies(100.0, 14));
+    /// Milliseconds of each step of a compaction, during which no entry is applied.
+    compaction_step_millis: Histogram = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", Histogram::new(latencies(1.0, 13));
     /// Keys at the newest revision.
     keys: Gauge = "etcd_debugging_mvcc_keys_total", Gauge::default();
     /// The store's newest revision.
     revision: Gauge = "etcd_debugging_mvcc_current_revision", Gauge::default();
-    /// The store's compacted revision.
+    /// The store's compacted revision; -1 before the first compaction.
     compact_revision: Gauge = "etcd_debugging_mvcc_compact_revision", Gauge::default();
     /// Watch streams open.
     watch_streams: Gauge = "etcd_debugging_mvcc_watch_stream_total", Gauge::default();
@@ -127,6 +191,10 @@ metrics! {
     slow_watchers: Gauge = "etcd_debugging_mvcc_slow_watcher_total", Gauge::default();
     /// Events sent to watchers.
     events: Counter = "etcd_debugging_mvcc_events", Counter::default();
+    /// Events that wait for the connections of their watchers.
+    pending_events: Gauge = "etcd_debugging_mvcc_pending_events_total", Gauge::default();
+    /// The times to live of granted leases, in seconds.
+    lease_seconds: Histogram = "etcd_debugging_lease_ttl_total", Histogram::new(latencies(1.0, 24));
     /// Leases granted.
     leases_granted: Counter = "etcd_debugging_lease_granted", Counter::default();
     /// Leases revoked.
@@ -144,6 +212,10 @@ metrics! {
     /// Frames for other members that were dropped: a full queue, a link that is down, or lost with
     /// its connection.
     peer_sent_failures: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_sent_failures", Family::default();
+    /// Connections of other members that were closed because of an invalid frame.
+    peer_received_failures: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_received_failures", Family::default();
+    /// How often the link to another member went down.
+    disconnected_peers: Family<[(&'static str, String); 2], Counter> = "etcd_network_disconnected_peers", Family::default();
     /// Whether the link to another member is up.
     active_peers: Family<[(&'static str, String); 2], Gauge> = "etcd_network_active_peers", Family::default();
     /// Seconds that a ping to another member took: the last one at each look at the metrics.
@@ -163,10 +235,12 @@ metrics! {
     resident_bytes: Gauge = "process_resident_memory_bytes", Gauge::default();
     /// Virtual memory in bytes.
     virtual_bytes: Gauge = "process_virtual_memory_bytes", Gauge::default();
+    /// The limit of virtual memory in bytes.
+    virtual_bytes_max: FloatGauge = "process_virtual_memory_max_bytes", FloatGauge::default();
     /// File descriptors open.
-    open_files: Gauge = "process_open_fds", Gauge::default();
+    open_files: Gauge = "process_open_fds" | "os_fd_used", Gauge::default();
     /// File descriptors that may be open.
-    open_files_max: Gauge = "process_max_fds", Gauge::default();
+    open_files_max: Gauge = "process_max_fds" | "os_fd_limit", Gauge::default();
     /// Processor time used, in seconds.
     processor_seconds: FloatGauge = "process_cpu_seconds_total", FloatGauge::default();
     /// When the process began, in seconds since 1970.
@@ -201,6 +275,19 @@ impl Metrics {
         self.rpc.measure_time(&mut self.lock());
     }
 
+    /// Counts reads and writes of the store.
+    pub(crate) fn count_accesses(&self, tally: &Tally) {
+        let Tally { ranges, puts, deletes, txns, .. } = *tally;
+        let counts =
+            [(&self.ranges, ranges), (&self.puts, puts), (&self.deletes, deletes), (&self.txns, txns)];
+        for (counter, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
+            counter.inc_by(count);
+        }
+        if puts > 0 {
+            self.put_bytes.inc_by(signed(tally.put_bytes));
+        }
+    }
+
     /// Counts an event that the database node reports.
     pub fn note(&self, name: &str, value: u64) {
         match name {
@@ -223,6 +310,7 @@ impl Metrics {
             set(&self.peer_sent_bytes, "To", &peer, counts.bytes_sent);
             set(&self.peer_received_bytes, "From", &peer, counts.bytes_received);
             set(&self.peer_sent_failures, "To", &peer, lost);
+            set(&self.peer_received_failures, "From", &peer, counts.bad_frames);
             if let Some(round_trip) = counts.round_trip {
                 self.peer_round_trip_seconds
                     .get_or_create(&[("To", peer.clone())])
@@ -230,6 +318,8 @@ impl Metrics {
             }
             let link = [("Local", format!("{me:x}")), ("Remote", peer)];
             self.active_peers.get_or_create(&link).set(i64::from(counts.up));
+            let downs = counts.ups.saturating_sub(u64::from(counts.up));
+            self.disconnected_peers.get_or_create(&link).inner().fetch_max(downs, Ordering::Relaxed);
         }
     }
 
@@ -260,15 +350,37 @@ fn register<M: Metric + Clone>(registry: &mut Registry, name: &str, help: &str, 
     metric
 }
 
+/// Registers a collector, which writes its own series at each scrape.
+fn collect<C: Collector>(registry: &mut Registry, collector: C) -> Arc<C> {
+    let collector = Arc::new(collector);
+    registry.register_collector(Box::new(Arc::clone(&collector)));
+    collector
+}
+
+/// Writes a collector's family of counters; `name` is without `_total`.
+fn encode_counters<L: EncodeLabelSet>(
+    encoder: &mut DescriptorEncoder,
+    name: &str,
+    help: &str,
+    series: impl Iterator<Item = (L, u64)>,
+) -> fmt::Result {
+    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+    for (labels, count) in series {
+        family.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(&count, None)?;
+    }
+    Ok(())
+}
+
 fn round_trips() -> Histogram {
     Histogram::new(latencies(0.0001, 16))
 }
 
-/// Buckets that double, in seconds, as in etcd.
+/// Buckets that double, as in etcd.
 fn latencies(first: f64, count: u16) -> impl Iterator<Item = f64> {
     prometheus_client::metrics::histogram::exponential_buckets(first, 2.0, count)
 }
 
-fn signed(value: u64) -> i64 {
+/// A count as the value of a gauge.
+pub(crate) fn signed(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }

@@ -6,13 +6,18 @@
 //! that writes a key twice is refused by the store, after these checks.
 
 use prost::Message;
+use prost::encoding::encoded_len_varint;
 
 use super::errors::{self, ApiError};
-use super::limits::Limits;
+use super::limits::{LOGGED_BYTES_MAX, Limits};
 use crate::proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, compare, range_request,
     request_op::Request,
 };
+
+/// etcd counts the entry of its log, which has a header with the request's id, and a tag before the
+/// request and its length.
+const ETCD_ENVELOPE_BYTES: usize = 14;
 
 /// The key is not empty, and the sort options are known.
 pub fn range(request: &RangeRequest) -> Result<(), ApiError> {
@@ -51,7 +56,13 @@ pub fn txn(request: &TxnRequest, operations_max: usize) -> Result<(), ApiError> 
 
 /// The request fits into the log.
 pub fn size(request: &impl Message, limits: &Limits) -> Result<(), ApiError> {
-    if request.encoded_len() > limits.request_bytes_max { Err(errors::REQUEST_TOO_LARGE) } else { Ok(()) }
+    let bytes = request.encoded_len();
+    let entry_bytes = ETCD_ENVELOPE_BYTES + encoded_len_varint(bytes as u64) + bytes;
+    if entry_bytes > limits.request_bytes_max.min(LOGGED_BYTES_MAX) {
+        Err(errors::REQUEST_TOO_LARGE)
+    } else {
+        Ok(())
+    }
 }
 
 fn operation(op: &RequestOp, remaining: usize) -> Result<(), ApiError> {
@@ -75,4 +86,18 @@ fn comparison(compare: &Compare) -> Result<(), ApiError> {
 
 fn key(key: &[u8]) -> Result<(), ApiError> {
     if key.is_empty() { Err(errors::EMPTY_KEY) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_that_no_record_of_the_log_holds_is_too_large_whatever_the_limit() {
+        let limits = Limits { request_bytes_max: 60_000_000, ..Limits::default() };
+        let put =
+            |bytes| PutRequest { key: "k".into(), value: vec![0; bytes].into(), ..PutRequest::default() };
+        assert_eq!(size(&put(16_000_000), &limits), Ok(()));
+        assert_eq!(size(&put(16 << 20), &limits), Err(errors::REQUEST_TOO_LARGE));
+    }
 }

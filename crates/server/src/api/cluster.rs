@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::edge::Edge;
 use super::{convert, errors};
-use crate::backend::{Backend, Consistency, ListedMember, Member, MembershipAction};
+use crate::backend::{Backend, BackendError, Consistency, ListedMember, Member, MembershipAction};
 use crate::engine::peer_url;
 use crate::proto::etcdserverpb as pb;
 
@@ -67,7 +67,12 @@ impl<B: Backend> ClusterService<B> {
         &self,
         request: pb::MemberPromoteRequest,
     ) -> Result<pb::MemberPromoteResponse, Status> {
-        let members = self.change(MembershipAction::Promote(NodeId(request.id))).await?;
+        let changed = self.0.backend.change_members(MembershipAction::Promote(NodeId(request.id))).await;
+        if let Err(BackendError::Membership(refusal)) = &changed {
+            let reason = errors::membership_error(*refusal).text;
+            self.0.metrics.promotion_failures.get_or_create(&[("Reason", reason)]).inc();
+        }
+        let members = changed?.into_iter().map(member).collect();
         Ok(pb::MemberPromoteResponse { header: self.0.header(0), members })
     }
 

@@ -110,6 +110,7 @@ impl<B: Backend> ElectionService<B> {
         let prefix = queue::prefix(&request.name);
         let send = async |header, kv| {
             let message = pb::LeaderResponse { header, kv: Some(kv) }.encode_to_vec();
+            self.0.metrics.rpc.streams().observe_responses.add(1);
             observer.0.send(Ok(message.into())).await.map_err(|_| Status::cancelled("it has gone away"))
         };
         'leader: loop {

@@ -151,6 +151,10 @@ impl From<BackendError> for Status {
             BackendError::Unhealthy => UNHEALTHY,
             BackendError::Learner => LEARNER,
             BackendError::BadLeaderTransferee => BAD_LEADER_TRANSFEREE,
+            // etcd gives it no code.
+            BackendError::Membership(MembershipRefusal::TooFewStarted) => {
+                return Status::unknown(TOO_FEW_STARTED_MEMBERS.text);
+            }
             BackendError::Membership(refusal) => membership_error(refusal),
             BackendError::Outdated(_) => return Status::failed_precondition(format!("synod: {error}")),
             BackendError::Store(error) => return store_status(error),
@@ -163,7 +167,7 @@ impl From<BackendError> for Status {
     }
 }
 
-fn membership_error(refusal: MembershipRefusal) -> ApiError {
+pub(super) fn membership_error(refusal: MembershipRefusal) -> ApiError {
     match refusal {
         MembershipRefusal::UnknownMember => MEMBER_NOT_FOUND,
         MembershipRefusal::IdExists => MEMBER_EXISTS,

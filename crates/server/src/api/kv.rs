@@ -50,7 +50,6 @@ impl<B: Backend> KvService<B> {
     pub async fn put(&self, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
         check::put(&request)?;
         check::size(&request, &self.0.limits)?;
-        self.0.metrics.puts.inc();
         let applied = self.0.backend.propose(Operation::Put(convert::put_request(request))).await?;
         let Applied { revision, outcome: Outcome::Put(response) } = applied else { return Err(mismatch()) };
         Ok(convert::put_response(self.0.header(revision), response))
@@ -63,7 +62,6 @@ impl<B: Backend> KvService<B> {
     ) -> Result<pb::DeleteRangeResponse, Status> {
         check::delete(&request)?;
         check::size(&request, &self.0.limits)?;
-        self.0.metrics.deletes.inc();
         let applied = self.0.backend.propose(Operation::Delete(convert::delete_request(request))).await?;
         let Applied { revision, outcome: Outcome::Delete(response) } = applied else {
             return Err(mismatch());
@@ -74,7 +72,6 @@ impl<B: Backend> KvService<B> {
     /// Runs a transaction.
     pub async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
         check::txn(&request, self.0.limits.txn_operations_max)?;
-        self.0.metrics.txns.inc();
         if let Some(consistency) = convert::read_only(&request) {
             let read = self.0.backend.read_txn(convert::txn_request(request), consistency).await?;
             let (header, response) = self.0.read(read);
@@ -95,7 +92,6 @@ impl<B: Backend> KvService<B> {
         if !request.serializable && self.0.backend.position().is_learner {
             return Err(errors::LEARNER.status());
         }
-        self.0.metrics.ranges.inc();
         Ok(())
     }
 

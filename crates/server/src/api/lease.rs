@@ -3,6 +3,7 @@
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use synod_storage::mvcc::{LeaseId, Operation, Outcome, StoreError};
 use tonic::Status;
@@ -60,7 +61,10 @@ impl<B: Backend> LeaseService<B> {
         let id = request.id;
         // Taken before the renewal: at a later revision the lease may have ended again.
         let header = self.0.header_now();
+        let messages = self.0.metrics.rpc.streams();
+        messages.keep_alive_requests.add(1);
         let ttl = self.0.backend.lease_keep_alive(id).await?;
+        messages.keep_alive_responses.add(1);
         Ok(pb::LeaseKeepAliveResponse { header, id, ttl: ttl.unwrap_or(0) })
     }
 
@@ -111,8 +115,11 @@ impl<B: Backend> LeaseService<B> {
     }
 }
 
-/// A random positive id.
+/// A positive id: the time in milliseconds, and random bits below it. So the ids grow as etcd's do,
+/// and members that do not know the deadlines list leases in the order of their grants.
 fn choose_id() -> LeaseId {
-    let random = RandomState::new().build_hasher().finish();
-    i64::try_from(random >> 1).unwrap_or(i64::MAX).max(1)
+    const RANDOM_BITS: u32 = 21;
+    let millis = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let random = RandomState::new().build_hasher().finish() >> (u64::BITS - RANDOM_BITS);
+    (((millis << RANDOM_BITS) | random) as i64 & i64::MAX).max(1)
 }

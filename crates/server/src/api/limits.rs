@@ -10,11 +10,15 @@ use std::time::Duration;
 /// The longest lease, as in etcd.
 pub const LEASE_TTL_SECONDS_MAX: i64 = 9_000_000_000;
 
+/// The largest request that the log takes, whatever [`Limits::request_bytes_max`] says. A record, a
+/// segment and a frame between members have 16 MiB each, and need some of that for themselves.
+pub(super) const LOGGED_BYTES_MAX: usize = (16 << 20) - (64 << 10);
+
 /// Limits on clients.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// The largest request that is written to the log. A larger one gets InvalidArgument "request
-    /// is too large".
+    /// is too large", and so does one of about 16 MiB or more.
     pub request_bytes_max: usize,
     /// How much larger than `request_bytes_max` a message may be. Larger messages are not read.
     pub message_overhead_bytes_max: usize,
@@ -79,7 +83,7 @@ impl Default for Limits {
             lease_ttl_min: Duration::from_millis(1_500),
             connections_max: 16_384,
             streams_max: 4_096,
-            header_bytes_max: 16 * 1024,
+            header_bytes_max: 64 * 1024,
             partial_request_bytes_max: 64 * mebibyte,
             stream_window_bytes: mebibyte as u32,
             connection_window_bytes: 4 * mebibyte as u32,

@@ -8,6 +8,7 @@ use super::edge::Edge;
 use super::errors;
 use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use crate::backend::{Alarm, AlarmKind, Backend};
+use crate::metrics::signed;
 use crate::proto::etcdserverpb as pb;
 
 /// The Maintenance service.
@@ -86,6 +87,10 @@ impl<B: Backend> MaintenanceService<B> {
             pb::AlarmType::Corrupt => Some(AlarmKind::Corrupt),
         };
         let alarm = named.map(|kind| Alarm { member_id: request.member_id, kind });
+        if request.action() != AlarmAction::Get {
+            // An alarm can keep everybody from writing.
+            self.0.check_root().await?;
+        }
         let raised = self.0.backend.alarms();
         let alarms: Vec<Alarm> = match request.action() {
             AlarmAction::Get => {
@@ -95,8 +100,6 @@ impl<B: Backend> MaintenanceService<B> {
             AlarmAction::Deactivate => alarm.into_iter().filter(|alarm| raised.contains(alarm)).collect(),
         };
         if request.action() != AlarmAction::Get {
-            // An alarm can keep everybody from writing.
-            self.0.check_root().await?;
             for alarm in &alarms {
                 self.0.backend.set_alarm(*alarm, request.action() == AlarmAction::Activate).await?;
             }
@@ -163,8 +166,4 @@ fn alarm_type(kind: AlarmKind) -> pb::AlarmType {
         AlarmKind::NoSpace => pb::AlarmType::Nospace,
         AlarmKind::Corrupt => pb::AlarmType::Corrupt,
     }
-}
-
-fn signed(bytes: u64) -> i64 {
-    i64::try_from(bytes).unwrap_or(i64::MAX)
 }

@@ -232,7 +232,7 @@ impl Changes {
             match self.stream.outputs.recv().await {
                 None => return Err(errors::STOPPED.status()),
                 Some(WatchOutput::Events { revision, events, .. }) => {
-                    self.stream.controls.taken();
+                    self.stream.controls.taken_events(events.len());
                     self.revision = revision;
                     self.events.extend(events.iter().cloned());
                 }

@@ -56,6 +56,8 @@ pub struct Session<B: Backend> {
     creations: VecDeque<Creation>,
     /// Responses that the connection has not taken.
     answers: VecDeque<Answer>,
+    /// Responses that were taken, and are not in the metrics yet.
+    uncounted_answers: u64,
     has_stopped: bool,
     /// Why the client may watch nothing.
     refusal: Option<String>,
@@ -124,6 +126,7 @@ impl<B: Backend> Session<B> {
             next_id: 0,
             creations: VecDeque::new(),
             answers: VecDeque::new(),
+            uncounted_answers: 0,
             has_stopped: false,
             refusal: None,
             edge,
@@ -149,7 +152,12 @@ impl<B: Backend> Session<B> {
 
     /// Removes the next response.
     pub fn take_answer(&mut self) -> Option<Answer> {
-        self.answers.pop_front()
+        let answer = self.answers.pop_front();
+        self.uncounted_answers += u64::from(answer.is_some());
+        if self.answers.is_empty() && self.uncounted_answers > 0 {
+            self.edge.metrics.rpc.streams().watch_responses.add(std::mem::take(&mut self.uncounted_answers));
+        }
+        answer
     }
 
     fn ask(&mut self, control: WatchControl) {
@@ -158,6 +166,7 @@ impl<B: Backend> Session<B> {
 
     /// Handles a request.
     pub fn request(&mut self, request: pb::WatchRequest) {
+        self.edge.metrics.rpc.streams().watch_requests.add(1);
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => self.create(request),
             Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id),
@@ -194,8 +203,7 @@ impl<B: Backend> Session<B> {
                     no_put: request.filters().any(|filter| filter == FilterType::Noput),
                     no_delete: request.filters().any(|filter| filter == FilterType::Nodelete),
                     prev_kv: request.prev_kv,
-                    // etcd takes a negative revision for "from now".
-                    start_revision: request.start_revision.max(0),
+                    start_revision: request.start_revision,
                     range: watch_range(request.key, request.range_end),
                 }));
             }
@@ -300,7 +308,7 @@ impl<B: Backend> Session<B> {
     }
 
     fn events(&mut self, watch: WatchId, revision: Revision, events: &Arc<[Event]>, encoded: &mut Encoded) {
-        self.controls.taken();
+        self.controls.taken_events(events.len());
         let Some(watch) = self.watches.get_mut(&watch) else { return };
         watch.is_idle = false;
         let (id, prev_kv, fragment) = (watch.id, watch.prev_kv, watch.fragment);

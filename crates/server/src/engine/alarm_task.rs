@@ -14,11 +14,11 @@
 //! consensus.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use synod_database::{Alarm, AlarmKind, ClusterState, Command, Comparison, Level, MemberChange};
 use synod_machine::NodeId;
+use synod_storage::mvcc::Revision;
 use tokio::time::{Instant, sleep_until};
 
 use super::background;
@@ -40,6 +40,13 @@ const CHECK_SPACE_EVERY: Duration = Duration::from_secs(1);
 /// alarm would come and go.
 const ROOM_PERCENT: u64 = 90;
 
+/// A measurement of the store.
+#[derive(Clone, Copy)]
+struct StoreSize {
+    size_bytes: u64,
+    compacted: Revision,
+}
+
 /// The member's task; runs until it stops.
 pub async fn run(backend: MemberBackend) {
     let me = NodeId(backend.config.member_id);
@@ -48,6 +55,10 @@ pub async fn run(backend: MemberBackend) {
     let mut wanted = alarms.comparison_wanted.subscribe();
     let mut failure = backend.shared.failure();
     let mut last_state: Arc<ClusterState> = Arc::default();
+    // The store when NOSPACE was raised. `None` if that was before the start, after which the quota
+    // may be a larger one.
+    let mut full_store = None;
+    let mut had_no_space = alarms.state().alarms.contains(&Alarm { member: me, kind: AlarmKind::NoSpace });
     let (mut hashed, mut hashing_time, mut compared_at) = (None, Duration::ZERO, Instant::now());
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
@@ -59,15 +70,20 @@ pub async fn run(backend: MemberBackend) {
         let own = |kind| Alarm { member: me, kind };
         let is_raised = |kind| state.alarms.contains(&own(kind));
         if is_raised(AlarmKind::Corrupt) && !last_state.alarms.contains(&own(AlarmKind::Corrupt)) {
-            backend.shared.clients.end_watches();
+            backend.send_watchers_away();
         }
         if is_raised(AlarmKind::Corrupt) && backend.leads() {
             backend.hand_over_to_any().await;
         }
-        if !is_raised(AlarmKind::NoSpace) && backend.is_full() {
-            backend.raise_no_space();
+        let has_no_space = is_raised(AlarmKind::NoSpace);
+        if !std::mem::replace(&mut had_no_space, has_no_space) && has_no_space {
+            full_store = Some(backend.measure_store().await);
         }
-        if is_raised(AlarmKind::NoSpace) && backend.has_room().await {
+        if !has_no_space && backend.lacks_space(0) {
+            // No client waits for the refusal.
+            let _ = backend.claim_space(0).await;
+        }
+        if has_no_space && backend.has_room(full_store).await {
             backend.change(MemberChange::Lower(own(AlarmKind::NoSpace))).await;
         }
         if let Some(comparison) = &state.comparison
@@ -128,40 +144,51 @@ impl MemberBackend {
         self.shared.alarms.compare_every.send_replace(Some(every));
     }
 
-    /// Whether the store had reached its quota when its size was measured last.
-    pub(super) fn is_full(&self) -> bool {
-        self.config.quota_bytes > 0 && self.shared.size_bytes() >= self.config.quota_bytes
+    /// Whether the store would reach its quota if it grew by `cost_bytes`.
+    pub(super) fn lacks_space(&self, cost_bytes: u64) -> bool {
+        self.config.quota_bytes > 0 && self.shared.size_bytes() + cost_bytes >= self.config.quota_bytes
     }
 
-    /// Raises this member's NOSPACE alarm, if its store is still full when measured again.
-    pub(super) fn raise_no_space(&self) {
-        if self.shared.is_raising_alarm.swap(true, Ordering::AcqRel) {
-            return;
+    /// Measures the store again for a change that seems not to fit.
+    ///
+    /// # Errors
+    /// If it does not fit. This member's NOSPACE alarm is raised first, as in etcd.
+    pub(super) async fn claim_space(&self, cost_bytes: u64) -> Result<(), BackendError> {
+        self.measure_store().await;
+        if !self.lacks_space(cost_bytes) {
+            return Ok(());
         }
-        let backend = self.clone();
-        tokio::spawn(async move {
-            backend.measure_size().await;
-            let member = NodeId(backend.config.member_id);
-            // Nobody would lower the alarm of a removed member.
-            let is_former =
-                backend.shared.members.state().list.as_ref().is_some_and(|list| list.is_former(member));
-            if backend.is_full() && !is_former {
-                backend.change(MemberChange::Raise(Alarm { member, kind: AlarmKind::NoSpace })).await;
-            }
-            backend.shared.is_raising_alarm.store(false, Ordering::Release);
-        });
+        let member = NodeId(self.config.member_id);
+        // Nobody would lower the alarm of a removed member.
+        if !self.shared.members.state().list.as_ref().is_some_and(|list| list.is_former(member)) {
+            self.change(MemberChange::Raise(Alarm { member, kind: AlarmKind::NoSpace })).await;
+        }
+        Err(BackendError::NoSpace)
     }
 
-    /// Whether a store that was full has room again.
-    async fn has_room(&self) -> bool {
-        self.measure_size().await;
+    /// Whether a store that was full has room again. One large request raises the alarm far below
+    /// the quota, so the store must also have been compacted since, or have shrunk.
+    async fn has_room(&self, full: Option<StoreSize>) -> bool {
+        let now = self.measure_store().await;
+        let is_well_below = |bytes: u64| now.size_bytes < bytes / 100 * ROOM_PERCENT;
         let quota = self.config.quota_bytes;
-        quota == 0 || self.shared.size_bytes() < quota / 100 * ROOM_PERCENT
+        let has_changed = |full: StoreSize| now.compacted != full.compacted || is_well_below(full.size_bytes);
+        (quota == 0 || is_well_below(quota)) && full.is_none_or(has_changed)
     }
 
-    /// The engine measures its size when it writes, and the store may have shrunk since.
-    async fn measure_size(&self) {
+    /// Changes take more room in memory than on disk, so they are written first.
+    async fn measure_store(&self) -> StoreSize {
+        let compacted = self.shared.compacted();
         let _ = self.command(Command::Persist).await;
+        StoreSize { size_bytes: self.shared.size_bytes(), compacted }
+    }
+
+    /// Ends the watch streams of a corrupt member, whose events may be wrong, so that their clients
+    /// go to the others. A member that is alone keeps them, as in etcd: it applies no changes.
+    pub(super) fn send_watchers_away(&self) {
+        if self.others().next().is_some() {
+            self.shared.clients.end_watches();
+        }
     }
 
     /// Proposes a change of the cluster's state. If it fails, the task will try again.

@@ -1,22 +1,23 @@
 //! Applies committed entries to the node's replicas, in order.
 
+mod meter;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_database::watch::WatchOutput;
-use synod_database::{Done, GroupId, Job, Replicas, Reply, raft};
+use synod_database::{Done, GroupId, Job, Replicas, raft};
 use synod_machine::{Mono, Output, Worker as _};
 
+use self::meter::Meter;
 use super::clients::ClientResponse;
 use super::combiner::QueueWorker;
 use super::core::CoreInput;
 use super::shared::{Engine, Shared};
+use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.
 const BATCH_ENTRIES_MAX: usize = 4_096;
-/// A slower apply is counted as slow, as in etcd.
-const SLOW_APPLY: Duration = Duration::from_millis(100);
 /// So few entries are applied more quickly than a thread wakes up.
 const QUICK_ENTRIES_MAX: usize = 4;
 const QUICK_BYTES_MAX: usize = 64 << 10;
@@ -29,6 +30,7 @@ pub struct Applier {
     replicas: Replicas<Engine>,
     shared: Arc<Shared>,
     out: Output<synod_database::Node>,
+    meter: Meter,
     began: Instant,
     /// The replicas have work for when no jobs wait.
     has_idle_work: bool,
@@ -60,6 +62,7 @@ impl Applier {
     pub fn new(replicas: Replicas<Engine>, shared: Arc<Shared>) -> Applier {
         Applier {
             replicas,
+            meter: Meter::new(Arc::clone(&shared.metrics)),
             shared,
             out: Output::default(),
             began: Instant::now(),
@@ -93,9 +96,10 @@ impl QueueWorker for Applier {
             let job = merge(job, jobs);
             let changes = matches!(job, Job::Apply { .. } | Job::Snapshot { .. });
             let before = Instant::now();
+            self.meter.begin(&job, before);
             self.shared.auth.expect(&job);
             self.replicas.work(self.now(), job, &mut self.out);
-            if changes && let Some(replica) = self.replicas.get(GroupId::default()) {
+            if changes && let Some(replica) = self.replicas.get_mut(GroupId::default()) {
                 let (shown, revision) = (self.shared.revision(), replica.revision());
                 assert!(revision >= shown, "expected a store at revision {shown} or later, found {revision}");
                 self.shared.publish(revision, replica.compacted());
@@ -106,7 +110,12 @@ impl QueueWorker for Applier {
                     self.shared.clients.end_watches();
                 }
                 self.shared.members.publish(replica);
-                count_apply(before.elapsed(), &self.shared);
+                let (tally, took) = (replica.take_tally(), before.elapsed());
+                self.meter.applied(&tally, took);
+                self.out.done.iter().for_each(|done| self.meter.done(done, took));
+                if tally.promotions > 0 && self.shared.raft_status().role == raft::Role::Leader {
+                    self.shared.metrics.promotions.inc_by(signed(tally.promotions));
+                }
             }
             deliver(&mut self.out, &self.shared);
             self.shared.apply.progress().step();
@@ -122,9 +131,13 @@ impl QueueWorker for Applier {
     }
 
     fn run_timers(&mut self) {
+        let step_began = (self.meter.is_compacting() && self.has_idle_work).then(Instant::now);
         self.has_idle_work = self.replicas.idle(self.now(), &mut self.out);
-        deliver(&mut self.out, &self.shared);
         let Some(replica) = self.replicas.get(GroupId::default()) else { return };
+        if self.meter.is_compacting() {
+            self.meter.compacted(step_began.map(|began| began.elapsed()), !replica.is_compacting());
+        }
+        deliver(&mut self.out, &self.shared);
         let behind = i64::try_from(replica.watches_behind()).unwrap_or(i64::MAX);
         self.shared.metrics.slow_watchers.set(behind);
         let is_persisting = replica.is_persisting();
@@ -156,24 +169,13 @@ fn merge(job: Job, jobs: &mut VecDeque<Job>) -> Job {
     Job::Apply { group, boot, entries }
 }
 
-fn count_apply(took: Duration, shared: &Shared) {
-    shared.metrics.apply_seconds.observe(took.as_secs_f64());
-    if took > SLOW_APPLY {
-        shared.metrics.slow_applies.inc();
-    }
-}
-
 fn deliver(out: &mut Output<synod_database::Node>, shared: &Shared) {
-    for (_, reply) in &out.replies {
-        if let Reply::Watch(WatchOutput::Events { events, .. }) = reply {
-            shared.metrics.events.inc_by(events.len() as u64);
-        }
+    let events = shared.watch_backlogs.add(&out.replies);
+    if events > 0 {
+        shared.metrics.events.inc_by(events);
     }
     for done in &mut out.done {
         let Done::Applied { applied, .. } = done else { continue };
-        let granted = applied.leases.iter().filter(|(_, ttl)| ttl.is_some()).count();
-        shared.metrics.leases_granted.inc_by(granted as u64);
-        shared.metrics.leases_revoked.inc_by((applied.leases.len() - granted) as u64);
         if !applied.logins.is_empty() {
             shared.auth.learn(applied, shared.freshness.entries_since());
         }

@@ -3,15 +3,19 @@
 //! Changes go to the core. Reads wait for the core only if they must be linearizable, and are done
 //! by the caller, on the view of the store that was published last.
 
+mod hashes;
+mod leases;
+
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::{AuthChange, AuthState, Caller};
-use synod_database::{Command, LeaseTime, MemberChange, MembershipAction, Query, Refusal, Reply};
+use synod_database::{Command, LeaseTime, MemberChange, MembershipAction, Query, Refusal, Reply, Tally};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{
-    KeyRange, LeaseId, Operation, RangeRequest, RangeResponse, RequestOp, Revision, StoreError, TxnRequest,
-    TxnResponse,
+    KeyRange, LeaseId, Operation, PutRequest, RangeRequest, RangeResponse, RequestOp, Revision, StoreError,
+    TxnRequest, TxnResponse,
 };
 use synod_transport::Transport;
 use tokio::sync::{mpsc, oneshot};
@@ -29,7 +33,16 @@ use crate::backend::{
     Alarm, AlarmKind, Applied, Backend, BackendError, Consistency, Credentials, Frozen, HashKv, Identity,
     KEYS_AT_ONCE_MAX, LeaseTimeToLive, Member, Need, Position, Read, SnapshotFormat, Status, WatchStream,
 };
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, signed};
+
+pub(super) use hashes::AnsweredHashes;
+
+/// The bytes that the quota charges for a put beside its key and value, as in etcd.
+const PUT_COST_BYTES: u64 = 256;
+/// The same for a lease.
+const LEASE_COST_BYTES: u64 = 64;
+/// How often a member that is asked to add another checks whether its links have come up.
+const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
 /// A handle to a running member.
 #[derive(Clone)]
@@ -117,6 +130,9 @@ impl MemberBackend {
             }
             Some(ClientResponse::Reply(Reply::Refused(refusal))) => {
                 self.shared.metrics.read_indexes_failed.inc();
+                if matches!(refusal, Refusal::TimedOut { .. }) {
+                    self.shared.metrics.slow_read_indexes.inc();
+                }
                 Err(refused(refusal))
             }
             Some(ClientResponse::Reply(_)) => Err(unexpected_reply()),
@@ -147,6 +163,25 @@ impl MemberBackend {
             Command::Propose(operation)
         } else {
             Command::ProposeFor(self.caller.clone(), operation)
+        }
+    }
+
+    /// Fails unless this member has links to a majority of the voters. Links that are just being
+    /// made get one election timeout.
+    async fn check_majority(&self) -> Result<(), BackendError> {
+        let deadline = Instant::now() + self.config.election;
+        loop {
+            let links = self.transport.upgrade().ok_or(BackendError::Stopped)?.counts().peers;
+            let members = self.shared.members.state().all(&self.config);
+            let voters = members.iter().filter(|member| !member.is_learner).map(|member| member.id);
+            let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
+            if voters.clone().filter(is_up).count() > voters.count() / 2 {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(BackendError::Unhealthy);
+            }
+            tokio::time::sleep(CHECK_LINKS_EVERY).await;
         }
     }
 
@@ -188,15 +223,11 @@ impl Backend for MemberBackend {
     }
 
     async fn propose(&self, operation: Operation) -> Result<Applied, BackendError> {
-        let grows = match &operation {
-            Operation::Put(_) | Operation::LeaseGrant { .. } => true,
-            Operation::Txn(txn) => has_put(txn),
-            _ => false,
-        };
-        self.shared.alarms.check_change(grows)?;
-        if grows && self.is_full() {
-            self.raise_no_space();
-            return Err(BackendError::NoSpace);
+        let cost = cost_bytes(&operation);
+        self.shared.alarms.check_change(cost > 0)?;
+        if cost > 0 && self.lacks_space(cost) {
+            // Boxed, so that the rare case does not enlarge the future of every put.
+            Box::pin(self.claim_space(cost)).await?;
         }
         let metrics = &self.shared.metrics;
         let _pending = PendingProposal::new(metrics);
@@ -218,6 +249,7 @@ impl Backend for MemberBackend {
         self.shared.alarms.check_read()?;
         let view = self.view(consistency).await?;
         self.permit(&view, |rights| rights.read(&request.range))?;
+        self.shared.metrics.ranges.inc();
         read_view(view, is_slow_range(&request), move |view| view.range(&request)).await
     }
 
@@ -233,6 +265,7 @@ impl Backend for MemberBackend {
         self.shared.alarms.check_read()?;
         let view = self.view(consistency).await?;
         self.permit(&view, |rights| rights.read(range))?;
+        self.shared.metrics.ranges.inc();
         Ok(Box::new(view))
     }
 
@@ -245,7 +278,13 @@ impl Backend for MemberBackend {
         let view = self.view(consistency).await?;
         // It attaches nothing to leases.
         self.permit(&view, |rights| rights.txn(&request, &|_| Vec::new()))?;
-        read_view(view, is_slow_txn(&request), move |view| view.txn(&request)).await
+        let is_slow = is_slow_txn(&request);
+        let read = move |view: &StoreView| {
+            view.txn(&request).map(|response| (Tally::of_read(&request, &response), response))
+        };
+        let Read { revision, response: (tally, response) } = read_view(view, is_slow, read).await?;
+        self.shared.metrics.count_accesses(&tally);
+        Ok(Read { revision, response })
     }
 
     async fn compaction_finished(&self, revision: Revision) -> Result<(), BackendError> {
@@ -255,7 +294,7 @@ impl Backend for MemberBackend {
     fn watch_stream(&self) -> WatchStream {
         let stream = watches::open(&self.shared);
         if self.shared.alarms.check_read().is_err() {
-            self.shared.clients.end_watches();
+            self.send_watchers_away();
         }
         stream
     }
@@ -291,8 +330,7 @@ impl Backend for MemberBackend {
 
     async fn leases(&self) -> Result<Vec<LeaseId>, BackendError> {
         self.shared.alarms.check_read()?;
-        let leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
-        Ok(leases.into_iter().map(|(id, _)| id).collect())
+        self.list_leases().await
     }
 
     async fn members(&self, consistency: Consistency) -> Result<Vec<Member>, BackendError> {
@@ -301,6 +339,9 @@ impl Backend for MemberBackend {
     }
 
     async fn change_members(&self, action: MembershipAction) -> Result<Vec<Member>, BackendError> {
+        if matches!(action, MembershipAction::Add(..)) {
+            self.check_majority().await?;
+        }
         self.change_list(action).await
     }
 
@@ -316,18 +357,32 @@ impl Backend for MemberBackend {
     }
 
     async fn hash(&self) -> Result<Read<u32>, BackendError> {
-        self.read(Consistency::Serializable, true, |view| view.hash().map(fold)).await
+        let began = Instant::now();
+        let hash = self.read(Consistency::Serializable, true, |view| hashes::of_data(view).map(fold)).await?;
+        self.shared.metrics.hash_seconds.observe(began.elapsed().as_secs_f64());
+        Ok(hash)
     }
 
     async fn hash_kv(&self, revision: Revision) -> Result<HashKv, BackendError> {
+        if revision == self.shared.compacted()
+            && let Some(hash) = self.shared.hashes.before_compaction(revision)
+        {
+            return Ok(HashKv { revision: self.shared.revision(), ..hash });
+        }
+        let began = Instant::now();
         let read = self.read(Consistency::Serializable, true, move |view| view.hash_kv(revision)).await?;
+        self.shared.metrics.hash_kv_seconds.observe(began.elapsed().as_secs_f64());
         let found = read.response;
-        Ok(HashKv {
+        let hash = HashKv {
             hash: fold(found.hash),
             revision: read.revision,
             hash_revision: found.revision,
             compacted: found.compacted,
-        })
+        };
+        if revision > 0 {
+            self.shared.hashes.add(hash);
+        }
+        Ok(hash)
     }
 
     fn copy(&self) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
@@ -344,12 +399,18 @@ impl Backend for MemberBackend {
         let view = self.shared.view()?;
         let (pieces, receiver) = mpsc::channel(1);
         let directory = self.config.data_dir.join("member");
+        let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
         background::spawn("synod-copy", move || {
-            let write = |piece| pieces.blocking_send(Ok(piece)).is_ok();
+            let write = |piece| {
+                let is_taken = pieces.blocking_send(Ok(piece)).is_ok();
+                metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
+                is_taken
+            };
             let copied = match format {
                 SnapshotFormat::Synod => backup::copy(&view, write).map_err(BackendError::from),
                 SnapshotFormat::Etcd => export(&view, directory, write).map_err(BackendError::from),
             };
+            metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
             if let Err(error) = copied {
                 // The receiver may be gone.
                 let _ = pieces.blocking_send(Err(error));
@@ -363,9 +424,13 @@ impl Backend for MemberBackend {
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| BackendError::Stopped)?;
-        let views = self.shared.views.clone();
+        let (views, metrics) = (self.shared.views.clone(), Arc::clone(&self.shared.metrics));
         let result = background::run("synod-defrag", move || {
+            let began = Instant::now();
+            metrics.defragmenting.set(1);
             let result = views.defragment();
+            metrics.defragmenting.set(0);
+            metrics.defrag_seconds.observe(began.elapsed().as_secs_f64());
             drop(permit);
             result
         });
@@ -375,7 +440,10 @@ impl Backend for MemberBackend {
     }
 
     fn measure(&self, metrics: &Metrics) {
-        metrics.compact_revision.set(self.shared.compacted());
+        let compacted = self.shared.compacted();
+        metrics.compact_revision.set(if compacted == 0 { -1 } else { compacted });
+        metrics.auth_revision.set(signed(self.shared.auth.state().version().revision));
+        metrics.pending_events.set(signed(self.shared.watch_backlogs.total()));
         if let Some(transport) = self.transport.upgrade() {
             metrics.observe_peers(self.config.member_id, &transport.counts());
         }
@@ -457,10 +525,16 @@ impl Backend for MemberBackend {
     }
 
     async fn probe(&self, consistency: Consistency) -> Result<(), BackendError> {
-        self.shared.alarms.check_read()?;
+        self.shared.metrics.ranges.inc();
         let request =
             RangeRequest { range: KeyRange::all(), limit: 1, keys_only: true, ..Default::default() };
         self.read(consistency, false, move |view| view.range(&request)).await.map(drop)
+    }
+
+    async fn count_keys(&self) -> Result<i64, BackendError> {
+        let request = RangeRequest { range: KeyRange::all(), count_only: true, ..Default::default() };
+        let read = self.read(Consistency::Serializable, false, move |view| view.range(&request)).await?;
+        Ok(read.response.count)
     }
 }
 
@@ -492,7 +566,7 @@ fn fold(hash: u64) -> u32 {
 
 /// Whether it may visit many keys, however few it returns.
 fn is_slow_range(request: &RangeRequest) -> bool {
-    // Sorting, filtering and old revisions need a visit to every key in the range, even to count.
+    // Sorting and filtering visit every key in the range, and a count at an old revision may.
     let visits_all = !request.is_pageable() || request.revision > 0;
     let is_short = request.count_only || (1..=KEYS_AT_ONCE_MAX).contains(&request.limit);
     !request.range.is_single() && (visits_all || !is_short)
@@ -506,12 +580,28 @@ fn is_slow_txn(txn: &TxnRequest) -> bool {
     })
 }
 
-fn has_put(txn: &TxnRequest) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match op {
-        RequestOp::Put(_) => true,
-        RequestOp::Txn(txn) => has_put(txn),
-        RequestOp::Range(_) | RequestOp::Delete(_) => false,
-    })
+/// The bytes that the quota charges for an operation; 0 if it cannot make the store grow.
+fn cost_bytes(operation: &Operation) -> u64 {
+    match operation {
+        Operation::Put(put) => put_cost_bytes(put),
+        Operation::Txn(txn) => txn_cost_bytes(txn),
+        Operation::LeaseGrant { .. } => LEASE_COST_BYTES,
+        _ => 0,
+    }
+}
+
+fn put_cost_bytes(put: &PutRequest) -> u64 {
+    PUT_COST_BYTES + (put.key.len() + put.value.len()) as u64
+}
+
+/// The cost of the more expensive branch.
+fn txn_cost_bytes(txn: &TxnRequest) -> u64 {
+    let cost = |op: &RequestOp| match op {
+        RequestOp::Put(put) => put_cost_bytes(put),
+        RequestOp::Txn(txn) => txn_cost_bytes(txn),
+        RequestOp::Range(_) | RequestOp::Delete(_) => 0,
+    };
+    u64::max(txn.success.iter().map(cost).sum(), txn.failure.iter().map(cost).sum())
 }
 
 pub(super) fn refused(refusal: Refusal) -> BackendError {

@@ -23,7 +23,9 @@ use super::disk::Disk;
 use super::freshness::Freshness;
 use super::lives::LivesFile;
 use super::members::Members;
+use super::requests::AnsweredHashes;
 use super::timed_kv::TimedKv;
+use super::watches::Backlogs;
 use crate::metrics::Metrics;
 
 /// The storage engine of the replicas.
@@ -57,8 +59,8 @@ pub struct Shared {
     pub members: Members,
     pub lives: LivesFile,
     pub freshness: Freshness,
-    /// A task is raising this member's NOSPACE alarm.
-    pub is_raising_alarm: AtomicBool,
+    pub watch_backlogs: Backlogs,
+    pub hashes: AnsweredHashes,
     /// A permit for each snapshot that is being sent: it keeps what its view shows.
     pub snapshots: Arc<Semaphore>,
     /// One permit.
@@ -117,7 +119,8 @@ impl Shared {
             members,
             lives,
             freshness,
-            is_raising_alarm: AtomicBool::new(false),
+            watch_backlogs: Backlogs::default(),
+            hashes: AnsweredHashes::default(),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             defragmentation: Arc::new(Semaphore::new(1)),
             published: AtomicU64::new(0),

@@ -5,10 +5,12 @@
 //! client costs a bounded amount. The connection's task wakes once for all outputs that come
 //! together.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use synod_database::Command;
-use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl};
+use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl, WatchOutput};
+use synod_database::{Command, Reply};
 use synod_machine::RequestId;
 use tokio::sync::mpsc;
 
@@ -24,12 +26,45 @@ pub fn open(shared: &Arc<Shared>) -> WatchStream {
     let (sender, outputs) = mpsc::unbounded_channel();
     let stream = shared.next_watch_stream();
     shared.clients.register([(stream, Waiter::Watches(sender))]);
-    WatchStream { controls: Box::new(Controls { shared: Arc::clone(shared), stream, taken: 0 }), outputs }
+    let backlog = Arc::clone(shared.watch_backlogs.lock().entry(stream).or_default());
+    let controls = Controls { shared: Arc::clone(shared), stream, backlog, taken: 0 };
+    WatchStream { controls: Box::new(controls), outputs }
+}
+
+/// For each open stream, the number of events that its connection has not taken.
+#[derive(Default)]
+pub struct Backlogs(Mutex<BTreeMap<RequestId, Arc<AtomicU64>>>);
+
+impl Backlogs {
+    /// Adds the events among replies that are about to be delivered, and returns their number.
+    pub fn add(&self, replies: &[(RequestId, Reply)]) -> u64 {
+        let (mut streams, mut total) = (None, 0);
+        for (stream, reply) in replies {
+            if let Reply::Watch(WatchOutput::Events { events, .. }) = reply
+                && let Some(backlog) = streams.get_or_insert_with(|| self.lock()).get(stream)
+            {
+                backlog.fetch_add(events.len() as u64, Ordering::Relaxed);
+                total += events.len() as u64;
+            }
+        }
+        total
+    }
+
+    /// The events of all streams.
+    pub fn total(&self) -> u64 {
+        self.lock().values().map(|backlog| backlog.load(Ordering::Relaxed)).sum()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RequestId, Arc<AtomicU64>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 struct Controls {
     shared: Arc<Shared>,
     stream: RequestId,
+    /// This stream's entry in [`Backlogs`].
+    backlog: Arc<AtomicU64>,
     /// Outputs that were taken since the replica was told.
     taken: u32,
 }
@@ -45,6 +80,11 @@ impl WatchControls for Controls {
         self.send(Command::Watch { stream: self.stream, control })
     }
 
+    fn taken_events(&mut self, events: usize) {
+        self.backlog.fetch_sub(events as u64, Ordering::Relaxed);
+        self.taken();
+    }
+
     fn taken(&mut self) {
         self.taken += 1;
         if self.taken >= TAKEN_STEP {
@@ -58,5 +98,6 @@ impl Drop for Controls {
     fn drop(&mut self) {
         self.send(Command::WatchClosed { stream: self.stream });
         self.shared.clients.remove(self.stream);
+        self.shared.watch_backlogs.lock().remove(&self.stream);
     }
 }

@@ -3,7 +3,8 @@
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
-//! ([`crate::health`]), and then read nothing: the disk may hang.
+//! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails `/health`
+//! and `/readyz`, but not `/livez`: a restart does not mend it.
 
 use std::time::Duration;
 
@@ -14,8 +15,7 @@ use tonic::Status;
 
 use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Edge, VERSION, errors};
 use crate::backend::{AlarmKind, Backend, Consistency};
-use crate::metrics::CONTENT_TYPE;
-use synod_storage::mvcc::{KeyRange, RangeRequest};
+use crate::metrics::{CONTENT_TYPE, Metrics};
 
 const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
@@ -28,6 +28,7 @@ enum Check {
     DataCorruption,
     SerializableRead,
     LinearizableRead,
+    /// Later versions of etcd have it. It runs only when it is asked for by name.
     NonLearner,
 }
 
@@ -84,8 +85,10 @@ pub async fn respond<B: Backend>(edge: &Edge<B>, method: &Method, uri: &Uri) -> 
         "/version" => text(StatusCode::OK, JSON, version()),
         "/metrics" => metrics(edge).await,
         _ => match path.strip_prefix("/livez") {
-            Some(rest) => checks(edge, Check::LIVE, rest, uri).await,
-            None => checks(edge, Check::READY, path.strip_prefix("/readyz").unwrap_or(path), uri).await,
+            Some(rest) => checks(edge, "livez", Check::LIVE, rest, uri).await,
+            None => {
+                checks(edge, "readyz", Check::READY, path.strip_prefix("/readyz").unwrap_or(path), uri).await
+            }
         },
     }
 }
@@ -120,10 +123,18 @@ async fn check_health<B: Backend>(edge: &Edge<B>, uri: &Uri, serializable: bool)
 }
 
 /// `rest` is what follows the probe's name: nothing for all checks, or `/` and a check's name.
-async fn checks<B: Backend>(edge: &Edge<B>, all: &[Check], rest: &str, uri: &Uri) -> Response<String> {
+async fn checks<B: Backend>(
+    edge: &Edge<B>,
+    probe: &'static str,
+    all: &[Check],
+    rest: &str,
+    uri: &Uri,
+) -> Response<String> {
     let wanted = |check: &&Check| match rest.strip_prefix('/') {
         Some(name) => check.name() == name,
-        None => values(uri, "exclude").all(|excluded| excluded != check.name()),
+        None => {
+            **check != Check::NonLearner && values(uri, "exclude").all(|excluded| excluded != check.name())
+        }
     };
     let chosen: Vec<Check> = all.iter().filter(wanted).copied().collect();
     if !rest.is_empty() && chosen.is_empty() {
@@ -132,7 +143,11 @@ async fn checks<B: Backend>(edge: &Edge<B>, all: &[Check], rest: &str, uri: &Uri
     let mut report = String::new();
     let mut status = StatusCode::OK;
     for check in chosen {
-        match check.run(edge).await {
+        let result = check.run(edge).await;
+        count_check(&edge.metrics, probe, check, result.is_ok());
+        match result {
+            // The list of a healthy member is etcd's.
+            Ok(()) if check == Check::Progress && rest.is_empty() => {}
             Ok(()) => report.push_str(&format!("[+]{} ok\n", check.name())),
             Err(error) => {
                 status = StatusCode::SERVICE_UNAVAILABLE;
@@ -150,16 +165,22 @@ async fn checks<B: Backend>(edge: &Edge<B>, all: &[Check], rest: &str, uri: &Uri
     text(status, PLAIN_TEXT, report)
 }
 
+fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed: bool) {
+    let (name, kind) = (("name", check.name()), ("type", probe));
+    metrics.check_results.get_or_create(&[name, kind]).set(i64::from(has_passed));
+    for (status, applies) in [("success", has_passed), ("error", !has_passed)] {
+        metrics.checks.get_or_create(&[name, ("status", status), kind]).inc_by(u64::from(applies));
+    }
+}
+
 async fn metrics<B: Backend>(edge: &Edge<B>) -> Response<String> {
     let status = timeout(edge.limits.probe_timeout, edge.backend.status()).await.ok().and_then(Result::ok);
     edge.backend.measure(&edge.metrics);
     // While a part is stalled the last count stays: the disk may hang.
-    if check_progress(edge).is_ok() {
-        let request = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
-        let count = edge.backend.range(request, Consistency::Serializable);
-        if let Ok(Ok(counted)) = timeout(edge.limits.probe_timeout, count).await {
-            edge.metrics.keys.set(counted.response.count);
-        }
+    if check_progress(edge).is_ok()
+        && let Ok(Ok(keys)) = timeout(edge.limits.probe_timeout, edge.backend.count_keys()).await
+    {
+        edge.metrics.keys.set(keys);
     }
     edge.metrics.observe(edge.backend.identity(), edge.backend.position(), status.as_ref());
     text(StatusCode::OK, CONTENT_TYPE, edge.metrics.expose())

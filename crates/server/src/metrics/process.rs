@@ -17,7 +17,8 @@ pub fn observe(metrics: &Metrics) {
         metrics.open_files.set(i64::try_from(files.count()).unwrap_or(i64::MAX));
     }
     if let Ok(limits) = fs::read_to_string("/proc/self/limits") {
-        metrics.open_files_max.set(open_files_max(&limits).unwrap_or(0));
+        metrics.open_files_max.set(i64::try_from(limit(&limits, "Max open files")).unwrap_or(i64::MAX));
+        metrics.virtual_bytes_max.set(limit(&limits, "Max address space") as f64);
     }
     if let Ok(stat) = fs::read_to_string("/proc/self/stat")
         && let Some((processor_ticks, started_ticks)) = ticks(&stat)
@@ -33,14 +34,10 @@ fn kibibytes(status: &str, field: &str) -> Option<i64> {
     status.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?.parse().ok()
 }
 
-fn open_files_max(limits: &str) -> Option<i64> {
-    limits
-        .lines()
-        .find_map(|line| line.strip_prefix("Max open files"))?
-        .split_whitespace()
-        .next()?
-        .parse()
-        .ok()
+/// The soft limit of a resource; the largest number if there is none.
+fn limit(limits: &str, name: &str) -> u64 {
+    let line = limits.lines().find_map(|line| line.strip_prefix(name));
+    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(u64::MAX)
 }
 
 /// Processor time (user and system) and start time. The fields are counted from the last bracket,
@@ -65,7 +62,8 @@ mod tests {
         assert_eq!(ticks(stat), Some((200.0, 900.0)));
         assert_eq!(ticks("nonsense"), None);
         assert_eq!(kibibytes("Name:\tx\nVmRSS:\t  12 kB\n", "VmRSS:"), Some(12));
-        assert_eq!(open_files_max("Max open files            1024      4096    files\n"), Some(1024));
+        let limits = "Max open files    1024    4096    files\nMax address space  unlimited  unlimited\n";
+        assert_eq!((limit(limits, "Max open files"), limit(limits, "Max address space")), (1024, u64::MAX));
         assert_eq!(boot_seconds("cpu 1\nbtime 1700000000\n"), Some(1_700_000_000.0));
     }
 }

@@ -1,15 +1,27 @@
-//! Counts RPCs: how many were started, and how many ended with which code, by service and method.
+//! Counts RPCs by service and method: how many were started, how many ended with which code, and
+//! their messages.
 //!
-//! The counters for success are looked up once, at start-up; only a failure looks up its counter.
+//! All series exist from the start, since `rate()` misses the first step of a series that begins at
+//! 1. A method has an array of numbers, and labels are made only for a scrape. A unary call receives
+//! one message, and sends one if it succeeds, so only streams count their messages.
 
-use std::sync::OnceLock;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use prometheus_client::metrics::counter::Counter;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use tonic::Code;
+
+use super::clients::ClientVersions;
+use super::{collect, encode_counters};
+
+/// The number of gRPC's status codes.
+const CODES: usize = 17;
 
 /// An RPC of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,14 +40,51 @@ impl Rpc {
 }
 
 type Labels = [(&'static str, &'static str); 3];
-type CodeLabels = [(&'static str, &'static str); 4];
 
 /// Counters of RPCs.
 pub struct RpcMetrics {
-    started: Family<Labels, Counter>,
-    handled: Family<CodeLabels, Counter>,
+    methods: Arc<Methods>,
+    clients: Arc<ClientVersions>,
     /// Only with `--metrics=extensive`.
     seconds: OnceLock<SecondsFamily>,
+}
+
+#[derive(Debug, Default)]
+struct Methods {
+    calls: Mutex<Vec<(Rpc, Arc<Calls>)>>,
+    streams: Streams,
+}
+
+#[derive(Debug, Default)]
+struct Calls {
+    started: Count,
+    /// By code.
+    handled: [Count; CODES],
+}
+
+/// The messages of streaming calls, which their services count.
+#[derive(Debug, Default)]
+pub(crate) struct Streams {
+    pub watch_requests: Count,
+    pub watch_responses: Count,
+    pub keep_alive_requests: Count,
+    pub keep_alive_responses: Count,
+    pub snapshot_responses: Count,
+    pub observe_responses: Count,
+}
+
+/// A number that only grows.
+#[derive(Debug, Default)]
+pub(crate) struct Count(AtomicU64);
+
+impl Count {
+    pub fn add(&self, count: u64) {
+        self.0.fetch_add(count, Ordering::Relaxed);
+    }
+
+    fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 type SecondsFamily = Family<Labels, Histogram, fn() -> Histogram>;
@@ -45,11 +94,11 @@ const SECONDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 
 
 impl RpcMetrics {
     pub(super) fn register(registry: &mut Registry) -> Self {
-        let metrics =
-            RpcMetrics { started: Family::default(), handled: Family::default(), seconds: OnceLock::new() };
-        super::register(registry, "grpc_server_started", "RPCs begun", metrics.started.clone());
-        super::register(registry, "grpc_server_handled", "RPCs ended, by code", metrics.handled.clone());
-        metrics
+        RpcMetrics {
+            methods: collect(registry, Methods::default()),
+            clients: collect(registry, ClientVersions::default()),
+            seconds: OnceLock::new(),
+        }
     }
 
     pub(super) fn measure_time(&self, registry: &mut Registry) {
@@ -62,15 +111,58 @@ impl RpcMetrics {
 
     /// The counters of one RPC.
     pub fn call(&self, rpc: Rpc) -> RpcCounters {
-        let (service, method) = rpc.names();
-        let labels = [("grpc_method", method), ("grpc_service", service), ("grpc_type", rpc.kind)];
-        RpcCounters {
-            labels,
-            started: self.started.get_or_create_owned(&labels),
-            succeeded: self.handled.get_or_create_owned(&with_code(labels, Code::Ok)),
-            handled: self.handled.clone(),
-            seconds: self.seconds.get().map(|seconds| seconds.get_or_create_owned(&labels)),
+        let mut all = self.methods.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        let index = all.iter().position(|(known, _)| *known == rpc).unwrap_or_else(|| {
+            all.push((rpc, Arc::default()));
+            all.len() - 1
+        });
+        let seconds = self.seconds.get().map(|seconds| seconds.get_or_create_owned(&labels(rpc)));
+        RpcCounters { calls: Arc::clone(&all[index].1), seconds }
+    }
+
+    /// Counts a call by the value of its metadata `client-api-version`.
+    pub fn count_client(&self, version: Option<&[u8]>, is_stream: bool) {
+        self.clients.count(version, is_stream);
+    }
+
+    pub(crate) fn streams(&self) -> &Streams {
+        &self.methods.streams
+    }
+}
+
+impl Methods {
+    /// The messages that the calls of a method have received and sent.
+    fn messages(&self, rpc: Rpc, calls: &Calls) -> (u64, u64) {
+        let (streams, started) = (&self.streams, calls.started.get());
+        match rpc.names() {
+            ("etcdserverpb.Watch", _) => (streams.watch_requests.get(), streams.watch_responses.get()),
+            (_, "LeaseKeepAlive") => (streams.keep_alive_requests.get(), streams.keep_alive_responses.get()),
+            (_, "Snapshot") => (started, streams.snapshot_responses.get()),
+            (_, "Observe") => (started, streams.observe_responses.get()),
+            // It sends the present health, and nothing more until the server stops.
+            ("grpc.health.v1.Health", "Watch") => (started, started),
+            _ => (started, calls.handled[Code::Ok as usize].get()),
         }
+    }
+}
+
+impl Collector for Methods {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let all = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        let started = all.iter().map(|(rpc, calls)| (labels(*rpc), calls.started.get()));
+        encode_counters(&mut encoder, "grpc_server_started", "RPCs begun.", started)?;
+        let handled = all.iter().flat_map(|(rpc, calls)| {
+            let [method, service, kind] = labels(*rpc);
+            (0..).zip(&calls.handled).map(move |(code, count)| {
+                ([("grpc_code", code_name(Code::from_i32(code))), method, service, kind], count.get())
+            })
+        });
+        encode_counters(&mut encoder, "grpc_server_handled", "RPCs ended, by code.", handled)?;
+        let messages = all.iter().map(|(rpc, calls)| (labels(*rpc), self.messages(*rpc, calls)));
+        let received = messages.clone().map(|(labels, (received, _))| (labels, received));
+        encode_counters(&mut encoder, "grpc_server_msg_received", "Messages received.", received)?;
+        let sent = messages.map(|(labels, (_, sent))| (labels, sent));
+        encode_counters(&mut encoder, "grpc_server_msg_sent", "Messages sent.", sent)
     }
 }
 
@@ -80,17 +172,14 @@ pub type Call = RpcCounters;
 
 /// The counters of one RPC.
 pub struct RpcCounters {
-    labels: Labels,
-    started: Counter,
-    succeeded: Counter,
-    handled: Family<CodeLabels, Counter>,
+    calls: Arc<Calls>,
     seconds: Option<Histogram>,
 }
 
 impl RpcCounters {
     /// Counts a start.
     pub fn begin(&self) {
-        self.started.inc();
+        self.calls.started.add(1);
     }
 
     /// Whether [`RpcCounters::took`] is of use.
@@ -107,16 +196,13 @@ impl RpcCounters {
 
     /// Counts an end.
     pub fn end(&self, code: Code) {
-        if code == Code::Ok {
-            self.succeeded.inc();
-        } else {
-            self.handled.get_or_create(&with_code(self.labels, code)).inc();
-        }
+        self.calls.handled[code as usize].add(1);
     }
 }
 
-fn with_code([method, service, kind]: Labels, code: Code) -> CodeLabels {
-    [("grpc_code", code_name(code)), method, service, kind]
+fn labels(rpc: Rpc) -> Labels {
+    let (service, method) = rpc.names();
+    [("grpc_method", method), ("grpc_service", service), ("grpc_type", rpc.kind)]
 }
 
 /// The name that Go's gRPC gives it.

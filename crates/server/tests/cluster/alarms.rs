@@ -5,10 +5,13 @@ use pb::alarm_request::AlarmAction;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use synod_server::api::errors::{self, ApiError};
+use synod_server::backend::{Backend as _, WatchControl, WatchCreate, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, Kv, Reader, Space};
+use synod_storage::mvcc::KeyRange;
 use tonic::Status;
 
+use super::fetch;
 use super::support::{Cluster, get, put, soon, value, wait_for};
 
 async fn alarm(
@@ -142,4 +145,49 @@ async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     let mut kv = cluster.kv(right).await;
     soon(kv.put(put("c", "3"))).await.expect("the others go on");
     assert_eq!(value(&mut kv, "a").await.unwrap(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused() {
+    let mut cluster = Cluster::down(1);
+    cluster.quotas_bytes[0] = 200_000;
+    cluster.restart(0).await;
+    let mut kv = cluster.kv(0).await;
+    let large = "v".repeat(120_000);
+    soon(kv.put(put("a", &large))).await.unwrap();
+    assert!(is(&soon(kv.put(put("b", &large))).await.unwrap_err(), errors::NO_SPACE));
+    assert_eq!(cluster.running(0).backend().alarms().len(), 1);
+    // The store is far below its quota, but nobody has made room.
+    for _ in 0..20 {
+        soon(kv.delete_range(pb::DeleteRangeRequest { key: "x".into(), ..Default::default() }))
+            .await
+            .unwrap();
+    }
+    assert!(is(&soon(kv.put(put("b", "small"))).await.unwrap_err(), errors::NO_SPACE));
+    soon(kv.compact(pb::CompactionRequest { revision: 2, physical: true })).await.unwrap();
+    wait_for("the alarm to be lowered", async || soon(kv.put(put("b", "small"))).await.ok()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_member_lives_and_is_not_ready() {
+    let cluster = Cluster::start(1).await;
+    let mut watch = cluster.running(0).backend().watch_stream();
+    watch.controls.ask(WatchControl::Create(WatchCreate { range: KeyRange::all(), ..Default::default() }));
+    assert!(matches!(soon(watch.outputs.recv()).await, Some(WatchOutput::Created { .. })));
+    let corrupt = (1, pb::AlarmType::Corrupt);
+    alarm(&cluster, 0, AlarmAction::Activate, corrupt).await.unwrap();
+    for (path, status) in [
+        ("/livez", 200),
+        ("/readyz", 503),
+        ("/readyz?exclude=data_corruption", 200),
+        ("/health", 503),
+        ("/health?exclude=CORRUPT", 200),
+    ] {
+        let response = fetch(&cluster, 0, path).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
+    }
+    alarm(&cluster, 0, AlarmAction::Deactivate, corrupt).await.unwrap();
+    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    let output = soon(watch.outputs.recv()).await;
+    assert!(matches!(output, Some(WatchOutput::Events { .. })), "a member that is alone keeps its watches");
 }

@@ -14,8 +14,10 @@ use hyper_util::rt::TokioIo;
 use prost_reflect::DescriptorPool;
 use serde_json::{Value, json};
 use synod_server::api::errors;
+use synod_server::backend::{Backend as _, Credentials, Need};
 use synod_server::engine::{AuthOptions, Jwt, JwtFiles, restore};
 use synod_server::proto::etcdserverpb as pb;
+use synod_storage::mvcc::KeyRange;
 use tokio::net::TcpStream;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Code, Status};
@@ -312,6 +314,27 @@ async fn probes_and_clients_with_passwords_work_whether_or_not_users_count() {
         assert_eq!(response.status(), 200, "{path}");
         soon(response.into_body().collect()).await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
+    let cluster = start(1).await;
+    let (address, backend) = (cluster.running(0).addresses()[0], cluster.running(0).backend());
+    add_users(address).await;
+    for (name, need, expected) in [
+        ("stranger", Need::Root, errors::USER_NOT_FOUND),
+        ("", Need::Root, errors::USER_EMPTY),
+        ("stranger", Need::User, errors::PERMISSION_DENIED),
+    ] {
+        let certificate = Credentials { token: None, common_name: Some(name.into()) };
+        refused(backend.identify(certificate, need).await.map_err(Status::from), expected);
+    }
+    let token = Credentials { token: Some(log_in(address, "ann", "a").await.into()), common_name: None };
+    let stream = backend.for_caller(backend.identify(token, Need::User).await.unwrap()).unwrap();
+    stream.check_watch(&KeyRange::key("a")).unwrap();
+    let (root, change) = (log_in(address, "root", "r").await, json!({ "name": "ann", "password": "new" }));
+    assert_eq!(error(&post(address, Some(&root), "auth/user/changepw", &change).await), OK);
+    refused(stream.check_watch(&KeyRange::key("a")).map_err(Status::from), errors::INVALID_AUTH_TOKEN);
 }
 
 /// Adds the users once all members are known to read such changes.

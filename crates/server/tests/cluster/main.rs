@@ -1,11 +1,13 @@
 //! A cluster of three members with real sockets and directories, tested with the generated client.
 
 mod alarms;
+mod answers;
 mod auth;
 mod backups;
 mod etcd_files;
 mod lives;
 mod members;
+mod metrics;
 mod stalls;
 mod support;
 
@@ -337,10 +339,15 @@ async fn the_stores_size_is_fresh_though_nothing_happens_any_more() {
 
 /// The exposition of the metrics.
 async fn scrape(cluster: &Cluster, member: usize) -> String {
+    fetch(cluster, member, "/metrics").await
+}
+
+/// The response to a GET, with its head.
+async fn fetch(cluster: &Cluster, member: usize, path: &str) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let address = cluster.running(member).addresses()[0];
     let mut socket = soon(tokio::net::TcpStream::connect(address)).await.unwrap();
-    let request = "GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     socket.write_all(request.as_bytes()).await.unwrap();
     let mut text = String::new();
     soon(socket.read_to_string(&mut text)).await.unwrap();

@@ -222,7 +222,9 @@ async fn a_request_may_have_so_many_bytes_and_a_message_a_little_more() {
     let (_running, mut kv) = start().await;
     let value = |bytes: usize| pb::PutRequest { value: vec![7; bytes].into(), ..put("a", "") };
     kv.put(value(1_500_000)).await.unwrap();
-    refused(kv.put(value(1_600_000)).await, errors::REQUEST_TOO_LARGE);
+    // The key and the fields' tags take 7 bytes, and etcd's envelope 17.
+    kv.put(value(1_572_864 - 24)).await.unwrap();
+    refused(kv.put(value(1_572_864 - 23)).await, errors::REQUEST_TOO_LARGE);
     let status = kv.put(value(2_200_000)).await.unwrap_err();
     assert_eq!(status.code(), Code::ResourceExhausted);
     assert_eq!(status.message(), "grpc: received message larger than max (2200008 vs. 2097152)");

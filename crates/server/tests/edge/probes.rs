@@ -104,6 +104,11 @@ async fn metrics_have_etcds_names_and_count_calls_by_code() {
     has(&format!("grpc_server_started_total{{{rpc} 2"));
     has(&format!(r#"grpc_server_handled_total{{grpc_code="OK",{rpc} 1"#));
     has(&format!(r#"grpc_server_handled_total{{grpc_code="InvalidArgument",{rpc} 1"#));
+    has(&format!(r#"grpc_server_handled_total{{grpc_code="Unavailable",{rpc} 0"#));
+    has(&format!("grpc_server_msg_received_total{{{rpc} 2"));
+    has(&format!("grpc_server_msg_sent_total{{{rpc} 1"));
+    has("# TYPE etcd_server_health_failures counter");
+    assert_eq!(body.lines().filter(|line| line.contains("grpc_code=") && line.contains(rpc)).count(), 17);
     for line in body.lines().filter(|line| !line.starts_with('#')) {
         let labels = line.split_once('{').map_or("", |(_, labels)| labels).split("\",");
         let names: Vec<&str> = labels.filter_map(|label| Some(label.split_once('=')?.0)).collect();

@@ -188,7 +188,7 @@ async fn a_start_revision_is_history_or_a_promise() {
     }
     assert_eq!(revisions, [3, 4]);
     let future = watching.created(pb::WatchCreateRequest { start_revision: 6, ..on("b") }).await;
-    let now = watching.created(pb::WatchCreateRequest { start_revision: -9, ..on("b") }).await;
+    let now = watching.created(on("b")).await;
     watching.put("b", "at 5").await;
     watching.put("b", "at 6").await;
     let mut seen = Vec::new();

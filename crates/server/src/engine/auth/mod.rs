@@ -154,7 +154,17 @@ impl MemberBackend {
         if !self.shared.auth.is_guarded() {
             return Ok(());
         }
-        Ok(self.shared.auth.state().rights(&self.caller)?.read(range)?)
+        let state = self.shared.auth.state();
+        // A stream outlives its token. A simple token ends with its user's password, as in etcd.
+        if let Caller::User { name, revision } = &self.caller
+            && self.auth.jwt.is_none()
+            && self.caller != Caller::certified(name)
+            && state.version().enabled
+            && !state.accepts(name, *revision)
+        {
+            return Err(AuthError::InvalidToken.into());
+        }
+        Ok(state.rights(&self.caller)?.read(range)?)
     }
 
     /// Who a client is, if that permits what it needs.
@@ -187,6 +197,14 @@ impl MemberBackend {
         };
         // The token may have been waited for.
         let state = self.shared.auth.state();
+        // A certificate may name a user that does not exist. etcd says so where root is needed.
+        if let Caller::User { name, .. } = &caller
+            && need == Need::Root
+            && state.version().enabled
+            && state.user(name).is_none()
+        {
+            return Err(if name.is_empty() { AuthError::NoUser } else { AuthError::UserNotFound }.into());
+        }
         let rights = state.rights(&caller)?;
         if need == Need::Root {
             rights.all()?;

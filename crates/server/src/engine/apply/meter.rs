@@ -1,0 +1,173 @@
+//! The metrics of the apply thread: operations, compactions, and snapshots between members.
+//!
+//! The replica reads no clock, so its work is timed from outside. Counters change once for each
+//! batch of entries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use synod_database::{Done, Job, Tally, raft};
+use synod_machine::NodeId;
+
+use crate::metrics::{Metrics, SnapshotMetrics};
+
+/// A slower apply is counted as slow, as in etcd.
+const SLOW_APPLY: Duration = Duration::from_millis(100);
+
+pub struct Meter {
+    metrics: Arc<Metrics>,
+    /// When the compaction was applied whose history is being removed.
+    compacting_since: Option<Instant>,
+    /// Snapshots for other members: when each began, and whether its last chunk was read.
+    sending: BTreeMap<NodeId, (Instant, bool)>,
+    /// The sender of the snapshot that is arriving, and when it began.
+    receiving: Option<(NodeId, Instant)>,
+}
+
+impl Meter {
+    pub fn new(metrics: Arc<Metrics>) -> Meter {
+        Meter { metrics, compacting_since: None, sending: BTreeMap::new(), receiving: None }
+    }
+
+    /// Notes a job that begins at `now`.
+    pub fn begin(&mut self, job: &Job, now: Instant) {
+        match job {
+            Job::Snapshot { job: raft::Job::Read { peer, .. }, .. } => {
+                self.sending.entry(*peer).or_insert((now, false));
+                self.metrics.snapshots_sent.set_running(peer.0, true);
+            }
+            Job::Snapshot { job: raft::Job::Release { peer }, .. } => {
+                if let Some((began, is_read)) = self.sending.remove(peer) {
+                    if is_read {
+                        tracing::info!(to = format!("{:x}", peer.0), "sent database snapshot");
+                    }
+                    end(&self.metrics.snapshots_sent, *peer, is_read.then(|| now - began));
+                }
+            }
+            Job::Snapshot { job: raft::Job::Install { from, .. }, .. } => {
+                if self.receiving.is_some_and(|(sender, _)| sender != *from) {
+                    self.end_receiving(None);
+                }
+                self.receiving.get_or_insert((*from, now));
+                self.metrics.snapshots_received.set_running(from.0, true);
+                self.metrics.snapshot_applying.set(1);
+            }
+            // The member follows the log again, so the leader has given the snapshot up.
+            Job::Apply { entries, .. } if !entries.is_empty() => self.end_receiving(None),
+            _ => {}
+        }
+    }
+
+    /// Notes the result of a job that took so long.
+    pub fn done(&mut self, done: &Done, took: Duration) {
+        match done {
+            Done::Applied { applied, .. } => {
+                for (_, ttl) in &applied.leases {
+                    if let Some(ttl) = ttl {
+                        self.metrics.leases_granted.inc();
+                        self.metrics.lease_seconds.observe(ttl.as_secs_f64());
+                    } else {
+                        self.metrics.leases_revoked.inc();
+                    }
+                }
+            }
+            Done::Snapshot { done: raft::Done::Read { peer, chunk, .. }, .. } => {
+                self.sending.entry(*peer).and_modify(|(_, is_read)| *is_read = chunk.next.is_none());
+            }
+            Done::Snapshot { done: raft::Done::Installed { next: None, .. }, .. } => {
+                // The job with the last chunk makes the new store durable.
+                self.metrics.snapshot_sync_seconds.observe(took.as_secs_f64());
+                self.end_receiving(self.receiving.map(|(_, began)| began.elapsed()));
+            }
+            Done::Snapshot { done: raft::Done::Uninstallable { .. }, .. } => self.end_receiving(None),
+            _ => {}
+        }
+    }
+
+    /// Counts a batch of entries.
+    pub fn applied(&mut self, tally: &Tally, took: Duration) {
+        let metrics = &self.metrics;
+        metrics.count_accesses(tally);
+        metrics.apply_durations.observe(tally, took);
+        metrics.apply_seconds.observe(took.as_secs_f64());
+        if took > SLOW_APPLY {
+            metrics.slow_applies.inc();
+        }
+        if tally.compactions > 0 {
+            self.compacting_since.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Whether the history of a compaction is being removed.
+    pub fn is_compacting(&self) -> bool {
+        self.compacting_since.is_some()
+    }
+
+    /// Notes how far that removal is; `step` is the time of the step that was just done, if any.
+    pub fn compacted(&mut self, step: Option<Duration>, is_finished: bool) {
+        if let Some(step) = step {
+            self.metrics.compaction_step_millis.observe(step.as_secs_f64() * 1e3);
+        }
+        if let Some(began) = self.compacting_since.take_if(|_| is_finished) {
+            let took = began.elapsed();
+            tracing::info!(?took, "finished scheduled compaction");
+            self.metrics.compaction_millis.observe(took.as_secs_f64() * 1e3);
+            let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+            self.metrics.compacted_at_seconds.set(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
+        }
+    }
+
+    /// `took` is `None` if the transfer has failed.
+    fn end_receiving(&mut self, took: Option<Duration>) {
+        let Some((sender, _)) = self.receiving.take() else { return };
+        self.metrics.snapshot_applying.set(0);
+        if let Some(took) = took {
+            self.metrics.snapshot_save_seconds.observe(took.as_secs_f64());
+        }
+        end(&self.metrics.snapshots_received, sender, took);
+    }
+}
+
+fn end(metrics: &SnapshotMetrics, peer: NodeId, took: Option<Duration>) {
+    metrics.set_running(peer.0, false);
+    metrics.count(peer.0, took);
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use synod_database::GroupId;
+
+    use super::*;
+
+    #[test]
+    fn snapshots_between_members_are_counted_by_peer_and_result() {
+        let metrics = Arc::new(Metrics::new());
+        let mut meter = Meter::new(Arc::clone(&metrics));
+        let has = |line: &str| assert!(metrics.expose().lines().any(|found| found == line), "{line}");
+        let (group, peer, point) = (GroupId::default(), NodeId(0xa), raft::SnapshotMeta::default());
+        let chunk = raft::Chunk { cursor: Bytes::new(), next: None, data: Bytes::new() };
+        let mut work = |job, done: Option<raft::Done>| {
+            meter.begin(&Job::Snapshot { group, job }, Instant::now());
+            done.into_iter().for_each(|done| meter.done(&Done::Snapshot { group, done }, Duration::ZERO));
+        };
+        let read = raft::Job::Read { peer, point: None, cursor: Bytes::new() };
+        work(read.clone(), Some(raft::Done::Unreadable { peer }));
+        has(r#"etcd_network_snapshot_send_inflights_total{To="a"} 1"#);
+        work(raft::Job::Release { peer }, None);
+        work(read, Some(raft::Done::Read { peer, point: point.clone(), chunk: chunk.clone() }));
+        work(raft::Job::Release { peer }, None);
+        has(r#"etcd_network_snapshot_send_inflights_total{To="a"} 0"#);
+        has(r#"etcd_network_snapshot_send_failures{To="a"} 1"#);
+        has(r#"etcd_network_snapshot_send_success{To="a"} 1"#);
+
+        let install = raft::Job::Install { from: peer, point: point.clone(), chunk };
+        work(install.clone(), Some(raft::Done::Installed { point: point.clone(), next: Some("x".into()) }));
+        has("etcd_server_snapshot_apply_in_progress_total 1");
+        work(install, Some(raft::Done::Installed { point, next: None }));
+        has("etcd_server_snapshot_apply_in_progress_total 0");
+        has(r#"etcd_network_snapshot_receive_success{From="a"} 1"#);
+        has("etcd_snap_db_save_total_duration_seconds_count 1");
+    }
+}

@@ -1,0 +1,54 @@
+//! Lists the leases in etcd's order: the lease that expires first comes first.
+//!
+//! Only the leader knows the deadlines. Other members, where etcd has no order at all, list the
+//! leases by their time to live. So does the leader if there are very many.
+
+use std::time::Duration;
+
+use synod_database::{Command, Reply};
+use synod_storage::mvcc::LeaseId;
+use tokio::sync::oneshot;
+
+use super::super::clients::{ClientResponse, Waiter};
+use super::super::core::{ClientCommand, CoreInput};
+use super::super::shared::StoreView;
+use super::MemberBackend;
+use crate::backend::{BackendError, Consistency};
+
+/// The most leases that are ordered by their deadlines. The core answers so many in one step.
+const BY_DEADLINE_MAX: usize = 1_000;
+
+impl MemberBackend {
+    pub(super) async fn list_leases(&self) -> Result<Vec<LeaseId>, BackendError> {
+        let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
+        leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
+        let ids: Vec<LeaseId> = leases.into_iter().map(|(id, _)| id).collect();
+        if !self.leads() || !(2..=BY_DEADLINE_MAX).contains(&ids.len()) {
+            return Ok(ids);
+        }
+        let mut leases: Vec<_> = self.remaining_times(&ids).await.into_iter().zip(ids).collect();
+        leases.sort_by_key(|(remaining, _)| *remaining);
+        Ok(leases.into_iter().map(|(_, id)| id).collect())
+    }
+
+    /// Asks for all times in one batch, so that they are of one moment. A lease that has ended
+    /// meanwhile has none.
+    async fn remaining_times(&self, ids: &[LeaseId]) -> Vec<Option<Duration>> {
+        let ask = |id: &LeaseId| {
+            let (waiter, response) = oneshot::channel();
+            let command =
+                ClientCommand { command: Command::LeaseTime(*id), waiter: Some(Waiter::Once(waiter)) };
+            (CoreInput::Client(command), response)
+        };
+        let (inputs, responses): (Vec<_>, Vec<_>) = ids.iter().map(ask).unzip();
+        self.shared.core.enqueue(inputs);
+        let mut times = Vec::with_capacity(ids.len());
+        for response in responses {
+            times.push(match response.await {
+                Ok(ClientResponse::Reply(Reply::Lease(time))) => time.map(|time| time.remaining),
+                _ => None,
+            });
+        }
+        times
+    }
+}

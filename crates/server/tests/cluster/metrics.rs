@@ -1,0 +1,138 @@
+//! What members count, as `/metrics` shows it.
+
+use pb::lease_client::LeaseClient;
+use pb::maintenance_client::MaintenanceClient;
+use pb::request_op::Request;
+use synod_server::backend::{Backend as _, WatchControl, WatchCreate, WatchOutput};
+use synod_server::proto::etcdserverpb as pb;
+use synod_storage::mvcc::KeyRange;
+
+use super::support::{Cluster, get, put, soon, value, wait_for};
+use super::{fetch, scrape};
+
+/// The value of a series at a member.
+async fn figure(cluster: &Cluster, member: usize, series: &str) -> f64 {
+    let text = scrape(cluster, member).await;
+    let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("{series} is missing")).parse().unwrap()
+}
+
+/// The counts of ranges, puts, deletions and transactions.
+async fn accesses(cluster: &Cluster, member: usize) -> Vec<f64> {
+    let mut counts = Vec::new();
+    for kind in ["range", "put", "delete", "txn"] {
+        counts.push(figure(cluster, member, &format!("etcd_mvcc_{kind}_total")).await);
+    }
+    counts
+}
+
+fn op(request: Request) -> pb::RequestOp {
+    pb::RequestOp { request: Some(request) }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_member_counts_what_it_applies_also_in_transactions() {
+    let cluster = Cluster::start(3).await;
+    let mut kv = cluster.kv(0).await;
+    let mut leases = LeaseClient::new(cluster.channel(0).await);
+    soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 7 })).await.unwrap();
+    let leased = |key| op(Request::RequestPut(pb::PutRequest { lease: 7, ..put(key, "v") }));
+    let compare = vec![pb::Compare { key: "missing".into(), ..Default::default() }];
+    let nested = pb::TxnRequest { success: vec![leased("b")], ..Default::default() };
+    let success = vec![leased("a"), op(Request::RequestTxn(nested))];
+    let txn = pb::TxnRequest { compare: compare.clone(), success, failure: vec![leased("not taken")] };
+    assert!(soon(kv.txn(txn)).await.unwrap().into_inner().succeeded);
+    soon(kv.put(pb::PutRequest { lease: 8, ..put("refused", "v") })).await.unwrap_err();
+    soon(leases.lease_revoke(pb::LeaseRevokeRequest { id: 7 })).await.unwrap();
+    for member in cluster.members() {
+        value(&mut cluster.kv(member).await, "a").await;
+        assert_eq!(accesses(&cluster, member).await, [2.0, 2.0, 2.0, 2.0], "member {member}");
+        let refused = r#"etcd_server_apply_duration_seconds_count{op="Put",success="false",version="v3"}"#;
+        assert_eq!(figure(&cluster, member, refused).await, 1.0);
+        assert_eq!(figure(&cluster, member, "etcd_debugging_mvcc_total_put_size_in_bytes").await, 4.0);
+        assert_eq!(figure(&cluster, member, "etcd_debugging_lease_ttl_total_sum").await, 600.0);
+    }
+    let read =
+        pb::TxnRequest { compare, success: vec![op(Request::RequestRange(get("a")))], failure: vec![] };
+    soon(kv.txn(read)).await.unwrap();
+    assert_eq!(accesses(&cluster, 0).await, [4.0, 2.0, 2.0, 3.0]);
+    assert_eq!(accesses(&cluster, 1).await, [2.0, 2.0, 2.0, 2.0], "a read is not in the log");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_are_pending_until_they_are_taken_or_their_stream_ends() {
+    let cluster = Cluster::start(1).await;
+    let pending = async || figure(&cluster, 0, "etcd_debugging_mvcc_pending_events_total").await;
+    let mut stream = cluster.running(0).backend().watch_stream();
+    stream.controls.ask(WatchControl::Create(WatchCreate { range: KeyRange::all(), ..Default::default() }));
+    assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Created { .. })));
+    let mut kv = cluster.kv(0).await;
+    for key in ["a", "b", "c"] {
+        soon(kv.put(put(key, "v"))).await.unwrap();
+    }
+    assert_eq!(pending().await, 3.0);
+    assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Events { .. })));
+    stream.controls.taken_events(1);
+    assert_eq!(pending().await, 2.0);
+    drop(stream);
+    assert_eq!(pending().await, 0.0);
+    assert_eq!(figure(&cluster, 0, "etcd_debugging_mvcc_events_total").await, 3.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn maintenance_probes_and_the_messages_of_streams_are_counted() {
+    let cluster = Cluster::start(1).await;
+    let figure = async |series: &str| figure(&cluster, 0, series).await;
+    let mut kv = cluster.kv(0).await;
+    for value in ["1", "2", "3"] {
+        soon(kv.put(put("k", value))).await.unwrap();
+    }
+    assert_eq!(figure("etcd_debugging_mvcc_compact_revision").await, -1.0);
+    soon(kv.compact(pb::CompactionRequest { revision: 4, physical: true })).await.unwrap();
+    assert!(figure("etcd_debugging_mvcc_db_compaction_last").await > 1.6e9);
+    assert_eq!(figure("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count").await, 1.0);
+
+    let mut maintenance = MaintenanceClient::new(cluster.channel(0).await);
+    soon(maintenance.defragment(pb::DefragmentRequest {})).await.unwrap();
+    assert_eq!(figure("etcd_disk_backend_defrag_duration_seconds_count").await, 1.0);
+    let mut snapshot = soon(maintenance.snapshot(pb::SnapshotRequest {})).await.unwrap().into_inner();
+    while soon(snapshot.message()).await.unwrap().is_some() {}
+    assert_eq!(figure("etcd_disk_backend_snapshot_duration_seconds_count").await, 1.0);
+
+    fetch(&cluster, 0, "/livez").await;
+    let check = r#"etcd_server_healthchecks_total{name="serializable_read",status="success",type="livez"}"#;
+    assert_eq!(figure(check).await, 1.0);
+
+    let renewals = tokio_stream::iter([1, 2, 3].map(|id| pb::LeaseKeepAliveRequest { id }));
+    let mut leases = LeaseClient::new(cluster.channel(0).await);
+    let mut answers = soon(leases.lease_keep_alive(renewals)).await.unwrap().into_inner();
+    while soon(answers.message()).await.unwrap().is_some() {}
+    let labels =
+        r#"{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"}"#;
+    assert_eq!(figure(&format!("grpc_server_msg_received_total{labels}")).await, 3.0);
+    assert_eq!(figure(&format!("grpc_server_msg_sent_total{labels}")).await, 3.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_counts_the_promotion_of_a_learner_that_was_ready_before() {
+    let mut cluster = Cluster::start(1).await;
+    let learner = cluster.place();
+    let mut members = pb::cluster_client::ClusterClient::new(cluster.channel(0).await);
+    let add = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(learner), is_learner: true };
+    let id = soon(members.member_add(add)).await.unwrap().into_inner().member.unwrap().id;
+    soon(members.member_promote(pb::MemberPromoteRequest { id: 1 })).await.unwrap_err();
+    let refused =
+        r#"etcd_server_learner_promote_failures{Reason="etcdserver: can only promote a learner member"}"#;
+    assert_eq!(figure(&cluster, 0, refused).await, 1.0);
+    cluster.join(learner).await;
+    wait_for("a learner that knows it, and is ready", async || {
+        let is_learner = cluster.running(learner).backend().position().is_learner;
+        (is_learner && fetch(&cluster, learner, "/readyz").await.starts_with("HTTP/1.1 200")).then_some(())
+    })
+    .await;
+    assert!(fetch(&cluster, learner, "/readyz/non_learner").await.starts_with("HTTP/1.1 503"));
+    wait_for("a promotion", async || members.member_promote(pb::MemberPromoteRequest { id }).await.ok())
+        .await;
+    assert_eq!(figure(&cluster, 0, "etcd_server_learner_promote_successes").await, 1.0);
+    assert_eq!(figure(&cluster, learner, "etcd_server_learner_promote_successes").await, 0.0);
+}
