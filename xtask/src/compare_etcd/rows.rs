@@ -54,6 +54,9 @@ impl BenchRow {
     pub fn name(&self) -> String {
         let load = match self.more {
             ["--rate", rate] => format!("{rate}/s"),
+            ["--connections", connections] if self.workload != "watch" => {
+                format!("c{} over {connections}", self.in_flight)
+            }
             _ => format!("c{}", self.in_flight),
         };
         format!("{} {load} n{}", self.workload, self.members)
@@ -169,10 +172,17 @@ const NO_TARGET: Target = Target {
     failed: None,
 };
 
+/// One connection to each member, as an API server of Kubernetes has them.
+const FEW_CONNECTIONS: &[&str] = &["--connections", "3"];
+/// For rows with 64 requests in flight: as separate programs connect.
+const CONNECTION_PER_CLIENT: &[&str] = &["--connections", "64"];
+
 /// In this order the keys are written before they are read.
 pub const BENCH_ROWS: &[BenchRow] = &[
     row("put", 512, 3, &["--distribution", "sequential"], WRITE),
     row("put", 64, 3, &[], WRITE),
+    row("put", 64, 3, FEW_CONNECTIONS, WRITE),
+    row("put", 64, 3, CONNECTION_PER_CLIENT, WRITE),
     row("put", 1, 3, &[], PUT_ALONE),
     row("put", 64, 3, &["--rate", "3000"], GIVEN_LOAD),
     row("cas", 64, 3, &[], WRITE),
@@ -181,6 +191,8 @@ pub const BENCH_ROWS: &[BenchRow] = &[
     row("mixed", 512, 3, &[], WRITE),
     row("get", 1, 3, &[], GET_ALONE),
     row("get", 64, 3, &[], READ),
+    row("get", 64, 3, FEW_CONNECTIONS, READ),
+    row("get", 64, 3, CONNECTION_PER_CLIENT, READ),
     row("get", 512, 3, &[], READ),
     row("get-serializable", 64, 3, &[], READ),
     row("get-serializable", 512, 3, &[], READ),
