@@ -41,10 +41,20 @@ impl<S: Reader> View<S> {
     pub fn hash(&self) -> Result<u64, StoreError> {
         let mut hasher = Hasher::default();
         hasher.number(self.state.applied_index);
+        self.hash_with(hasher, &[Space::Lease, Space::LeaseKey, Space::Meta])
+    }
+
+    /// Hashes versions, leases, attachments and the revisions. Like etcd's `Hash`, it stays the same
+    /// when entries without such changes are applied, as after a restart.
+    pub fn hash_content(&self) -> Result<u64, StoreError> {
+        self.hash_with(Hasher::default(), &[Space::Lease, Space::LeaseKey])
+    }
+
+    fn hash_with(&self, mut hasher: Hasher, spaces: &[Space]) -> Result<u64, StoreError> {
         hasher.number(self.state.revision as u64);
         hasher.number(self.state.compacted as u64);
         self.hash_versions(&mut hasher, self.state.revision)?;
-        for space in [Space::Lease, Space::LeaseKey, Space::Meta] {
+        for &space in spaces {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
                 let (key, value) = entry?;

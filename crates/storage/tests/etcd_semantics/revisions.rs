@@ -67,3 +67,14 @@ fn applying_an_index_twice_is_noticed() {
     let mut fixture = Fixture::with(&["a"]);
     let _ = fixture.store.apply(1, &Operation::Put(put("a", "1")), Events::Skip);
 }
+
+#[test]
+fn the_hash_of_the_content_ignores_entries_without_changes() {
+    let mut fixture = Fixture::with(&["a"]);
+    let before = fixture.store.view().hash_content();
+    fixture.store.set_meta(b"applied", Some("2".into()));
+    fixture.delete(KeyRange::key("missing"));
+    assert_eq!(fixture.store.view().hash_content(), before);
+    fixture.grant(7).unwrap();
+    assert_ne!(fixture.store.view().hash_content(), before);
+}
