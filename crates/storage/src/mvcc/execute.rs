@@ -23,7 +23,8 @@ use super::{
     range::{Window, range},
     range_tombstones::LiveReader,
     record::{
-        LoggedChange, Position, Version, attachment_key, damaged, lease_key, milestone_key, split_lease_key,
+        EncodedPut, LoggedChange, Position, Version, attachment_key, damaged, lease_key, milestone_key,
+        split_lease_key,
     },
     state::State,
     versions::{expand_key, newest_version, newest_without_value, supersede},
@@ -88,8 +89,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             lease,
             value,
         };
-        // A copy, so that the key does not keep the whole request in memory.
-        let key = &Bytes::copy_from_slice(&request.key);
+        let key = &request.key;
         let pointer = match (&previous, replaced) {
             (Some(previous), Some(replaced)) => {
                 Some(supersede(self.overlay, &self.before, previous, replaced))
@@ -111,9 +111,10 @@ impl<'a, K: Reader> Execution<'a, K> {
         {
             self.overlay.put(Space::Milestone, milestone_key(key, position), pointer.encode_milestone());
         }
-        let (change, current) = LoggedChange::encode_put(pointer, key, &version);
-        self.overlay.put(Space::Current, key.clone(), current);
-        self.overlay.put(Space::Log, position.key(), change);
+        let EncodedPut { logged, current } =
+            LoggedChange::encode_put_in(&mut self.overlay.arena, pointer, key, &version);
+        self.overlay.put(Space::Current, current.0, current.1);
+        self.overlay.put(Space::Log, logged.0, logged.1);
         if self.events.is_none() && !request.prev_kv {
             return Ok(PutResponse { prev_kv: None });
         }

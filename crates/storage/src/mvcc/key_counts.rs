@@ -156,7 +156,8 @@ impl KeyCounts {
             let (key, _) = entry?;
             match blocks.last_mut() {
                 Some((_, count)) if (*count as usize) < self.block_keys_max / 2 => *count += 1,
-                _ => blocks.push((key, 1)),
+                // A copy, since the key is a slice of a larger buffer.
+                _ => blocks.push((Bytes::copy_from_slice(&key), 1)),
             }
         }
         for (fence, count) in blocks {

@@ -5,6 +5,7 @@
 //! readers. The layout in the engine is described in `record.rs`, the rules for transactions in
 //! `check.rs` and `execute.rs`, those for ranges in `range.rs`.
 
+mod arena;
 mod changes;
 mod check;
 mod compaction;

@@ -11,6 +11,7 @@ use std::{collections::BTreeMap, ops::Bound};
 use bytes::Bytes;
 
 use super::{
+    arena::Arena,
     range_tombstones::{LiveReader, RangeTombstones},
     version_cache::VersionCache,
 };
@@ -23,6 +24,7 @@ pub(super) struct Overlay<K> {
     pub engine: K,
     changes: [Changes; Space::COUNT],
     cache: VersionCache,
+    pub arena: Arena,
     pub tombstones: RangeTombstones,
     /// The former content of `changes` for each change since `begin`, oldest first; `None` if the
     /// operation cannot be rolled back.
@@ -35,6 +37,7 @@ impl<K> Overlay<K> {
             engine,
             changes: Default::default(),
             cache: VersionCache::default(),
+            arena: Arena::default(),
             tombstones: RangeTombstones::default(),
             undo: None,
         }

@@ -28,6 +28,7 @@ use bytes::Bytes;
 
 use super::{
     KeyValue, LeaseId, Revision, StoreError,
+    arena::Arena,
     encoding::{DecodeError, Decoder, put_bytes, put_signed, put_varint},
 };
 use crate::kv::{Entry, Space, Span};
@@ -109,18 +110,19 @@ impl Version {
     /// The encoding in `Current`.
     pub fn encode_current(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.value.len() + VERSION_BYTES);
-        self.encode(&mut out);
+        self.encode_head(&mut out);
+        out.extend_from_slice(&self.value);
         out.into()
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    /// Encodes all but the value, which follows.
+    fn encode_head(&self, out: &mut Vec<u8>) {
         out.push(FORMAT);
         put_signed(out, self.position.main);
         put_varint(out, u64::from(self.position.sub));
         put_signed(out, self.create_revision);
         put_signed(out, self.version);
         put_signed(out, self.lease);
-        out.extend_from_slice(&self.value);
     }
 
     /// The position of an encoded version.
@@ -252,6 +254,14 @@ pub(super) struct LoggedChange {
     pub log_key: Bytes,
 }
 
+/// The entries that a put writes.
+pub(super) struct EncodedPut {
+    /// For the `Log`.
+    pub logged: Entry,
+    /// For `Current`.
+    pub current: Entry,
+}
+
 impl LoggedChange {
     /// The `Log` key of one key's deletion by a range tombstone.
     pub fn expanded_log_key(position: Position, key: &[u8]) -> Bytes {
@@ -269,32 +279,56 @@ impl LoggedChange {
     /// Encodes a put, for the `Log` and for `Current`. If both contain the version, they share its
     /// memory.
     pub fn encode_put(pointer: Option<VersionPointer>, key: &[u8], version: &Version) -> (Bytes, Bytes) {
-        let Some(pointer) = pointer else {
-            return (Self::encode(KIND_CREATE, None, key, 0).into(), version.encode_current());
+        let put = Self::encode_put_in(&mut Arena::default(), pointer, key, version);
+        (put.logged.1, put.current.1)
+    }
+
+    /// Encodes a put, for the `Log` and for `Current`. The two entries share the memory of the key,
+    /// and of the version if both contain it.
+    pub fn encode_put_in(
+        arena: &mut Arena,
+        pointer: Option<VersionPointer>,
+        key: &[u8],
+        version: &Version,
+    ) -> EncodedPut {
+        let kind = match pointer {
+            None => KIND_CREATE,
+            Some(_) if version.leaves_milestone() => KIND_REPLACE_WITH_MILESTONE,
+            Some(_) => KIND_REPLACE,
         };
-        let kind = if version.leaves_milestone() { KIND_REPLACE_WITH_MILESTONE } else { KIND_REPLACE };
-        let mut out = Self::encode(kind, Some(pointer), key, VERSION_BYTES + version.value.len());
-        let begins = out.len();
-        version.encode(&mut out);
-        let change = Bytes::from(out);
-        let current = change.slice(begins..);
-        (change, current)
+        let has_version = pointer.is_some();
+        let mut key_end = 0;
+        let write_head = |out: &mut Vec<u8>| {
+            out.extend_from_slice(&version.position.encode());
+            Self::encode(out, kind, pointer, key);
+            key_end = out.len();
+            if has_version {
+                version.encode_head(out);
+            }
+        };
+        let mut record = arena.store(write_head, if has_version { &version.value } else { &[] });
+        let current = match has_version {
+            true => record.slice(key_end..),
+            false => arena.store(|out| version.encode_head(out), &version.value),
+        };
+        let current = (record.slice(key_end - key.len()..key_end), current);
+        EncodedPut { logged: (record.split_to(POSITION_BYTES), record), current }
     }
 
     /// Encodes a deletion, which always has a previous version.
     pub fn encode_delete(pointer: VersionPointer, key: &[u8]) -> Bytes {
-        Self::encode(KIND_DELETE, Some(pointer), key, 0).into()
+        // 15: up to 12 bytes for a realistic position, 3 for the length of the key.
+        let mut out = Vec::with_capacity(key.len() + 15);
+        Self::encode(&mut out, KIND_DELETE, Some(pointer), key);
+        out.into()
     }
 
-    fn encode(kind: u8, pointer: Option<VersionPointer>, key: &[u8], spare: usize) -> Vec<u8> {
-        // 15: up to 12 bytes for a realistic position, 3 for the length of the key.
-        let mut out = Vec::with_capacity(key.len() + 15 + spare);
+    fn encode(out: &mut Vec<u8>, kind: u8, pointer: Option<VersionPointer>, key: &[u8]) {
         out.extend_from_slice(&[FORMAT, kind]);
         if let Some(pointer) = pointer {
-            pointer.encode(&mut out);
+            pointer.encode(out);
         }
-        put_bytes(&mut out, key);
-        out
+        put_bytes(out, key);
     }
 
     pub fn decode((log_key, value): Entry) -> Result<Self, DecodeError> {

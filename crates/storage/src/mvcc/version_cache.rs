@@ -94,17 +94,24 @@ impl Slot {
 
 impl VersionCache {
     /// The version that the engine has under `key`, if it is cached. Without `with_value` the value
-    /// may be missing.
+    /// is missing.
     pub fn get(&self, key: &[u8], with_value: bool) -> Option<Bytes> {
         let hash = xxh3_64(key);
         let row = self.rows.get(self.row_of(hash))?;
         let slot = row.iter().flatten().find(|slot| slot.matches(hash, key))?;
-        (slot.has_value || !with_value).then(|| Bytes::copy_from_slice(slot.version()))
+        let version = slot.version();
+        match with_value {
+            true => slot.has_value.then(|| Bytes::copy_from_slice(version)),
+            false => Some(Bytes::copy_from_slice(&version[..version.len() - usize::from(slot.value_bytes)])),
+        }
     }
 
     /// Records a write to the engine: a version, or `None` for a removed key.
     pub fn update(&mut self, key: &[u8], version: Option<&Bytes>) {
         let hash = xxh3_64(key);
+        if version.is_some_and(|version| self.overwrite(hash, key, version)) {
+            return;
+        }
         let Some(slot) = version.and_then(|version| Slot::of(hash, key, version)) else {
             return self.remove(hash, key);
         };
@@ -128,6 +135,21 @@ impl VersionCache {
     fn row_of(&self, hash: u64) -> usize {
         // The number of rows is a power of two, or zero.
         hash as usize & self.rows.len().wrapping_sub(1)
+    }
+
+    /// Reuses the key's slot if the new version has the same size. Returns whether it has.
+    fn overwrite(&mut self, hash: u64, key: &[u8], version: &Bytes) -> bool {
+        let row = self.row_of(hash);
+        let mut slots = self.rows.get_mut(row).into_iter().flatten().flatten();
+        let Some(slot) = slots.find(|slot| slot.matches(hash, key)) else { return false };
+        let value_bytes = Version::decode_current(version.clone()).map(|version| version.value.len());
+        let fits = slot.has_value
+            && slot.version().len() == version.len()
+            && value_bytes == Ok(usize::from(slot.value_bytes));
+        if fits {
+            slot.data[usize::from(slot.key_bytes)..].copy_from_slice(version);
+        }
+        fits
     }
 
     fn remove(&mut self, hash: u64, key: &[u8]) {
