@@ -1,51 +1,32 @@
 //! A client's connection: the TLS handshake, then HTTP/2 or HTTP/1.1 until it ends or the server
 //! stops.
 
-use std::convert::Infallible;
-use std::future::ready;
 use std::io;
 use std::net::IpAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::Request;
-use ::http::header::{AUTHORIZATION, HOST, ORIGIN};
-use bytes::Bytes;
-use futures_util::{FutureExt as _, StreamExt as _};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::{InvalidMessage, ServerConfig};
-use synod_transport::{Reloadable, common_name};
+use synod_transport::{Reloadable, common_name, explain_tls};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
-use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::dispatch::Dispatch;
 use super::door::Door;
+use super::gateway::Gateway;
 use super::http2::Http2Connection;
 use super::sniff::{Protocol, Replay, TLS_HANDSHAKE, sniff};
-use super::{plain, stopped, tune};
+use super::{http1, tune};
 use crate::backend::{Backend, Credentials};
-
-/// Bytes that may be buffered for the head of an HTTP/1.1 request.
-const HTTP1_BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// How many times [`Limits::head_timeout`](crate::api::Limits::head_timeout) an HTTP/1.1 connection
-/// may take from one request to the end of the next one's head. Many clients ask every ten seconds.
-const IDLE_HEAD_TIMEOUTS: u32 = 12;
 
 pub struct ClientConnection<B: Backend> {
     pub dispatch: Arc<Dispatch<B>>,
     pub tls: Option<Arc<Reloadable<ServerConfig>>>,
     pub door: Door,
     pub client: IpAddr,
-    pub stopping: watch::Receiver<bool>,
     /// Whether the name in its certificate is a user's.
     pub certificate_users: bool,
 }
@@ -132,35 +113,10 @@ impl<B: Backend> ClientConnection<B> {
         }
     }
 
-    async fn serve_http1<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(mut self, stream: Replay<S>) {
-        let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new())
-            .header_read_timeout(self.dispatch.edge.limits.head_timeout * IDLE_HEAD_TIMEOUTS)
-            .max_buf_size(HTTP1_BUFFER_BYTES_MAX);
-        let (dispatch, door) = (Arc::clone(&self.dispatch), self.door.clone());
-        let service = service_fn(move |request: Request<Incoming>| {
-            let (head, body) = request.into_parts();
-            let input = body.into_data_stream().take_while(|data| ready(data.is_ok()));
-            let input = input.filter_map(|data| ready(data.ok()));
-            let call = plain::PlainCall {
-                method: head.method,
-                uri: head.uri,
-                host: head.headers.get(HOST).and_then(|host| Some(host.to_str().ok()?.to_owned())),
-                origin: head.headers.get(ORIGIN).cloned(),
-                token: head.headers.get(AUTHORIZATION).map(|token| Bytes::copy_from_slice(token.as_bytes())),
-            };
-            let response = plain::respond(Arc::clone(&dispatch), door.clone(), call, Box::pin(input));
-            response.map(Ok::<_, Infallible>)
-        });
-        let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
-        let ended = tokio::select! {
-            ended = &mut connection => ended,
-            () = stopped(&mut self.stopping) => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
-            }
-        };
-        if let Err(error) = ended {
+    async fn serve_http1<S: Stream + 'static>(self, stream: Replay<S>) {
+        // One type for all streams, so that HTTP/1.1 and WebSockets are compiled once.
+        let stream = stream.map(|stream| Box::new(stream) as Box<dyn Stream>);
+        if let Err(error) = http1::serve(Gateway { dispatch: self.dispatch, door: self.door }, stream).await {
             tracing::debug!(%error, "a client's HTTP/1.1 connection ended badly");
         }
     }
@@ -179,7 +135,7 @@ impl<B: Backend> ClientConnection<B> {
 }
 
 /// A connection of any kind.
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
@@ -205,6 +161,25 @@ fn explain(error: &io::Error) -> String {
         Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
             "it does not speak TLS: its endpoint must begin with https://".to_owned()
         }
-        _ => error.to_string(),
+        _ => explain_tls(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use socket2::SockRef;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_system_probes_a_silent_client() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (stream, _) = listener.accept().await.unwrap();
+        tune(&stream);
+        let socket = SockRef::from(&stream);
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), Duration::from_secs(30));
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::gateway;
 
@@ -46,6 +47,8 @@ pub struct Door {
     pub is_tls: bool,
     /// Whether connections without TLS are served too: the port has an http and an https URL.
     pub accepts_plain: bool,
+    /// One permit for each open call of the gateway, if their number is limited.
+    pub gateway_calls: Option<Arc<Semaphore>>,
 }
 
 impl Door {
@@ -79,6 +82,22 @@ impl Door {
         let mut refusal = Response::new(body);
         *refusal.status_mut() = StatusCode::MISDIRECTED_REQUEST;
         Some(refusal)
+    }
+
+    /// Waits until the gateway may open another call.
+    pub async fn gateway_turn(&self) -> Option<OwnedSemaphorePermit> {
+        self.gateway_calls.clone()?.acquire_owned().await.ok()
+    }
+
+    /// Whether a request comes from a web page of another server that `--cors` does not name.
+    /// Programs send no origin, or that of the server.
+    pub fn is_foreign_page(&self, request: &HeaderMap) -> bool {
+        let Some(origin) = request.get(header::ORIGIN) else { return false };
+        let Ok(origin) = origin.to_str() else { return true };
+        let is_named = self.access.origins.as_ref().is_some_and(|origins| origins.contains(origin));
+        let hosts = origin.split_once("://").zip(request.get(header::HOST));
+        !is_named
+            && !hosts.is_some_and(|((_, page), own)| own.as_bytes().eq_ignore_ascii_case(page.as_bytes()))
     }
 
     /// Lets scripts of other origins read a response.

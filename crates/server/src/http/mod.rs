@@ -18,9 +18,11 @@
 mod calls;
 mod chunked_response;
 mod connection;
+mod debug_vars;
 mod dispatch;
 mod door;
 mod gateway;
+mod http1;
 mod http2;
 mod io_threads;
 mod listener;
@@ -40,6 +42,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -58,6 +61,11 @@ pub use listener::Listener;
 
 /// The wait after a failed accept: the system may lack files or memory for another connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Finds clients whose machine has vanished, within 90 s. HTTP/1.1 has no pings for that.
+const TCP_KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(30))
+    .with_interval(Duration::from_secs(10))
+    .with_retries(6);
 /// Election timeouts without a leader after which streams that require one end, as in etcd.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
@@ -110,7 +118,12 @@ pub async fn serve<B: Backend>(
     let dispatch = Arc::new(Dispatch::new(edge));
     let mut accepting = JoinSet::new();
     let threads = Arc::new(IoThreads::new(options.threads));
-    for listener in listeners {
+    for mut listener in listeners {
+        // In etcd the gateway is one gRPC client, so a lowered limit on streams holds for all its
+        // calls together.
+        let streams_max = dispatch.edge.limits.streams_max;
+        listener.door.gateway_calls = (streams_max < Limits::default().streams_max)
+            .then(|| Arc::new(Semaphore::new(streams_max as usize)));
         let acceptor = Acceptor {
             listener,
             dispatch: Arc::clone(&dispatch),
@@ -169,7 +182,6 @@ impl<B: Backend> Acceptor<B> {
                 tls: listener.tls.clone(),
                 door: listener.door.clone(),
                 client: address,
-                stopping: stopping.clone(),
                 certificate_users,
             };
             match stream {
@@ -215,9 +227,11 @@ async fn stopped(stopping: &mut watch::Receiver<bool>) {
     let _ = stopping.wait_for(|stopping| *stopping).await;
 }
 
-/// Small responses must not wait for more to send.
+/// Small responses must not wait for more to send, and a watch must not outlive its client.
 fn tune(stream: &TcpStream) {
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "cannot turn off the delay of small packets");
+    let tuned =
+        stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&TCP_KEEP_ALIVE));
+    if let Err(error) = tuned {
+        tracing::debug!(%error, "cannot set the options of a client's socket");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use ::http::response::Parts;
-use ::http::{HeaderValue, Method, Response, StatusCode, Uri};
+use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::poll_fn;
 use http_body_util::{BodyExt as _, Full};
@@ -14,52 +14,62 @@ use synod_grpc::{Code, Connection, Request, StreamId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::calls::Calls;
-use super::dispatch::Dispatch;
-use super::door::Door;
-use super::gateway::{self, Body, Input};
+use super::door::Scope;
+use super::gateway::{self, Body, Gateway, Input};
 use super::pending::Pending;
-use super::probes;
-use crate::backend::{Backend, Credentials};
+use super::{debug_vars, probes};
+use crate::backend::Backend;
+
+const NO_API_2: &str = "404 page not found: Synod does not have the API of etcd 2. Use the API of etcd 3, over gRPC or at /v3/.\n";
 
 /// The head of a request.
 pub struct PlainCall {
     pub method: Method,
     pub uri: Uri,
-    /// By which name the client calls this server.
-    pub host: Option<String>,
-    /// Of the web page whose script sends it.
-    pub origin: Option<HeaderValue>,
-    /// Of a user.
-    pub token: Option<Bytes>,
+    pub headers: HeaderMap,
 }
 
 /// Answers a request.
-pub async fn respond<B: Backend>(
-    dispatch: Arc<Dispatch<B>>,
-    door: Door,
-    call: PlainCall,
-    input: Input,
-) -> Response<Body> {
-    let PlainCall { method, uri, host, origin, token } = call;
-    if let Some(refusal) = door.refuse_host(host.as_deref()) {
+pub async fn respond<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
+    let door = &gateway.door;
+    let host = call.headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    if let Some(refusal) = door.refuse_host(host) {
         return refusal.map(|text| Full::from(text).boxed_unsync());
     }
-    if !door.serves(uri.path()) {
-        let mut elsewhere = Response::new(Full::from("404 page not found\n").boxed_unsync());
-        *elsewhere.status_mut() = StatusCode::NOT_FOUND;
-        return elsewhere;
+    // As in etcd, the ports for metrics and for gRPC alone are not for web pages.
+    let is_for_pages = matches!(door.scope, Scope::All | Scope::Http);
+    let mut response = match is_for_pages && call.method == Method::OPTIONS {
+        true => Response::default(),
+        false => route(gateway, call, input).await,
+    };
+    if is_for_pages {
+        door.allow_origin(call.headers.get(header::ORIGIN), response.headers_mut());
     }
-    if gateway::serves(uri.path()) {
-        let credentials = Credentials { token, common_name: None };
-        let mut response = gateway::respond(&dispatch, &method, uri.path(), credentials, input).await;
-        door.allow_origin(origin.as_ref(), response.headers_mut());
-        return response;
+    if call.method == Method::HEAD {
+        *response.body_mut() = Full::default().boxed_unsync();
     }
-    let mut response = probes::respond(&dispatch.edge, &method, &uri).await;
-    if method == Method::HEAD {
-        response.body_mut().clear();
+    response
+}
+
+async fn route<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
+    let edge = &gateway.dispatch.edge;
+    match call.uri.path() {
+        path if !gateway.door.serves(path) => text(StatusCode::NOT_FOUND, "404 page not found\n"),
+        path if gateway::serves(path) => gateway.respond(call, input).await,
+        path if path == "/v2" || path.starts_with("/v2/") => text(StatusCode::NOT_FOUND, NO_API_2),
+        "/debug/vars" => debug_vars::respond(edge.backend.as_ref(), &call.method),
+        _ => probes::respond(edge, &call.method, &call.uri).await.map(|text| Full::from(text).boxed_unsync()),
     }
-    response.map(|text| Full::from(text).boxed_unsync())
+}
+
+/// A response in plain text.
+pub fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
+    let mut response = Response::new(Full::new(text.into()).boxed_unsync());
+    *response.status_mut() = status;
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
 }
 
 /// An open request of an HTTP/2 connection. Dropping it ends its response.
@@ -116,11 +126,11 @@ impl PlainResponse {
 
 impl<B: Backend> Calls<B> {
     pub(super) fn start_plain(&mut self, http: &mut Connection, stream: StreamId, request: Request) {
-        let field = |name| request.field(name);
-        let host = field("host").and_then(|host| Some(std::str::from_utf8(host).ok()?.to_owned()));
-        let origin = field("origin").and_then(|origin| HeaderValue::from_bytes(origin).ok());
+        let field = |(name, value): (Bytes, Bytes)| {
+            Some((HeaderName::from_bytes(&name).ok()?, HeaderValue::from_maybe_shared(value).ok()?))
+        };
+        let headers = request.fields.into_iter().filter_map(field).collect();
         let method = Method::from_bytes(&request.method);
-        let token = request.field("authorization").map(Bytes::copy_from_slice);
         let uri = Uri::from_maybe_shared(request.path);
         let (Ok(method), Ok(uri)) = (method, uri) else {
             return http.answer_plainly(stream, "400", &[], Bytes::new());
@@ -129,8 +139,9 @@ impl<B: Backend> Calls<B> {
         let (open, closed) = oneshot::channel();
         self.plain.insert(stream, PlainRequest { input: Some(sender), bytes: 0, _open: open });
         let input = Box::pin(poll_fn(move |cx| input.poll_recv(cx)));
-        let call = PlainCall { method, uri, host, origin, token };
-        let response = Box::pin(respond(Arc::clone(&self.dispatch), self.door.clone(), call, input));
+        let call = PlainCall { method, uri, headers };
+        let gateway = Gateway { dispatch: Arc::clone(&self.dispatch), door: self.door.clone() };
+        let response = Box::pin(async move { respond(&gateway, &call, input).await });
         self.pending.push(Pending::Plain(stream, Some(PlainResponse { response, body: None, closed })));
     }
 

@@ -29,7 +29,9 @@ struct Line {
 impl Refusals {
     pub fn log(&self, address: IpAddr, why: &str) {
         if let Some(repeated) = self.note(address, why, Instant::now()) {
-            tracing::warn!(%address, why, repeated, "refused a client's connection");
+            // Programs search the log for either phrase. The second is etcd's.
+            let message = "refused a client's connection (rejected connection on client endpoint)";
+            tracing::warn!(%address, why, repeated, "{message}");
         }
     }
 

@@ -5,15 +5,17 @@
 //! replayed to whoever reads next.
 
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
 use synod_grpc::frame::PREFACE;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 /// The first byte of every TLS connection, and of no HTTP request.
 pub const TLS_HANDSHAKE: u8 = 0x16;
+/// Bytes that are read ahead in search of the end of the input.
+const AHEAD_BYTES_MAX: usize = 4 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
@@ -54,6 +56,31 @@ impl<S> Replay<S> {
     pub fn into_parts(self) -> (S, BytesMut) {
         (self.stream, self.read)
     }
+
+    /// The stream, for writing.
+    pub fn get_mut(&mut self) -> &mut S {
+        &mut self.stream
+    }
+
+    /// Replaces the stream by one that wraps it.
+    pub fn map<T>(self, wrap: impl FnOnce(S) -> T) -> Replay<T> {
+        Replay { read: self.read, stream: wrap(self.stream) }
+    }
+
+    /// Ready when the input has ended or failed. Bytes that come before are kept for the next read,
+    /// which must be in the same task.
+    pub fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<()>
+    where
+        S: AsyncRead + Unpin,
+    {
+        if self.read.len() < AHEAD_BYTES_MAX {
+            match ready!(pin!(self.stream.read_buf(&mut self.read)).poll(cx)) {
+                Ok(0) | Err(_) => return Poll::Ready(()),
+                Ok(_) => cx.waker().wake_by_ref(),
+            }
+        }
+        Poll::Pending
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Replay<S> {
@@ -69,32 +96,6 @@ impl<S: AsyncRead + Unpin> AsyncRead for Replay<S> {
             return Poll::Ready(Ok(()));
         }
         Pin::new(&mut self.stream).poll_read(cx, buf)
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Replay<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

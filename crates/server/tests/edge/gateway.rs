@@ -75,6 +75,26 @@ async fn line(response: &mut Response<Incoming>) -> Value {
     serde_json::from_slice(&frame.into_data().expect("data")).expect("a JSON object a line")
 }
 
+/// Waits until a condition holds.
+pub async fn until(condition: impl Fn() -> bool) {
+    soon(async {
+        while !condition() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
+/// Waits until so many keys have a prefix.
+pub async fn until_keys(kv: &mut Kv, prefix: &'static str, count: i64) {
+    soon(async {
+        while kv.range(super::prefix(prefix)).await.unwrap().into_inner().count != count {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
 fn header(revision: u32) -> Value {
     json!({
         "cluster_id": IDENTITY.cluster_id.to_string(),
@@ -204,12 +224,7 @@ async fn a_watch_goes_on_until_its_client_leaves() {
         assert_eq!(told["result"]["events"][0]["kv"]["mod_revision"], revision.to_string(), "{told}");
         assert_eq!(running.metrics.watchers.get(), 1);
         drop(response);
-        soon(async {
-            while running.metrics.watchers.get() > 0 {
-                tokio::task::yield_now().await;
-            }
-        })
-        .await;
+        until(|| running.metrics.watchers.get() == 0).await;
     }
 }
 
@@ -223,19 +238,85 @@ async fn who_hangs_up_while_waiting_for_a_lock_leaves_the_line() {
     }
     let (_, held) = post(running.address, Version::Http1, "/v3/lock/lock", &body(1)).await;
     assert_eq!(held, json!({ "header": header(2), "key": "bC8x" }));
-    let mut has_keys = async |count: i64| {
-        soon(async {
-            while kv.range(super::prefix("l/")).await.unwrap().into_inner().count != count {
-                tokio::task::yield_now().await;
-            }
-        })
-        .await;
-    };
     for version in [Version::Http1, Version::Http2] {
         let (address, body) = (running.address, body(2).to_string());
         let waiting = tokio::spawn(send(address, version, Method::POST, "/v3/lock/lock", body));
-        has_keys(2).await;
+        until_keys(&mut kv, "l/", 2).await;
         waiting.abort();
-        has_keys(1).await;
+        until_keys(&mut kv, "l/", 1).await;
+        let (fields, body) = ([("host", "x"), ("grpc-timeout", "20m")], r#"{"name":"bA==","lease":2}"#);
+        let late = send_with(address, version, Method::POST, "/v3/lock/lock", &fields, body).await;
+        assert_eq!(late.status(), 504, "a deadline ends the wait too");
+        until_keys(&mut kv, "l/", 1).await;
     }
+}
+
+#[tokio::test]
+async fn header_fields_become_the_metadata_of_the_call() {
+    let running = Running::start();
+    running.memory.set(|state| (state.is_guarded, state.leader) = (true, None));
+    for version in [Version::Http1, Version::Http2] {
+        let ask = async |name, value| {
+            let (fields, body) = ([("host", "x"), (name, value)], r#"{"key":"YQ==","serializable":true}"#);
+            send_with(running.address, version, Method::POST, "/v3/kv/range", &fields, body).await.status()
+        };
+        for name in ["Authorization", "Grpc-Metadata-Token", "Grpc-Metadata-Authorization"] {
+            assert_eq!(ask(name, "a.1").await, 200);
+            let shown = running.memory.credentials.lock().unwrap().pop().unwrap();
+            assert_eq!(shown.token.as_deref(), Some(&b"a.1"[..]), "{name} over {version:?}");
+        }
+        assert_eq!(ask("Grpc-Metadata-hasleader", "true").await, 503);
+        assert_eq!(ask("Grpc-Timeout", "1M").await, 200);
+        assert_eq!(ask("Grpc-Timeout", "1n").await, 504);
+        assert_eq!(ask("Grpc-Timeout", "1s").await, 400);
+    }
+}
+
+#[tokio::test]
+async fn a_deadline_ends_a_watch() {
+    let running = Running::start();
+    let (fields, body) = ([("host", "x"), ("grpc-timeout", "100m")], r#"{"create_request":{"key":"YQ=="}}"#);
+    let response = send_with(running.address, Version::Http1, Method::POST, "/v3/watch", &fields, body).await;
+    let lines = soon(response.into_body().collect()).await.unwrap().to_bytes();
+    let last: Value = serde_json::from_str(str::from_utf8(&lines).unwrap().lines().last().unwrap()).unwrap();
+    assert_eq!((&last["error"]["code"], &last["error"]["http_code"]), (&json!(4), &json!(504)), "{last}");
+    until(|| running.metrics.watchers.get() == 0).await;
+}
+
+#[tokio::test]
+async fn a_lowered_limit_on_streams_holds_for_all_calls_together() {
+    let limits = Limits { streams_max: 1, ..Limits::default() };
+    let running = Running::start_with(Options { limits, ..Options::default() }, None);
+    let range = async |timeout| {
+        let (fields, body) = ([("host", "x"), ("grpc-timeout", timeout)], r#"{"key":"YQ=="}"#);
+        send_with(running.address, Version::Http1, Method::POST, "/v3/kv/range", &fields, body).await.status()
+    };
+    let body = r#"{"create_request":{"key":"YQ=="}}"#;
+    let watch = send(running.address, Version::Http1, Method::POST, "/v3/watch", body).await;
+    assert_eq!(range("50m").await, 504);
+    drop(watch);
+    assert_eq!(range("1M").await, 200);
+}
+
+#[tokio::test]
+async fn web_pages_may_read_every_path() {
+    let running = Running::start();
+    let paths =
+        [("/version", 200), ("/health", 200), ("/metrics", 200), ("/debug/vars", 200), ("/nothing", 404)];
+    for (path, status) in paths {
+        for (method, status) in [(Method::GET, status), (Method::OPTIONS, 200)] {
+            let response = send(running.address, Version::Http1, method.clone(), path, "").await;
+            assert_eq!(response.status(), status, "{method} {path}");
+            assert_eq!(response.headers()["access-control-allow-origin"], "*", "{method} {path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_debug_variables_name_the_leader() {
+    let running = Running::start();
+    let response = send(running.address, Version::Http2, Method::GET, "/debug/vars", "").await;
+    let variables: Value = serde_json::from_slice(&response.collect().await.unwrap().to_bytes()).unwrap();
+    let status = json!({ "id": "beef", "term": TERM, "lead": "beef", "raftState": "StateLeader" });
+    assert_eq!(variables["raft.status"], status);
 }

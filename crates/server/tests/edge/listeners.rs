@@ -113,3 +113,14 @@ async fn the_time_of_calls_is_measured_on_demand() {
         assert_eq!(found, expected, "{text}");
     }
 }
+
+#[tokio::test]
+async fn over_http2_the_authority_is_the_name_of_the_server() {
+    for (allowed, status) in [("127.0.0.1", 200), ("n1", 421)] {
+        let access = Arc::new(Access { hosts: set(&[allowed]), ..Access::default() });
+        let running =
+            Running::start_on(vec![listener(Scope::All, &access)], Options::default(), Metrics::new());
+        let response = send_with(running.address, Version::Http2, Method::GET, "/health", &[], "").await;
+        assert_eq!(response.status(), status, "with {allowed}");
+    }
+}

@@ -8,6 +8,7 @@ mod compression;
 mod decode;
 mod gateway;
 mod hostile;
+mod http1;
 mod kv;
 mod large;
 mod lease;
@@ -17,6 +18,7 @@ mod member;
 mod probes;
 mod tls;
 mod watch;
+mod websocket;
 
 use bytes::Bytes;
 use synod_server::api::errors::ApiError;

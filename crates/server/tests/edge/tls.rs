@@ -265,3 +265,16 @@ fn a_server_that_demands_certificates_resumes_no_session() {
     let resumes = |files: &ServerFiles| files.load().unwrap().current().session_storage.can_cache();
     assert_eq!((resumes(&open), resumes(&guarded)), (true, false));
 }
+
+#[tokio::test]
+async fn a_websocket_is_served_over_tls() {
+    let authority = Authority::new();
+    let running = Running::start_with(Options::default(), Some(authority.server().load().unwrap()));
+    let mut config = (*authority.client().load().unwrap()).clone();
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    let stream = TcpStream::connect(running.address).await.unwrap();
+    let connector = TlsConnector::from(std::sync::Arc::new(config));
+    let stream = connector.connect(ServerName::try_from("localhost").unwrap(), stream).await.unwrap();
+    let (_, mut socket) = websocket::Socket::shake_hands(stream, "/v3/watch", "").await;
+    assert_eq!(socket.ask(r#"{"create_request":{"key":"YQ=="}}"#).await["result"]["created"], true);
+}

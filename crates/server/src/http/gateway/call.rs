@@ -1,9 +1,8 @@
 //! A call to this server's own gRPC services, over a pipe in memory.
 
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use synod_grpc::{CallHead, Connection, Event, Limits, Messages, StreamId, Wire};
@@ -13,6 +12,7 @@ use tonic::{Code, Status};
 
 use super::super::dispatch::Dispatch;
 use super::super::http2::Http2Connection;
+use super::metadata::Metadata;
 use crate::backend::{Backend, Credentials};
 
 /// Bytes in the pipe.
@@ -34,10 +34,11 @@ impl Call {
     pub fn start<B: Backend>(
         dispatch: &Arc<Dispatch<B>>,
         path: &'static str,
-        credentials: Credentials,
+        metadata: Metadata,
         message: &[u8],
     ) -> Call {
         let (client, server) = duplex(PIPE_BYTES);
+        let credentials = Credentials { token: metadata.token, common_name: None };
         let connection = Http2Connection::new(Arc::clone(dispatch), server, BytesMut::new(), credentials);
         let server = tokio::spawn(async move {
             if let Err(error) = connection.run().await {
@@ -45,7 +46,8 @@ impl Call {
             }
         });
         let mut http = Connection::client(Limits::default());
-        let mut head = CallHead::new(path, false, "gateway", USER_AGENT);
+        let mut head =
+            CallHead::new(path, false, "gateway", USER_AGENT).requiring_leader(metadata.requires_leader);
         let stream = http.call(&mut head, false, |out| out.extend_from_slice(message));
         Call {
             wire: Wire::new(client, http, BytesMut::new()),
@@ -55,6 +57,11 @@ impl Call {
             status: None,
             server,
         }
+    }
+
+    /// Whether the service has taken enough of the request messages for another to be sent.
+    pub fn has_room(&self) -> bool {
+        self.wire.http.queued_bytes(self.stream) < PIPE_BYTES
     }
 
     /// Sends another request message.
@@ -67,26 +74,30 @@ impl Call {
         self.wire.http.end_data(self.stream);
     }
 
-    /// The next response message; `None` after the last. If this is dropped, nothing is lost.
+    /// The next response message; `None` after the last.
     ///
     /// # Errors
     /// The call's status.
-    pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+    pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         loop {
             while let Some(event) = self.events.pop_front() {
                 self.handle(event);
             }
             let invalid = |error| Status::internal(format!("synod: {error}"));
             if let Some(message) = self.messages.next(usize::MAX).map_err(invalid)? {
-                return Ok(Some(message));
+                return Poll::Ready(Ok(Some(message)));
             }
             match &self.status {
-                Some(status) if status.code() == Code::Ok => return Ok(None),
-                Some(status) => return Err(status.clone()),
+                Some(status) if status.code() == Code::Ok => return Poll::Ready(Ok(None)),
+                Some(status) => return Poll::Ready(Err(status.clone())),
                 None => {}
             }
-            let closed = |_| Status::unavailable("synod: the connection to this server's services ended");
-            self.receive().await.map_err(closed)?;
+            // After a failed write the pipe may still hold the last responses and the status.
+            let _ = self.wire.poll_write(cx);
+            if !matches!(ready!(self.wire.poll_read(cx, &mut self.events)), Ok(1..)) {
+                let closed = "synod: the connection to this server's services ended";
+                return Poll::Ready(Err(Status::unavailable(closed)));
+            }
         }
     }
 
@@ -111,25 +122,6 @@ impl Call {
             }
             _ => {}
         }
-    }
-
-    /// Writes what it can, and waits for events.
-    async fn receive(&mut self) -> std::io::Result<()> {
-        poll_fn(|cx| {
-            loop {
-                if let Poll::Ready(Err(error)) = self.wire.poll_write(cx) {
-                    return Poll::Ready(Err(error));
-                }
-                match self.wire.poll_read(cx, &mut self.events) {
-                    Poll::Ready(Ok(0)) => return Poll::Ready(Err(std::io::ErrorKind::UnexpectedEof.into())),
-                    Poll::Ready(Ok(_)) if self.events.is_empty() => {}
-                    Poll::Ready(Ok(_)) => return Poll::Ready(Ok(())),
-                    Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                    Poll::Pending => return Poll::Pending,
-                }
-            }
-        })
-        .await
     }
 }
 

@@ -1,34 +1,41 @@
 //! etcd's JSON gateway: `POST /v3/…`, for clients without gRPC such as Patroni and curl.
 //!
 //! As in etcd, the gateway is a gRPC client of this server's own services ([`call`]). So limits,
-//! errors and metrics are those of gRPC calls. A token comes in the field `Authorization`; a
-//! certificate makes nobody a user here, as in etcd. What a request and a response look like in JSON
-//! follows from the protocol files ([`json`]).
+//! errors and metrics are those of gRPC calls. A token comes in a header field ([`metadata`]); a
+//! certificate makes nobody a user here, as in etcd. The JSON form of requests and responses follows
+//! from the protocol files ([`json`]).
 //!
 //! The responses of streaming calls are objects `{"result":…}`, one a line. Their requests may be
-//! several objects, which are read as they come.
+//! several objects, which are read as they come. Every route also takes a [`websocket`].
 
 mod call;
+mod exchange;
 mod json;
+mod metadata;
+mod requests;
+pub mod websocket;
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use ::http::{HeaderValue, Method, Response, StatusCode, header};
-use bytes::{Bytes, BytesMut};
-use futures_util::stream::{Stream, StreamExt as _, unfold};
+use bytes::Bytes;
+use futures_util::stream::{BoxStream, Stream, StreamExt as _, iter, unfold};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use hyper::body::Frame;
 use prost_reflect::MethodDescriptor;
-use serde_json::{Value, json};
+use serde_json::json;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::dispatch::Dispatch;
-use crate::api::errors;
-use crate::backend::{Backend, Credentials};
-use call::Call;
+use super::door::Door;
+use super::plain::PlainCall;
+use crate::backend::Backend;
+use exchange::Exchange;
+use metadata::Metadata;
 
 /// The body of a response.
 pub type Body = UnsyncBoxBody<Bytes, Infallible>;
@@ -99,267 +106,140 @@ fn below(path: &str) -> Option<&str> {
     path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
 }
 
-/// Answers a request. For a streaming call the body goes on until the call ends.
-pub async fn respond<B: Backend>(
-    dispatch: &Arc<Dispatch<B>>,
-    method: &Method,
-    path: &str,
-    credentials: Credentials,
-    input: Input,
-) -> Response<Body> {
-    match route(method, path) {
-        Ok(None) => Response::new(Full::default().boxed_unsync()),
-        Ok(Some((path, method))) if method.is_server_streaming() => {
-            stream(dispatch, path, &method, credentials, input).await
-        }
-        Ok(Some((path, method))) => match unary(dispatch, path, &method, credentials, input).await {
-            Ok(response) => whole(StatusCode::OK, response),
-            Err(status) => refusal(&status),
-        },
-        Err(status) => refusal(&status),
-    }
+/// Whether a call of this path may wait for as long as its client stays.
+pub fn is_open_ended(path: &str) -> bool {
+    Route::find(path).is_some_and(|route| route.is_open_ended())
 }
 
-/// The gRPC path and method of a request; `None` for a browser's question what is allowed.
-fn route(method: &Method, path: &str) -> Result<Option<(&'static str, MethodDescriptor)>, Status> {
-    if method == Method::OPTIONS {
-        return Ok(None);
-    }
-    let path = below(path).unwrap_or(path);
-    let found = ROUTES.iter().find(|(known, _)| *known == path).map(|(_, grpc)| *grpc);
-    let (grpc, descriptor) = found
-        .and_then(|grpc| Some((grpc, json::method(grpc)?)))
-        .ok_or_else(|| Status::not_found("Not Found"))?;
-    if method != Method::POST {
-        return Err(Status::unimplemented("Method Not Allowed"));
-    }
-    Ok(Some((grpc, descriptor)))
-}
-
-async fn unary<B: Backend>(
-    dispatch: &Arc<Dispatch<B>>,
+/// A gRPC method that the gateway serves.
+struct Route {
     path: &'static str,
-    method: &MethodDescriptor,
-    credentials: Credentials,
-    input: Input,
-) -> Result<String, Status> {
-    let mut requests = Requests::new(dispatch, method, input);
-    // As in etcd, an empty body is an empty request.
-    let request = requests.next().await?.unwrap_or_default();
-    let mut call = Call::start(dispatch, path, credentials, &request);
-    call.end_requests();
-    let response = call.next().await?.ok_or_else(|| Status::internal("synod: the call has no response"))?;
-    json::decode(method.output(), response)
-}
-
-/// A streaming call: its requests come in, and its responses go out, until either side ends it.
-struct Streaming {
-    call: Call,
-    requests: Requests,
     method: MethodDescriptor,
-    is_over: bool,
 }
 
-async fn stream<B: Backend>(
-    dispatch: &Arc<Dispatch<B>>,
-    path: &'static str,
-    method: &MethodDescriptor,
-    credentials: Credentials,
-    input: Input,
-) -> Response<Body> {
-    let mut requests = Requests::new(dispatch, method, input);
-    let first = match requests.next().await {
-        Ok(Some(request)) => request,
-        Ok(None) if method.is_client_streaming() => return lines(futures_util::stream::empty()),
-        Ok(None) => Vec::new(),
-        Err(status) => return refusal_of_stream(&status),
-    };
-    let mut call = Call::start(dispatch, path, credentials, &first);
-    if !method.is_client_streaming() {
-        call.end_requests();
-        requests.has_ended = true;
+impl Route {
+    fn find(http_path: &str) -> Option<Route> {
+        let below = below(http_path)?;
+        let (_, path) = ROUTES.iter().find(|(known, _)| *known == below)?;
+        Some(Route { path, method: json::method(path)? })
     }
-    let mut streaming = Streaming { call, requests, method: method.clone(), is_over: false };
-    match streaming.next().await {
-        Some(Ok(first)) => {
-            let rest = unfold(streaming, async |mut streaming| {
-                let line = match streaming.next().await? {
-                    Ok(line) => line,
-                    Err(status) => stream_error(&status),
-                };
-                Some((line, streaming))
-            });
-            lines(futures_util::stream::iter([first]).chain(rest))
-        }
-        Some(Err(status)) => refusal_of_stream(&status),
-        None => lines(futures_util::stream::empty()),
+
+    fn is_open_ended(&self) -> bool {
+        matches!(self.method.name(), "Watch" | "Lock" | "Campaign" | "Observe")
     }
 }
 
-impl Streaming {
-    /// The next response.
-    async fn next(&mut self) -> Option<Result<String, Status>> {
-        while !self.is_over {
-            let response = tokio::select! {
-                response = self.call.next() => response,
-                request = self.requests.next(), if !self.requests.has_ended => match request {
-                    Ok(Some(request)) => {
-                        self.call.send(&request);
-                        continue;
-                    }
-                    // A watch goes on without further requests. The others end with their last.
-                    Ok(None) if self.method.name() == "Watch" => continue,
-                    Ok(None) => {
-                        self.call.end_requests();
-                        continue;
-                    }
-                    Err(status) => Err(status),
-                },
-            };
-            let response = response.and_then(|response| {
-                response.map(|response| json::decode(self.method.output(), response)).transpose()
-            });
-            self.is_over = !matches!(response, Ok(Some(_)));
-            let line =
-                |response: Option<String>| response.map(|response| format!(r#"{{"result":{response}}}"#));
-            return response.map(line).transpose();
-        }
-        None
-    }
+/// The services, as one listener offers them without gRPC.
+pub struct Gateway<B: Backend> {
+    pub dispatch: Arc<Dispatch<B>>,
+    pub door: Door,
 }
 
-/// The objects of a request's body, as protocol messages.
-struct Requests {
-    input: Input,
-    method: MethodDescriptor,
-    /// What was read and is not a whole object yet.
-    read: BytesMut,
-    scan: Scan,
-    bytes_max: usize,
-    has_ended: bool,
-}
-
-impl Requests {
-    fn new<B: Backend>(dispatch: &Dispatch<B>, method: &MethodDescriptor, input: Input) -> Requests {
-        // Base64 is a third longer, and JSON has names besides.
-        let bytes_max = dispatch.edge.limits.message_bytes_max() * 2;
-        Requests {
-            input,
-            method: method.clone(),
-            read: BytesMut::new(),
-            scan: Scan::default(),
-            bytes_max,
-            has_ended: false,
+impl<B: Backend> Gateway<B> {
+    /// Answers a request. For a streaming call the body goes on until the call ends.
+    pub async fn respond(&self, request: &PlainCall, input: Input) -> Response<Body> {
+        let PlainCall { method, uri, headers } = request;
+        if websocket::is_requested(headers) {
+            return websocket::handshake(&self.door, method, headers);
         }
-    }
-
-    /// The next message; `None` after the last. If this is dropped, nothing is lost.
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
-        loop {
-            if let Some(value) = self.take()? {
-                return json::encode(self.method.input(), value).map(Some);
+        let answer = if method != Method::POST && Route::find(uri.path()).is_some() {
+            Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)
+        } else {
+            match metadata::deadline(headers, Instant::now()) {
+                Ok(deadline) => self.call(uri.path(), Metadata::read(headers), deadline, input).await,
+                Err(status) => Answer::refusal(&status, false),
             }
-            if self.has_ended {
-                return Ok(None);
-            }
-            match self.input.next().await {
-                Some(data) => self.read.extend_from_slice(&data),
-                None => self.has_ended = true,
-            }
-            if self.read.len() > self.bytes_max {
-                return Err(errors::REQUEST_TOO_LARGE.status());
-            }
-        }
-    }
-
-    /// Takes an object out of what was read, if it has one. Each byte is looked at once here, and
-    /// parsed once, in however many pieces it comes.
-    fn take(&mut self) -> Result<Option<Value>, Status> {
-        let end = match self.scan.end(&self.read) {
-            Some(end) => end,
-            None if self.has_ended => self.read.len(),
-            None => return Ok(None),
         };
-        self.scan = Scan::default();
-        let object = self.read.split_to(end);
-        if object.trim_ascii().is_empty() {
-            return Ok(None);
+        answer.into_response()
+    }
+
+    /// Makes a call, and waits for its first response.
+    async fn call(&self, path: &str, metadata: Metadata, deadline: Option<Instant>, input: Input) -> Answer {
+        let Some(route) = Route::find(path) else {
+            return Answer::refusal(&Status::not_found("Not Found"), false);
+        };
+        let is_stream = route.method.is_server_streaming();
+        let first = async {
+            let Some(mut exchange) = Exchange::start(self, route, metadata, deadline, input).await? else {
+                return Ok(None);
+            };
+            Ok(exchange.next().await?.map(|first| (first, exchange)))
+        };
+        match first.await {
+            Ok(Some((first, exchange))) if is_stream => Answer::stream(first, exchange),
+            Ok(Some((response, _))) => Answer::Whole(StatusCode::OK, response),
+            Ok(None) if is_stream => Answer::Stream(iter([]).boxed()),
+            Ok(None) => Answer::refusal(&Status::internal("synod: the call has no response"), false),
+            Err(status) => Answer::refusal(&status, is_stream),
         }
-        serde_json::from_slice(&object).map(Some).map_err(|error| match error.is_eof() {
-            true => Status::invalid_argument("unexpected EOF"),
-            false => Status::invalid_argument(format!("invalid JSON: {error}")),
-        })
+    }
+
+    /// The largest request in JSON: base64 is a third longer than its bytes, and fields have names.
+    fn request_bytes_max(&self) -> usize {
+        self.dispatch.edge.limits.message_bytes_max() * 2
     }
 }
 
-/// Looks for the end of an object that arrives in pieces.
-#[derive(Default)]
-struct Scan {
-    scanned: usize,
-    depth: usize,
-    in_string: bool,
-    is_escaped: bool,
+/// The JSON objects that answer a call.
+enum Answer {
+    Whole(StatusCode, String),
+    Stream(BoxStream<'static, String>),
 }
 
-impl Scan {
-    /// The length of the first object in `read`, once it is whole.
-    fn end(&mut self, read: &[u8]) -> Option<usize> {
-        while let Some(byte) = read.get(self.scanned) {
-            self.scanned += 1;
-            match byte {
-                _ if self.is_escaped => self.is_escaped = false,
-                b'\\' if self.in_string => self.is_escaped = true,
-                b'"' => self.in_string = !self.in_string,
-                _ if self.in_string => {}
-                b'{' | b'[' => self.depth += 1,
-                b'}' | b']' if self.depth > 1 => self.depth -= 1,
-                b'}' | b']' => return Some(self.scanned),
-                // This is no object, as the parser will say.
-                byte if self.depth == 0 && !byte.is_ascii_whitespace() => return Some(self.scanned),
-                _ => {}
+impl Answer {
+    fn stream(first: String, exchange: Exchange) -> Answer {
+        let result = |response: String| format!(r#"{{"result":{response}}}"#);
+        let rest = unfold(Some(exchange), move |exchange| async move {
+            let mut exchange = exchange?;
+            match exchange.next().await.transpose()? {
+                Ok(response) => Some((result(response), Some(exchange))),
+                Err(status) => Some((stream_error(&status), None)),
             }
+        });
+        Answer::Stream(iter([result(first)]).chain(rest).boxed())
+    }
+
+    fn refusal(status: &Status, is_stream: bool) -> Answer {
+        let error = if is_stream { stream_error(status) } else { unary_error(status) };
+        Answer::Whole(http_status(status.code()), error)
+    }
+
+    fn into_stream(self) -> BoxStream<'static, String> {
+        match self {
+            Answer::Whole(_, object) => iter([object]).boxed(),
+            Answer::Stream(objects) => objects,
         }
-        None
+    }
+
+    fn into_response(self) -> Response<Body> {
+        let (status, body) = match self {
+            Answer::Whole(status, object) => (status, Full::from(object).boxed_unsync()),
+            Answer::Stream(objects) => {
+                let lines = objects.map(|object| Ok(Frame::data(Bytes::from(object + "\n"))));
+                (StatusCode::OK, StreamBody::new(lines).boxed_unsync())
+            }
+        };
+        let mut response = Response::new(body);
+        *response.status_mut() = status;
+        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        response
     }
 }
 
-/// One JSON object a line.
-fn lines(objects: impl Stream<Item = String> + Send + 'static) -> Response<Body> {
-    let frames = objects.map(|object| Ok::<_, Infallible>(Frame::data(Bytes::from(object + "\n"))));
-    with_type(StatusCode::OK, StreamBody::new(frames).boxed_unsync())
+/// Clients of etcd 3.5 read `error`, later ones `message`. Scripts match the order of the fields.
+fn unary_error(status: &Status) -> String {
+    let (code, text) = (status.code() as i32, json!(status.message()));
+    format!(r#"{{"error":{text},"code":{code},"message":{text}}}"#)
 }
 
-fn whole(status: StatusCode, object: String) -> Response<Body> {
-    with_type(status, Full::new(Bytes::from(object)).boxed_unsync())
-}
-
-fn with_type(status: StatusCode, body: Body) -> Response<Body> {
-    let mut response = Response::new(body);
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
-}
-
-/// Clients of etcd 3.5 read `error`, later ones `message`.
-fn refusal(status: &Status) -> Response<Body> {
-    let text = status.message();
-    let error = json!({ "error": text, "code": status.code() as i32, "message": text });
-    whole(http_status(status.code()), error.to_string())
-}
-
-fn refusal_of_stream(status: &Status) -> Response<Body> {
-    whole(http_status(status.code()), stream_error(status))
-}
-
+/// Clients of etcd 3.5 read `grpc_code`, later ones `code`.
 fn stream_error(status: &Status) -> String {
+    let (code, text) = (status.code() as i32, json!(status.message()));
     let http = http_status(status.code());
-    json!({ "error": {
-        "grpc_code": status.code() as i32,
-        "http_code": http.as_u16(),
-        "message": status.message(),
-        "http_status": http.canonical_reason().unwrap_or_default(),
-    }})
-    .to_string()
+    let (number, reason) = (http.as_u16(), http.canonical_reason().unwrap_or_default());
+    format!(
+        r#"{{"error":{{"grpc_code":{code},"http_code":{number},"message":{text},"http_status":"{reason}","code":{code}}}}}"#
+    )
 }
 
 /// The HTTP status of a gRPC code, as in grpc-gateway.
@@ -377,23 +257,5 @@ fn http_status(code: Code) -> StatusCode {
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
         Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_object_ends_where_it_does_in_however_many_pieces_it_comes() {
-        let sent = br#" {"a":"}\"{","b":[{}]} {"c":1}"#;
-        let first = sent.len() - br#" {"c":1}"#.len();
-        for piece in 1..sent.len() {
-            let mut scan = Scan::default();
-            let found =
-                (1..).map(|pieces| (pieces * piece).min(sent.len())).find_map(|read| scan.end(&sent[..read]));
-            assert_eq!(found, Some(first), "in pieces of {piece}");
-        }
-        assert_eq!(Scan::default().end(b" nonsense"), Some(2));
     }
 }
