@@ -15,7 +15,7 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use synod_transport::{
     Authorities, Reloadable, Restricted, Restrictions, Revoked, client_identity, disable_client_resumption,
-    disable_server_resumption, provider,
+    disable_server_resumption, provider, server_identity,
 };
 
 /// The TLS files of a server.
@@ -159,16 +159,14 @@ impl ServerFiles {
             None if self.client_cert_auth => return Err(TlsError::NoAuthority),
             None => builder.with_no_client_auth(),
         };
-        let mut config = builder.with_single_cert(chain, key).map_err(|error| self.identity_error(&error))?;
+        let identity = server_identity(chain, key, &provider())
+            .map_err(|error| identity_error(&self.cert_file, &self.key_file, &error))?;
+        let mut config = builder.with_cert_resolver(identity);
         if self.trusted_ca_file.is_some() {
             disable_server_resumption(&mut config);
         }
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(config)
-    }
-
-    fn identity_error(&self, error: &rustls::Error) -> TlsError {
-        identity_error(&self.cert_file, &self.key_file, error)
     }
 }
 

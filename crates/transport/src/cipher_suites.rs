@@ -9,7 +9,8 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::version::TLS13;
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-use crate::p521;
+use crate::ecdsa::verification_algorithms;
+use crate::keys::Keys;
 
 static CHOSEN: OnceLock<CipherSuites> = OnceLock::new();
 
@@ -23,8 +24,8 @@ const ALIASES: [(&str, &str); 2] = [
 /// crate may have set.
 pub fn provider() -> Arc<CryptoProvider> {
     let mut provider = CryptoProvider {
-        signature_verification_algorithms: p521::verification_algorithms(),
-        key_provider: &p521::Keys,
+        signature_verification_algorithms: verification_algorithms(),
+        key_provider: &Keys,
         ..ring::default_provider()
     };
     if let Some(CipherSuites { chosen, .. }) = CHOSEN.get() {

@@ -7,8 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::pem::PemObject as _;
@@ -17,7 +15,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 
-use crate::authorities::common_name;
+use crate::authorities::{check_host, common_name};
 
 /// Certificates that their authorities have revoked, by issuer and serial number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,9 +72,7 @@ impl Restrictions {
         if std::iter::once(end_entity).chain(others).any(|certificate| self.revoked.contains(certificate)) {
             return Err(CertificateError::Revoked.into());
         }
-        let parsed = ParsedCertificate::try_from(end_entity);
-        let is_valid_for =
-            |name| parsed.as_ref().is_ok_and(|parsed| verify_server_name(parsed, name).is_ok());
+        let is_valid_for = |name| check_host(end_entity, name).is_ok();
         let found = common_name(end_entity);
         let has_name = found.as_ref().is_some_and(|name| self.common_names.contains(name));
         let expected = if !self.host_names.is_empty() && !self.host_names.iter().any(is_valid_for) {

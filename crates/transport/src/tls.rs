@@ -20,7 +20,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::any_server::AnyServer;
-use crate::authorities::{Authorities, client_identity};
+use crate::authorities::{Authorities, client_identity, server_identity};
 use crate::cipher_suites::provider;
 use crate::reloadable::Reloadable;
 use crate::restrictions::{Restricted, Restrictions, Revoked};
@@ -197,7 +197,8 @@ fn server_config(
         None => builder.with_no_client_auth(),
     };
     let (chain, key) = read_pair(files)?;
-    let mut config = builder.with_single_cert(chain, key).map_err(|error| pair_error(files, &error))?;
+    let identity = server_identity(chain, key, &provider()).map_err(|error| pair_error(files, &error))?;
+    let mut config = builder.with_cert_resolver(identity);
     disable_server_resumption(&mut config);
     Ok(config)
 }

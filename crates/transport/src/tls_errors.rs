@@ -4,8 +4,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
+use crate::chain::AuthorityNotValid;
 use crate::restrictions::COMMON_NAME;
-use crate::trust_anchors::AuthorityNotValid;
 
 /// The library's error text, followed by what to do, if that is known. Alerts have the names that
 /// etcd's users find in its log.
@@ -67,7 +67,8 @@ fn remedy(error: &Error) -> Option<&'static str> {
 fn for_certificate(problem: &CertificateError) -> Option<&'static str> {
     Some(match problem {
         CertificateError::UnknownIssuer => {
-            "none of this side's trusted authorities signed it: add the one that did to the trusted CA file"
+            "none of this side's trusted authorities signed it: add the one that did to the trusted CA file. \
+             An authority needs CA:TRUE and, if it has key usages, keyCertSign"
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "renew it, or set this machine's clock"

@@ -9,15 +9,17 @@ use rcgen::{
     KeyPair, NameConstraints, SigningKey as _, date_time_ymd,
 };
 use rustls::client::ResolvesClientCert;
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     ClientConfig, ClientConnection, Error, ServerConfig, ServerConnection, SupportedProtocolVersion, version,
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, UnixTime};
-use synod_transport::{Authorities, client_identity, explain_tls};
+use synod_transport::{Authorities, client_identity, explain_tls, provider};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
+
+#[path = "certificates/chains.rs"]
+mod chains;
 
 const HOST: &str = "127.0.0.1";
 
@@ -37,10 +39,6 @@ impl Identity {
         let key = provider().key_provider.load_private_key(self.key_der()).unwrap();
         Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![self.certificate.clone()], key)))
     }
-}
-
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
 }
 
 /// As `openssl req -x509` creates it: self-signed, and able to sign others.

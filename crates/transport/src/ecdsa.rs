@@ -1,10 +1,9 @@
-//! Signatures with the curve P-521, which `ring` does not have.
+//! The ECDSA signatures that `ring` does not have: the curve P-521, and SHA-512 with other curves.
 //!
-//! Such keys are rare, and slower here than others. But OpenSSL makes them, and Go and so etcd takes
-//! them.
+//! They are rare, and slower here than others. But OpenSSL makes them, and Go and so etcd takes them.
 
 use std::fmt;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use p521::SecretKey;
 use p521::ecdsa::signature::Signer as _;
@@ -12,7 +11,7 @@ use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::{Signature, SigningKey as EcdsaKey, VerifyingKey};
 use p521::pkcs8::DecodePrivateKey as _;
 use ring::digest;
-use rustls::crypto::{KeyProvider, WebPkiSupportedAlgorithms, ring as ring_provider};
+use rustls::crypto::{WebPkiSupportedAlgorithms, ring as ring_provider};
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use rustls_pki_types::{
@@ -20,22 +19,34 @@ use rustls_pki_types::{
     SubjectPublicKeyInfoDer, alg_id,
 };
 
-/// The bytes of the longest hash.
-const HASH_BYTES: usize = 64;
-
 /// Verifies signatures over a hash.
 #[derive(Debug)]
 struct Verification {
+    curve: Curve,
     hash: &'static digest::Algorithm,
     id: AlgorithmIdentifier,
 }
 
-static SHA256: Verification = Verification { hash: &digest::SHA256, id: alg_id::ECDSA_SHA256 };
-static SHA384: Verification = Verification { hash: &digest::SHA384, id: alg_id::ECDSA_SHA384 };
-static SHA512: Verification = Verification { hash: &digest::SHA512, id: alg_id::ECDSA_SHA512 };
+#[derive(Clone, Copy, Debug)]
+enum Curve {
+    P256,
+    P384,
+    P521,
+}
 
-/// TLS has one hash for the curve.
-static FOR_TLS: &[&dyn SignatureVerificationAlgorithm] = &[&SHA512];
+const fn with_sha512(curve: Curve) -> Verification {
+    Verification { curve, hash: &digest::SHA512, id: alg_id::ECDSA_SHA512 }
+}
+
+/// TLS 1.3 uses the first alone. In TLS 1.2 their signature scheme is for any curve.
+static WITH_SHA512: &[&dyn SignatureVerificationAlgorithm] =
+    &[&with_sha512(Curve::P521), &with_sha512(Curve::P384), &with_sha512(Curve::P256)];
+
+/// For the signatures of authorities, and for TLS 1.2.
+static P521_SHA256: Verification =
+    Verification { curve: Curve::P521, hash: &digest::SHA256, id: alg_id::ECDSA_SHA256 };
+static P521_SHA384: Verification =
+    Verification { curve: Curve::P521, hash: &digest::SHA384, id: alg_id::ECDSA_SHA384 };
 
 impl SignatureVerificationAlgorithm for Verification {
     fn verify_signature(
@@ -44,17 +55,28 @@ impl SignatureVerificationAlgorithm for Verification {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let key = VerifyingKey::from_sec1_bytes(public_key).map_err(|_| InvalidSignature)?;
-        let signature = Signature::from_der(signature).map_err(|_| InvalidSignature)?;
-        // The hash is a number, and the library refuses short ones.
         let hash = digest::digest(self.hash, message);
-        let mut number = [0; HASH_BYTES];
-        number[HASH_BYTES - hash.as_ref().len()..].copy_from_slice(hash.as_ref());
-        key.verify_prehash(&number, &signature).map_err(|_| InvalidSignature)
+        macro_rules! verify {
+            ($curve:ident) => {
+                $curve::ecdsa::VerifyingKey::from_sec1_bytes(public_key).and_then(|key| {
+                    key.verify_prehash(hash.as_ref(), &$curve::ecdsa::Signature::from_der(signature)?)
+                })
+            };
+        }
+        match self.curve {
+            Curve::P256 => verify!(p256),
+            Curve::P384 => verify!(p384),
+            Curve::P521 => verify!(p521),
+        }
+        .map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        alg_id::ECDSA_P521
+        match self.curve {
+            Curve::P256 => alg_id::ECDSA_P256,
+            Curve::P384 => alg_id::ECDSA_P384,
+            Curve::P521 => alg_id::ECDSA_P521,
+        }
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
@@ -62,38 +84,35 @@ impl SignatureVerificationAlgorithm for Verification {
     }
 }
 
-/// What `ring` verifies, and this curve.
+/// The algorithms of `ring`, and those of this module.
 pub fn verification_algorithms() -> WebPkiSupportedAlgorithms {
     static ALL: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
         let known = ring_provider::default_provider().signature_verification_algorithms;
-        let own: [&'static dyn SignatureVerificationAlgorithm; 3] = [&SHA256, &SHA384, &SHA512];
-        let mapping = (SignatureScheme::ECDSA_NISTP521_SHA512, FOR_TLS);
+        let mapping = known.mapping.iter().map(|&(scheme, algorithms)| match scheme {
+            SignatureScheme::ECDSA_NISTP256_SHA256 => {
+                (scheme, &*[algorithms, &[&P521_SHA256]].concat().leak())
+            }
+            SignatureScheme::ECDSA_NISTP384_SHA384 => {
+                (scheme, &*[algorithms, &[&P521_SHA384]].concat().leak())
+            }
+            _ => (scheme, algorithms),
+        });
         WebPkiSupportedAlgorithms {
-            all: known.all.iter().copied().chain(own).collect::<Vec<_>>().leak(),
-            mapping: known.mapping.iter().copied().chain([mapping]).collect::<Vec<_>>().leak(),
+            all: [known.all, WITH_SHA512, &[&P521_SHA256, &P521_SHA384]].concat().leak(),
+            mapping: mapping
+                .chain([(SignatureScheme::ECDSA_NISTP521_SHA512, WITH_SHA512)])
+                .collect::<Vec<_>>()
+                .leak(),
         }
     });
     *ALL
 }
 
-/// Reads the private keys that `ring` reads, and those of this curve.
-#[derive(Debug)]
-pub struct Keys;
-
-impl KeyProvider for Keys {
-    fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
-        match P521Key::read(&key) {
-            Some(key) => Ok(Arc::new(key)),
-            None => ring_provider::default_provider().key_provider.load_private_key(key),
-        }
-    }
-}
-
 #[derive(Clone)]
-struct P521Key(EcdsaKey);
+pub struct P521Key(EcdsaKey);
 
 impl P521Key {
-    fn read(key: &PrivateKeyDer<'_>) -> Option<P521Key> {
+    pub fn read(key: &PrivateKeyDer<'_>) -> Option<P521Key> {
         let key = match key {
             PrivateKeyDer::Pkcs8(key) => SecretKey::from_pkcs8_der(key.secret_pkcs8_der()).ok()?,
             PrivateKeyDer::Sec1(key) => SecretKey::from_sec1_der(key.secret_sec1_der()).ok()?,
