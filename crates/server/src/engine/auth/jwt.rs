@@ -14,9 +14,10 @@ use p521::pkcs8::DecodePrivateKey as _;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
-    self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, RsaEncoding, RsaKeyPair,
-    UnparsedPublicKey, VerificationAlgorithm,
+    self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey,
+    VerificationAlgorithm,
 };
+use rustls::SignatureScheme;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer};
 use serde_json::{Value, json};
@@ -58,7 +59,7 @@ pub enum JwtError {
 #[derive(Clone, Copy)]
 enum Method {
     Hmac(hmac::Algorithm),
-    Rsa(&'static dyn RsaEncoding, &'static dyn VerificationAlgorithm),
+    Rsa(SignatureScheme, &'static dyn VerificationAlgorithm),
     Ecdsa(&'static EcdsaSigningAlgorithm, &'static dyn VerificationAlgorithm, Curve),
     /// `ring` does not have this curve.
     P521,
@@ -74,12 +75,12 @@ const METHODS: [(&str, Method); 13] = [
     ("HS256", Method::Hmac(hmac::HMAC_SHA256)),
     ("HS384", Method::Hmac(hmac::HMAC_SHA384)),
     ("HS512", Method::Hmac(hmac::HMAC_SHA512)),
-    ("RS256", Method::Rsa(&signature::RSA_PKCS1_SHA256, &signature::RSA_PKCS1_2048_8192_SHA256)),
-    ("RS384", Method::Rsa(&signature::RSA_PKCS1_SHA384, &signature::RSA_PKCS1_2048_8192_SHA384)),
-    ("RS512", Method::Rsa(&signature::RSA_PKCS1_SHA512, &signature::RSA_PKCS1_2048_8192_SHA512)),
-    ("PS256", Method::Rsa(&signature::RSA_PSS_SHA256, &signature::RSA_PSS_2048_8192_SHA256)),
-    ("PS384", Method::Rsa(&signature::RSA_PSS_SHA384, &signature::RSA_PSS_2048_8192_SHA384)),
-    ("PS512", Method::Rsa(&signature::RSA_PSS_SHA512, &signature::RSA_PSS_2048_8192_SHA512)),
+    ("RS256", Method::Rsa(SignatureScheme::RSA_PKCS1_SHA256, &signature::RSA_PKCS1_2048_8192_SHA256)),
+    ("RS384", Method::Rsa(SignatureScheme::RSA_PKCS1_SHA384, &signature::RSA_PKCS1_2048_8192_SHA384)),
+    ("RS512", Method::Rsa(SignatureScheme::RSA_PKCS1_SHA512, &signature::RSA_PKCS1_2048_8192_SHA512)),
+    ("PS256", Method::Rsa(SignatureScheme::RSA_PSS_SHA256, &signature::RSA_PSS_2048_8192_SHA256)),
+    ("PS384", Method::Rsa(SignatureScheme::RSA_PSS_SHA384, &signature::RSA_PSS_2048_8192_SHA384)),
+    ("PS512", Method::Rsa(SignatureScheme::RSA_PSS_SHA512, &signature::RSA_PSS_2048_8192_SHA512)),
     (
         "ES256",
         Method::Ecdsa(&signature::ECDSA_P256_SHA256_FIXED_SIGNING, &signature::ECDSA_P256_SHA256_FIXED, P256),
@@ -94,7 +95,8 @@ const METHODS: [(&str, Method); 13] = [
 
 enum Signer {
     Hmac(hmac::Key),
-    Rsa(RsaKeyPair, &'static dyn RsaEncoding),
+    /// With the public key. TLS has the same signatures, and its keys may be larger than those of `ring`.
+    Rsa(Box<dyn rustls::sign::Signer>, Vec<u8>),
     Ecdsa(EcdsaKeyPair),
     P521(p521::ecdsa::SigningKey),
     Ed25519(Ed25519KeyPair),
@@ -140,7 +142,8 @@ impl Jwt {
             Some(path) => Some(Signer::new(method, &read(path)?).map_err(|why| explain(path, why))?),
             None => None,
         };
-        let public = match &files.public_key {
+        // As in etcd, a method with a shared secret ignores `pub-key`.
+        let public = match files.public_key.as_ref().filter(|_| !matches!(method, Method::Hmac(_))) {
             Some(path) => Some(public_key(&read(path)?).map_err(|why| explain(path, why))?),
             None => None,
         };
@@ -197,8 +200,10 @@ impl Jwt {
         }
         let seconds = |name: &str| claims.get(name).map(|time| time.as_f64().unwrap_or(f64::NAN));
         let now = now() as f64;
+        // As in etcd, an `exp` of 0 is like none. Only the owner of the key can write either.
+        let has_begun = |name| seconds(name).is_none_or(|from| now >= from.floor());
         let counts =
-            seconds("exp").is_none_or(|end| now < end) && seconds("nbf").is_none_or(|from| now >= from);
+            seconds("exp").is_none_or(|end| end == 0.0 || now < end) && has_begun("nbf") && has_begun("iat");
         let user = claims.get("username")?.as_str()?.to_owned();
         let revision = claims.get("revision")?;
         let revision = revision.as_u64().or_else(|| revision.as_f64().map(|revision| revision as u64))?;
@@ -223,11 +228,13 @@ impl Signer {
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| format!("{error}"))?;
         let rejected = |error: ring::error::KeyRejected| error.to_string();
         match (method, &key) {
-            (Method::Rsa(encoding, _), PrivateKeyDer::Pkcs1(key)) => {
-                RsaKeyPair::from_der(key.secret_pkcs1_der()).map(|key| Signer::Rsa(key, encoding))
-            }
-            (Method::Rsa(encoding, _), PrivateKeyDer::Pkcs8(key)) => {
-                RsaKeyPair::from_pkcs8(key.secret_pkcs8_der()).map(|key| Signer::Rsa(key, encoding))
+            (Method::Rsa(scheme, _), key) => {
+                let key = synod_transport::provider().key_provider.load_private_key(key.clone_key());
+                let key = key.map_err(|error| error.to_string())?;
+                let (Some(signer), Some(public)) = (key.choose_scheme(&[scheme]), key.public_key()) else {
+                    return Err("it is of another kind".to_owned());
+                };
+                return Ok(Signer::Rsa(signer, key_bits(&public)?));
             }
             (Method::Ecdsa(algorithm, ..), PrivateKeyDer::Pkcs8(key)) => {
                 EcdsaKeyPair::from_pkcs8(algorithm, key.secret_pkcs8_der(), &SystemRandom::new())
@@ -257,7 +264,7 @@ impl Signer {
     fn public_key(&self) -> Option<Vec<u8>> {
         match self {
             Signer::Hmac(_) => None,
-            Signer::Rsa(key, _) => Some(key.public_key().as_ref().to_vec()),
+            Signer::Rsa(_, public) => Some(public.clone()),
             Signer::Ecdsa(key) => Some(key.public_key().as_ref().to_vec()),
             Signer::P521(key) => {
                 let key = p521::ecdsa::VerifyingKey::from(key);
@@ -271,11 +278,7 @@ impl Signer {
         let random = SystemRandom::new();
         Some(match self {
             Signer::Hmac(key) => hmac::sign(key, message).as_ref().to_vec(),
-            Signer::Rsa(key, encoding) => {
-                let mut signature = vec![0; key.public().modulus_len()];
-                key.sign(*encoding, &random, message, &mut signature).ok()?;
-                signature
-            }
+            Signer::Rsa(key, _) => key.sign(message).ok()?,
             Signer::Ecdsa(key) => key.sign(&random, message).ok()?.as_ref().to_vec(),
             Signer::P521(key) => {
                 let signature: p521::ecdsa::Signature = key.try_sign(message).ok()?;
@@ -288,15 +291,23 @@ impl Signer {
 
 /// The public key in a PEM file, which may be that of a certificate.
 fn public_key(pem: &[u8]) -> Result<Vec<u8>, String> {
-    let invalid = |error: &dyn fmt::Display| format!("it is not valid: {error}");
     if let Ok(key) = SubjectPublicKeyInfoDer::from_pem_slice(pem) {
-        let (_, key) = SubjectPublicKeyInfo::from_der(&key).map_err(|error| invalid(&error))?;
-        return Ok(key.subject_public_key.data.to_vec());
+        return key_bits(&key);
     }
     let certificate = CertificateDer::from_pem_slice(pem)
         .map_err(|_| "there is no public key and no certificate in it".to_owned())?;
-    let (_, certificate) = X509Certificate::from_der(&certificate).map_err(|error| invalid(&error))?;
-    Ok(certificate.public_key().subject_public_key.data.to_vec())
+    let (_, certificate) = X509Certificate::from_der(&certificate).map_err(invalid)?;
+    key_bits(certificate.public_key().raw)
+}
+
+/// A public key in DER without the name of its algorithm, as `ring` takes it.
+fn key_bits(key: &[u8]) -> Result<Vec<u8>, String> {
+    let (_, key) = SubjectPublicKeyInfo::from_der(key).map_err(invalid)?;
+    Ok(key.subject_public_key.data.to_vec())
+}
+
+fn invalid(error: impl fmt::Display) -> String {
+    format!("it is not valid: {error}")
 }
 
 /// Wraps an elliptic curve key as OpenSSL writes it, so that `ring` reads it.

@@ -121,3 +121,57 @@ fn elliptic_curve_keys_may_have_openssls_form() {
     let at = wrapped.windows(P384.len()).position(|part| part == P384).unwrap() + P384.len() + 3;
     assert_eq!(pkcs8(P384, &wrapped[at..]), wrapped);
 }
+
+#[test]
+fn a_shared_secret_needs_no_public_key_and_ignores_one() {
+    let keys = Keys::new();
+    let secret = Some(keys.write("secret", "a secret"));
+    let jwt =
+        Jwt::load(&JwtFiles { private_key: secret.clone(), public_key: secret, ..files("HS256") }).unwrap();
+    assert_eq!(jwt.verify(jwt.sign("ann", 1).unwrap().as_bytes()), Some(("ann".to_owned(), 1)));
+}
+
+#[test]
+fn the_times_in_tokens_of_other_issuers_count_as_in_etcd() {
+    let keys = Keys::new();
+    let jwt = Jwt::load(&JwtFiles { private_key: Some(keys.write("secret", "a secret")), ..files("HS256") })
+        .unwrap();
+    let (past, future) = (json!(now() - 1), json!(now() + 3_600));
+    let cases = [
+        ("exp", &future, true),
+        ("exp", &json!(0), true),
+        ("exp", &past, false),
+        ("exp", &json!(-1), false),
+        ("exp", &json!("0"), false),
+        ("iat", &past, true),
+        ("iat", &future, false),
+        ("iat", &json!("today"), false),
+        ("nbf", &past, true),
+        ("nbf", &future, false),
+    ];
+    for (name, time, counts) in cases {
+        let claims = json!({ "username": "ann", "revision": 1, name: time });
+        let signed = format!("{}.{}", encode(r#"{"alg":"HS256"}"#), encode(claims.to_string()));
+        let signature = encode(jwt.signer.as_ref().unwrap().sign(signed.as_bytes()).unwrap());
+        assert_eq!(jwt.verify(format!("{signed}.{signature}").as_bytes()).is_some(), counts, "{claims}");
+    }
+}
+
+/// `openssl genrsa` made the keys. `ring` signs with the first, and verifies for both.
+#[test]
+fn rsa_keys_may_have_up_to_8192_bits() {
+    let keys = Keys::new();
+    for (key, methods) in
+        [(include_str!("rsa2048.pem"), ["RS256", "PS512"]), (include_str!("rsa8192.pem"), ["RS512", "PS256"])]
+    {
+        for method in methods {
+            let jwt =
+                Jwt::load(&JwtFiles { private_key: Some(keys.write("rsa", key)), ..files(method) }).unwrap();
+            assert_eq!(
+                jwt.verify(jwt.sign("ann", 1).unwrap().as_bytes()),
+                Some(("ann".to_owned(), 1)),
+                "{method}"
+            );
+        }
+    }
+}
