@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use synod_database::raft;
 use synod_machine::{NodeId, RequestId};
-use synod_storage::kv::{FjallViews, Kv};
+use synod_storage::kv::{CountCache, FjallViews, Kv};
 use synod_storage::mvcc::{Revision, StoreError, View};
 use tokio::sync::{Semaphore, watch};
 
@@ -71,6 +71,8 @@ pub struct Shared {
     compacted: AtomicI64,
     /// The newest view, with the value of `published` before it was taken.
     view: RwLock<Option<(u64, Arc<StoreView>)>>,
+    /// Counts at old revisions, which all views share.
+    count_cache: Arc<CountCache>,
     raft_status: RwLock<RaftStatus>,
     /// Who leads, for tasks that wait for changes.
     pub leader: watch::Sender<Option<u64>>,
@@ -127,6 +129,7 @@ impl Shared {
             revision: AtomicI64::new(0),
             compacted: AtomicI64::new(0),
             view: RwLock::default(),
+            count_cache: Arc::default(),
             raft_status: RwLock::default(),
             leader: watch::Sender::default(),
             watch_streams: AtomicU64::new(0),
@@ -190,7 +193,7 @@ impl Shared {
         if let Some((_, view)) = newest.as_ref().filter(is_new) {
             return Ok(Arc::clone(view));
         }
-        let view = Arc::new(View::of(self.views.snapshot())?);
+        let view = Arc::new(View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&self.count_cache)));
         *newest = Some((published, Arc::clone(&view)));
         Ok(view)
     }
