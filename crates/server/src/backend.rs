@@ -160,7 +160,7 @@ pub trait Backend: Send + Sync + 'static {
     /// This member's sizes and log positions.
     fn status(&self) -> impl Future<Output = Result<Status, BackendError>> + Send;
 
-    /// A hash of this member's keys, leases and users.
+    /// A hash of this member's keys and leases.
     fn hash(&self) -> impl Future<Output = Result<Read<u32>, BackendError>> + Send;
 
     /// A hash of all keys up to `revision`; 0 or less for the newest. Members with the same

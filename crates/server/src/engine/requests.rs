@@ -358,7 +358,7 @@ impl Backend for MemberBackend {
 
     async fn hash(&self) -> Result<Read<u32>, BackendError> {
         let began = Instant::now();
-        let hash = self.read(Consistency::Serializable, true, |view| hashes::of_data(view).map(fold)).await?;
+        let hash = self.read(Consistency::Serializable, true, |view| view.hash_content().map(fold)).await?;
         self.shared.metrics.hash_seconds.observe(began.elapsed().as_secs_f64());
         Ok(hash)
     }
