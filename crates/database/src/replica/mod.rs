@@ -267,6 +267,11 @@ impl<K: Kv> Replica<K> {
         std::mem::take(&mut self.tally)
     }
 
+    /// The number of versions that compaction has removed since the last call.
+    pub fn take_swept_versions(&mut self) -> u64 {
+        self.store.take_swept_versions()
+    }
+
     /// Does one job.
     ///
     /// # Panics

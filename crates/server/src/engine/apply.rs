@@ -133,7 +133,8 @@ impl QueueWorker for Applier {
     fn run_timers(&mut self) {
         let step_began = (self.meter.is_compacting() && self.has_idle_work).then(Instant::now);
         self.has_idle_work = self.replicas.idle(self.now(), &mut self.out);
-        let Some(replica) = self.replicas.get(GroupId::default()) else { return };
+        let Some(replica) = self.replicas.get_mut(GroupId::default()) else { return };
+        self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
         if self.meter.is_compacting() {
             self.meter.compacted(step_began.map(|began| began.elapsed()), !replica.is_compacting());
         }

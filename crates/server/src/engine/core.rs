@@ -299,7 +299,14 @@ impl QueueWorker for Core {
         if self.timers.next().is_none_or(|deadline| deadline > now) {
             return;
         }
-        while let Some(timer) = self.timers.pop_due(now) {
+        while let Some(due) = self.timers.next()
+            && let Some(timer) = self.timers.pop_due(now)
+        {
+            if let Timer::Raft(group, synod_database::raft::Timer::Heartbeat) = timer
+                && let Some(shard) = self.node.shard(group)
+            {
+                self.shared.metrics.late_heartbeats.inc_by(shard.late_heartbeats(now.since(due)));
+            }
             self.step(Input::Fire(timer));
         }
         self.flush();

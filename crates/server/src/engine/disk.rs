@@ -64,6 +64,7 @@ impl Disk {
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
         let mut forget = None;
         let mut last = None;
+        let woke = Instant::now();
         for work in works.drain(..) {
             match work {
                 DiskWork::Append { first, writes } => {
@@ -82,6 +83,7 @@ impl Disk {
             self.log.sync()?;
             let took = began.elapsed();
             self.shared.metrics.wal_fsync_seconds.observe(took.as_secs_f64());
+            self.shared.metrics.wal_write_seconds.observe((began - woke).as_secs_f64());
             self.shared.set_syncs_quickly(took <= QUICK_SYNC);
             self.settle_at = Some(Instant::now() + SETTLE_AFTER);
             self.shared.submit([CoreInput::Durable(last)]);

@@ -82,15 +82,21 @@ impl<B: Backend> Dispatch<B> {
         if position.is_learner && method.is_refused_by_learners() {
             return Some(errors::LEARNER.status());
         }
-        if request.field("client-api-version").is_some_and(|version| std::str::from_utf8(version).is_err()) {
+        let version = request.field("client-api-version");
+        if version.is_some_and(|version| std::str::from_utf8(version).is_err()) {
             return Some(errors::INVALID_CLIENT_API_VERSION.status());
         }
+        self.edge.metrics.rpc.count_client(version, method.is_stream());
         (requires_leader(request) && position.leader.is_none()).then(|| errors::NO_LEADER.status())
     }
 
     /// What a call of a method may use. `credentials` are there while users count.
     pub fn access(&self, method: Method, credentials: Option<Credentials>) -> Access<B> {
-        Access { edge: Arc::clone(&self.edge), login: credentials.map(|found| (found, method.need())) }
+        let login = credentials.map(|found| {
+            let need = method.need_of(&found);
+            (found, need)
+        });
+        Access { edge: Arc::clone(&self.edge), login }
     }
 
     /// Calls a method with one request message and one response message.

@@ -73,6 +73,11 @@ impl Method {
         }
     }
 
+    /// Whether it has a stream of requests or of responses.
+    pub fn is_stream(self) -> bool {
+        self.kind() != "unary"
+    }
+
     /// Whether a learner refuses it before the service sees it.
     pub fn is_refused_by_learners(self) -> bool {
         !matches!(

@@ -6,12 +6,32 @@
 //! leader.
 
 use super::methods::Method;
-use crate::backend::Need;
+use crate::backend::{Credentials, Need};
 
 impl Method {
     /// What a client must be to call it. A method without a rule is root's.
     pub fn need(self) -> Need {
         self.rule().unwrap_or(Need::Root)
+    }
+
+    /// The same for a client that shows these credentials. Some services answer a client without
+    /// any themselves: it may list alarms, and locks and elections refuse it with etcd's code when
+    /// they reach a key.
+    pub fn need_of(self, credentials: &Credentials) -> Need {
+        match self {
+            Method::Alarm
+            | Method::Lock
+            | Method::Unlock
+            | Method::Campaign
+            | Method::Proclaim
+            | Method::Leader
+            | Method::Resign
+                if *credentials == Credentials::default() =>
+            {
+                Need::Nothing
+            }
+            _ => self.need(),
+        }
     }
 
     fn rule(self) -> Option<Need> {

@@ -145,6 +145,8 @@ fn about_keys() -> Vec<Row> {
         ("Lock/Unlock", "lock/unlock", json!({ "key": "eg==" }), ROOT),
         ("Election/Campaign", "election/campaign", json!({ "name": "eQ==" }), ROOT),
         ("Election/Leader", "election/leader", json!({ "name": "eQ==" }), ROOT),
+        ("Election/Resign", "election/resign", json!({ "leader": { "key": "eg==" } }), ROOT),
+        ("Election/Proclaim", "election/proclaim", json!({ "leader": { "key": "eg==" } }), ROOT),
     ]
 }
 
@@ -158,7 +160,7 @@ fn about_members() -> Vec<Row> {
         ("Cluster/MemberUpdate", "cluster/member/update", json!({}), root(ANYTHING)),
         ("Cluster/MemberPromote", "cluster/member/promote", json!({}), root(ANYTHING)),
         ("Maintenance/Status", "maintenance/status", json!({}), OPEN),
-        ("Maintenance/Alarm", "maintenance/alarm", json!({}), USERS),
+        ("Maintenance/Alarm", "maintenance/alarm", json!({}), OPEN),
         ("Maintenance/Alarm", "maintenance/alarm", alarm, ROOT),
         ("Maintenance/Defragment", "maintenance/defragment", json!({}), ROOT),
         ("Maintenance/Hash", "maintenance/hash", json!({}), ROOT),
@@ -321,6 +323,10 @@ async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
     let cluster = start(1).await;
     let (address, backend) = (cluster.running(0).addresses()[0], cluster.running(0).backend());
     add_users(address).await;
+    for path in ["lock/lock", "election/leader"] {
+        let response = post(address, None, path, &json!({ "name": "eA==" })).await;
+        assert_eq!((error(&response), &response["code"]), (NO_USER, &json!(Code::Unknown as i32)), "{path}");
+    }
     for (name, need, expected) in [
         ("stranger", Need::Root, errors::USER_NOT_FOUND),
         ("", Need::Root, errors::USER_EMPTY),

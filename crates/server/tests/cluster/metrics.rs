@@ -92,6 +92,14 @@ async fn maintenance_probes_and_the_messages_of_streams_are_counted() {
     assert!(figure("etcd_debugging_mvcc_db_compaction_last").await > 1.6e9);
     assert_eq!(figure("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count").await, 1.0);
 
+    assert_eq!(figure("etcd_debugging_mvcc_db_compaction_keys_total").await, 2.0);
+    soon(kv.put(put("k", "4"))).await.unwrap();
+    soon(kv.compact(pb::CompactionRequest { revision: 5, physical: true })).await.unwrap();
+    assert_eq!(figure("etcd_debugging_mvcc_db_compaction_keys_total").await, 3.0);
+    assert!(figure("etcd_disk_wal_write_duration_seconds_count").await >= 4.0);
+    let calls = r#"etcd_server_client_requests_total{client_api_version="unknown",type="unary"}"#;
+    assert_eq!(figure(calls).await, 6.0);
+
     let mut maintenance = MaintenanceClient::new(cluster.channel(0).await);
     soon(maintenance.defragment(pb::DefragmentRequest {})).await.unwrap();
     assert_eq!(figure("etcd_disk_backend_defrag_duration_seconds_count").await, 1.0);

@@ -73,6 +73,11 @@ impl<K: Kv> Store<K> {
         Ok(if self.sweep_from.is_some() { Sweep::Unfinished } else { Sweep::Done })
     }
 
+    /// The number of versions and deletions that sweeps have removed since the last call.
+    pub fn take_swept_versions(&mut self) -> u64 {
+        std::mem::take(&mut self.swept_versions)
+    }
+
     /// Whether there are range tombstones: deletions whose events are not in the history yet.
     pub fn has_range_tombstones(&self) -> bool {
         !self.overlay.tombstones.is_empty()
@@ -119,10 +124,12 @@ impl<K: Kv> Store<K> {
         {
             let space = if pointer.in_past { Space::Past } else { Space::Log };
             self.overlay.remove(space, pointer.position.key());
+            self.swept_versions += u64::from(change.position.main != self.formerly_compacted);
         }
         if watchable {
             return Ok(());
         }
+        self.swept_versions += u64::from(change.deleted);
         if change.milestone {
             self.overlay.remove(Space::Milestone, milestone_key(&change.key, change.position));
         }

@@ -45,6 +45,10 @@ pub struct Store<K> {
     range_tombstone_keys_min: u64,
     /// Where the next step of the sweep begins in the log of changes, if that is known.
     pub(super) sweep_from: Option<Bytes>,
+    /// The compacted revision before the last compaction. The sweep sees its changes twice.
+    pub(super) formerly_compacted: Revision,
+    /// Versions and deletions that the sweep has removed, and nobody has asked about.
+    pub(super) swept_versions: u64,
     /// The applied index that survives power loss.
     persisted_index: u64,
     /// Flushes that are becoming durable: the engine's sequence number, and the applied index.
@@ -100,6 +104,8 @@ impl<K: Kv> Store<K> {
             flushed_tombstones: tombstones,
             range_tombstone_keys_min: RANGE_TOMBSTONE_KEYS_MIN,
             sweep_from: None,
+            formerly_compacted: 0,
+            swept_versions: 0,
             persisted_index: state.applied_index,
             persisting: VecDeque::new(),
         })
@@ -363,6 +369,7 @@ impl<K: Kv> Store<K> {
             return Err(StoreError::FutureRevision { requested, current });
         }
         self.state.compacted = requested;
+        self.formerly_compacted = compacted;
         self.sweep_from = None;
         // The sweep kept the changes at the former compacted revision, and now has to look at them
         // again.
