@@ -28,7 +28,8 @@ pub const TEMPLATE: &str =
 
 /// The command whose arguments are etcd's.
 const SERVE: &str = "serve";
-const GATEWAY: &str = "gateway";
+/// The commands that the program has under the name `etcd`. All other words are flags of the first.
+const OF_ETCD: [&str; 3] = [SERVE, "gateway", "grpc-proxy"];
 
 /// The commands in which etcdctl ignores surplus arguments.
 const IGNORE_SURPLUS: [&str; 11] = [
@@ -138,7 +139,7 @@ fn rewrite(
     variable: impl Fn(&str) -> Option<OsString>,
 ) -> Result<Vec<OsString>, clap::Error> {
     let refused = |reason: String| Err(clap::Error::raw(ErrorKind::InvalidSubcommand, reason + "\n"));
-    if program == Program::Etcd && words.first().is_none_or(|word| word != SERVE && word != GATEWAY) {
+    if program == Program::Etcd && words.first().is_none_or(|word| !OF_ETCD.iter().any(|name| word == name)) {
         words.insert(0, SERVE.into());
     }
     if program == Program::Etcdctl
@@ -157,7 +158,8 @@ fn rewrite(
         return refused(format!("the command `{name}` is not supported: {reason}"));
     }
     let name = line.command_name();
-    if name != SERVE {
+    // Containers set the variables for etcdctl beside the member and its proxy.
+    if name != SERVE && name != "grpc-proxy start" {
         line.add_variables(variable);
     }
     if program.is_etcds_tool() {

@@ -1,6 +1,7 @@
-//! The program in etcdctl's place: under its own name and through links, against members of its own.
+//! The program in the place of etcdctl and of etcd's proxy: under its own name and through links,
+//! against members of its own.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -32,7 +33,7 @@ impl Site {
     fn new() -> Site {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let site = Site { directory, ports: free_ports(2).expect("ports for clients and members") };
-        for name in ["synod", "etcdctl", "etcdutl"] {
+        for name in ["synod", "etcd", "etcdctl", "etcdutl"] {
             std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_synod"), site.path(name)).expect("a link");
         }
         site
@@ -98,6 +99,16 @@ impl Site {
     }
 }
 
+/// The whole answer to a request such as `GET /health`.
+fn http(address: &str, request: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect(address).expect("it listens");
+    let head = format!("{request} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}", body.len());
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).expect("sent");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("an answer");
+    answer
+}
+
 #[test]
 fn a_link_has_the_version_and_the_help_of_its_namesake() {
     let site = Site::new();
@@ -141,12 +152,8 @@ fn an_endpoint_is_healthy_without_rights_and_unhealthy_with_an_alarm() {
     let site = Site::new();
     let _member = site.serve();
     let body = r#"{"action":"ACTIVATE","memberID":"7","alarm":"NOSPACE"}"#;
-    let mut stream = TcpStream::connect(site.endpoint()).expect("it listens");
-    let head =
-        format!("POST /v3/maintenance/alarm HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}", body.len());
-    write!(stream, "{head}\r\n\r\n{body}").expect("sent");
-    let status = BufReader::new(stream).lines().next().expect("an answer").expect("text");
-    assert!(status.contains("200"), "{status}");
+    let answer = http(&site.endpoint(), "POST /v3/maintenance/alarm", body);
+    assert!(answer.contains("200 OK"), "{answer}");
     let complaint =
         "is unhealthy: failed to commit proposal: Active Alarm(s): NOSPACE \nError: unhealthy cluster\n";
     assert_eq!(
@@ -200,4 +207,41 @@ fn a_mirror_logs_in_at_its_destination_and_again_when_its_token_is_refused() {
     assert_eq!(event(), ["PUT", "m/2", "two"]);
     drop(mirror);
     ending.join().expect("the watch is ended");
+}
+
+#[test]
+fn a_proxy_ends_tls_follows_the_member_list_and_serves_metrics_without_keys() {
+    let site = Site::new();
+    let _member = site.serve();
+    let ports = free_ports(2).expect("ports for clients and metrics");
+    let [clients, metrics] = [0, 1].map(|index| format!("127.0.0.1:{}", ports[index]));
+    let line = format!(
+        "etcd grpc-proxy start --endpoints={} --listen-addr={clients} --metrics-addr=http://{metrics} \
+         --auto-tls --endpoints-auto-sync-interval=10ms --advertise-client-url=",
+        site.endpoint()
+    );
+    let mut proxy = Running(site.command(&line).spawn().expect("it starts"));
+    let mut log = BufReader::new(proxy.0.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
+    assert!(log.any(|line| line == format!("the endpoints are http://{}", site.endpoint())));
+    site.ok(&format!("synod put a 1 --endpoints={clients} --cacert=default.proxy/fixtures/proxy/cert.pem"));
+    assert_eq!(site.ok("synod get a"), "a\n1\n");
+    assert!(http(&metrics, "GET /metrics", "").contains("etcd_server_has_leader 1"));
+    assert!(http(&metrics, "POST /v3/kv/range", "").contains("404 Not Found"));
+    assert_eq!(site.run(&format!("synod get a --endpoints={metrics}")).0, 69);
+}
+
+#[test]
+fn a_proxy_refuses_a_common_name_and_flags_that_would_change_answers() {
+    let site = Site::new();
+    let signed = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    std::fs::write(site.path("named.pem"), signed.cert.pem()).expect("written");
+    for (flags, reason) in [
+        ("--cert named.pem", "cert has non empty Common Name"),
+        ("--namespace a/", "--namespace is not supported"),
+        ("--trusted-ca-file named.pem", "needs both --cert-file and --key-file"),
+    ] {
+        let (code, _, errors) =
+            site.run(&format!("etcd grpc-proxy start --endpoints={} {flags}", site.endpoint()));
+        assert!(code == 64 && errors.contains(reason), "{flags}: {errors}");
+    }
 }

@@ -12,7 +12,7 @@ use crate::commands::ETCD_VERSION;
 
 /// The commands that etcdctl lacks. They are never abbreviated, so that the abbreviations of
 /// etcdctl stay unique.
-const BEYOND_ETCDCTL: [&str; 7] = ["dev", "serve", "status", "gateway", "bench", "lab", "man"];
+const BEYOND_ETCDCTL: [&str; 8] = ["dev", "serve", "status", "gateway", "grpc-proxy", "bench", "lab", "man"];
 const OF_ETCDUTL: [&str; 5] = ["snapshot", "defrag", "completions", "version", HELP];
 
 const API_2: &str = "it belongs to the API of etcd 2, which Synod lacks; use `get`, `put`, `del` and `watch`";
@@ -22,7 +22,7 @@ const API_2: &str = "it belongs to the API of etcd 2, which Synod lacks; use `ge
 pub enum Program {
     #[default]
     Synod,
-    /// A server or a gateway.
+    /// A server, a gateway or a proxy.
     Etcd,
     Etcdctl,
     Etcdutl,
@@ -87,7 +87,6 @@ pub(super) fn missing(command: &str) -> Option<&'static str> {
         "downgrade" => {
             "it changes the format of etcd's files; to go back to etcd, restore a snapshot with it"
         }
-        "grpc-proxy" => "it is etcd's caching proxy; `gateway start` passes connections on to the members",
         "cluster-health" => "it belongs to the API of etcd 2; use `endpoint health --cluster`",
         "ls" | "mk" | "mkdir" | "rm" | "rmdir" | "set" | "setdir" | "update" | "updatedir" | "exec-watch" => {
             API_2

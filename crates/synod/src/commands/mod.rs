@@ -12,8 +12,10 @@ mod dev;
 mod elect;
 mod endpoint;
 pub mod exit_codes;
+mod forwarding;
 mod gateway;
 mod get;
+mod grpc_proxy;
 mod key_range;
 #[cfg(feature = "lab")]
 mod lab;
@@ -106,6 +108,9 @@ pub enum Command {
     /// Pass connections on to the members, for programs that know one address
     #[command(subcommand)]
     Gateway(gateway::Command),
+    /// Pass gRPC and metrics on, with other certificates for clients than for members
+    #[command(subcommand)]
+    GrpcProxy(grpc_proxy::Command),
     /// Ask each endpoint for its status, health or hash
     Endpoint(endpoint::Arguments),
     /// Measure how fast a cluster answers
@@ -169,6 +174,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Snapshot(command) => snapshot::run(&context, &command),
         Command::Member(arguments) => member::run(&context, arguments),
         Command::Gateway(command) => gateway::run(&context, &command),
+        Command::GrpcProxy(command) => grpc_proxy::run(&context, &command),
         Command::Endpoint(arguments) => endpoint::run(&context, &arguments),
         Command::Bench(arguments) => bench::run(&context, &arguments),
         Command::Check(arguments) => check::run(&context, &arguments),

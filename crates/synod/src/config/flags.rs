@@ -63,11 +63,6 @@ pub fn parse(arguments: &[String]) -> Result<Settings, ConfigError> {
 }
 
 fn not_a_flag(word: &str) -> ConfigError {
-    if word == "grpc-proxy" {
-        return ConfigError::general(
-            "Synod has no grpc-proxy. `synod gateway start` passes connections on, and --listen-metrics-urls serves metrics on a port of their own",
-        );
-    }
     let hint =
         if parse_bool(word).is_some() { "; a switch takes its value after =, as --flag=true" } else { "" };
     ConfigError::general(format!("'{word}' is not a valid flag{hint}"))

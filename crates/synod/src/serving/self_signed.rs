@@ -32,7 +32,8 @@ pub fn create(config: &ServeConfig) -> Result<(), Failure> {
     Ok(())
 }
 
-fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> Result<(), Failure> {
+/// Makes one certificate for the hosts of these URLs, if it is wished and not there yet.
+pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> Result<(), Failure> {
     let Some(years) = files.self_signed_years else { return Ok(()) };
     if files.certificate.exists() && files.private_key.exists() {
         return Ok(());

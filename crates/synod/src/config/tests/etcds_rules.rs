@@ -100,5 +100,4 @@ fn the_value_of_a_flag_is_no_question() {
         let arguments: Vec<String> = words.split(' ').map(String::from).collect();
         assert_eq!(question(&arguments), expected, "{words}");
     }
-    assert!(from_flags(&["grpc-proxy", "start"]).expect_err("none").contains("Synod has no grpc-proxy"));
 }
