@@ -119,6 +119,7 @@ impl TrustAnchors {
             if length_max.is_some_and(|length_max| intermediates_below > length_max as usize) {
                 return Err(refusal(webpki::Error::PathLenConstraintViolated));
             }
+            // For version 1 callers expect the plain error about dates.
             check_dates(issuer.validity(), now).map_err(|error| match end_entity.version() {
                 X509Version::V1 => error,
                 _ => authority_not_valid(&issuer).into(),

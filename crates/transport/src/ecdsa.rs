@@ -1,6 +1,6 @@
 //! The ECDSA signatures that `ring` does not have: the curve P-521, and SHA-512 with other curves.
 //!
-//! They are rare, and slower here than others. But OpenSSL makes them, and Go and so etcd takes them.
+//! They are rare, and slower here than others. But OpenSSL makes them, and etcd takes them.
 
 use std::fmt;
 use std::sync::LazyLock;

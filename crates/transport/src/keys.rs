@@ -1,8 +1,8 @@
 //! Reads private keys: with `ring` where it can, and with other libraries the further keys that Go
 //! takes.
 //!
-//! `ring` refuses RSA keys above 4096 bits, of sizes that are not a multiple of 1024, and with small
-//! public exponents. The crate `rsa` signs with these, in constant time and with blinding.
+//! `ring` refuses RSA keys above 4096 bits, of sizes that are not a multiple of 1024, and with
+//! small public exponents. The crate `rsa` signs with these, in constant time and with blinding.
 
 use std::sync::Arc;
 

@@ -50,7 +50,7 @@ async fn a_watch_ends_when_its_client_leaves_after_sending_more() {
 }
 
 #[tokio::test]
-async fn invalid_requests_are_refused_with_what_was_expected() {
+async fn invalid_requests_are_refused_with_the_reason() {
     let running = Running::start();
     let upgrade = "/v3/watch HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n";
     let cases = [

@@ -95,7 +95,7 @@ const METHODS: [(&str, Method); 13] = [
 
 enum Signer {
     Hmac(hmac::Key),
-    /// With the public key. TLS has the same signatures, and its keys may be larger than those of `ring`.
+    /// With the public key. The signer is that of TLS, which takes larger keys than `ring`.
     Rsa(Box<dyn rustls::sign::Signer>, Vec<u8>),
     Ecdsa(EcdsaKeyPair),
     P521(p521::ecdsa::SigningKey),

@@ -2,8 +2,8 @@
 //!
 //! As in etcd, the gateway is a gRPC client of this server's own services ([`call`]). So limits,
 //! errors and metrics are those of gRPC calls. A token comes in a header field ([`metadata`]); a
-//! certificate makes nobody a user here, as in etcd. The JSON form of requests and responses follows
-//! from the protocol files ([`json`]).
+//! certificate makes nobody a user here, as in etcd. The JSON form of requests and responses
+//! follows from the protocol files ([`json`]).
 //!
 //! The responses of streaming calls are objects `{"result":…}`, one a line. Their requests may be
 //! several objects, which are read as they come. Every route also takes a [`websocket`].
