@@ -305,6 +305,8 @@ impl Metrics {
             family.get_or_create(&[(way, peer.clone())]).inner().store(value, Ordering::Relaxed);
         };
         for (peer, counts) in &counts.peers {
+            self.snapshots_sent.add_peer(*peer);
+            self.snapshots_received.add_peer(*peer);
             let peer = format!("{peer:x}");
             let lost = counts.frames_dropped_full + counts.frames_dropped_down + counts.frames_dropped_lost;
             set(&self.peer_sent_bytes, "To", &peer, counts.bytes_sent);

@@ -1,15 +1,21 @@
 //! The Maintenance service, which is about one member.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tonic::Status;
 
 use super::edge::Edge;
 use super::errors;
 use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
-use crate::backend::{Alarm, AlarmKind, Backend};
+use crate::backend::{Alarm, AlarmKind, Backend, Consistency};
 use crate::metrics::signed;
 use crate::proto::etcdserverpb as pb;
+
+/// Each member checks requests against the alarms that it has applied, and the others apply an
+/// alarm a moment after the member that was asked. The answer waits so long for them, so that the
+/// client's next request finds the same alarms at any healthy member.
+const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
 
 /// The Maintenance service.
 pub struct MaintenanceService<B>(pub Arc<Edge<B>>);
@@ -102,6 +108,9 @@ impl<B: Backend> MaintenanceService<B> {
         if request.action() != AlarmAction::Get {
             for alarm in &alarms {
                 self.0.backend.set_alarm(*alarm, request.action() == AlarmAction::Activate).await?;
+            }
+            if !alarms.is_empty() && self.0.backend.members(Consistency::Serializable).await?.len() > 1 {
+                tokio::time::sleep(ALARM_SPREADS_IN).await;
             }
         }
         let alarms = alarms

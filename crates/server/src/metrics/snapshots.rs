@@ -36,6 +36,13 @@ impl SnapshotMetrics {
         SnapshotMetrics { label, running, successes, failures, seconds }
     }
 
+    /// Starts the series of a peer at 0, unless they exist.
+    pub(super) fn add_peer(&self, peer: u64) {
+        for family in [&self.running, &self.successes, &self.failures] {
+            drop(family.get_or_create(&self.labels(peer)));
+        }
+    }
+
     /// Sets whether a transfer with a peer is under way.
     pub fn set_running(&self, peer: u64, is_running: bool) {
         self.running.get_or_create(&self.labels(peer)).set(i64::from(is_running));

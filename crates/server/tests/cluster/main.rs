@@ -314,6 +314,7 @@ async fn the_engine_figures_are_told_under_etcds_names() {
         let (me, peer) = (leader + 1, peer + 1);
         assert!(figure(&format!("etcd_network_peer_sent_bytes_total{{To=\"{peer}\"}}")) > 0.0);
         assert!(figure(&format!("etcd_network_peer_received_bytes_total{{From=\"{peer}\"}}")) > 0.0);
+        assert_eq!(figure(&format!("etcd_network_snapshot_send_failures{{To=\"{peer}\"}}")), 0.0);
         let link = format!("etcd_network_active_peers{{Local=\"{me}\",Remote=\"{peer}\"}}");
         assert_eq!(figure(&link), 1.0);
     }
