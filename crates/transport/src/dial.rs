@@ -106,26 +106,28 @@ async fn dial(shared: &Shared, peer: &Peer, turn: usize) -> LinkError {
             count => Some(addresses[turn % count].clone()),
         }
     };
-    let end = async {
+    let connecting = async {
         let Some(address) = address else {
             peer.set_error("no address is known".to_owned());
             std::future::pending().await
         };
-        match connect(shared, peer, &address).await {
-            Ok((link, answer)) => {
-                // Start scripts wait for these words of etcd.
-                let kind = if address.path().is_some() { "Unix" } else { "TCP" };
-                let id = format!("{:x}", peer.id);
-                info!(peer = %id, %address, "established {kind} streaming connection with remote peer");
-                run_link(shared, peer, link, answer).await
-            }
-            Err(error) => error,
-        }
+        connect(shared, peer, &address).await.map(|(link, answer)| (address, link, answer))
     };
-    tokio::select! {
-        error = end => error,
-        _ = addresses.changed() => LinkError::Moved,
-    }
+    let connected = tokio::select! {
+        connected = connecting => connected,
+        _ = addresses.changed() => Err(LinkError::Moved),
+    };
+    let (address, link, answer) = match connected {
+        Ok(connected) => connected,
+        Err(error) => return error,
+    };
+    // Start scripts wait for these words of etcd.
+    let kind = if address.path().is_some() { "Unix" } else { "TCP" };
+    let id = format!("{:x}", peer.id);
+    info!(peer = %id, %address, "established {kind} streaming connection with remote peer");
+    // The link outlasts a change of addresses: operators announce them first, and restart the peer
+    // afterwards.
+    run_link(shared, peer, link, answer).await
 }
 
 async fn connect(shared: &Shared, peer: &Peer, address: &Address) -> Result<(Connected, Answer), LinkError> {

@@ -197,8 +197,8 @@ impl Transport {
     }
 
     /// Replaces the peers. Links to removed peers are closed without a report, and their next hello
-    /// is refused. Peers whose addresses have changed are dialed again. This node itself may be
-    /// among them, and is ignored.
+    /// is refused. New addresses of a peer are dialed as soon as it has no link. This node itself
+    /// may be among them, and is ignored.
     pub fn set_peers(&self, peers: impl IntoIterator<Item = PeerAddresses>) {
         let mut map = self.shared.peers.write().unwrap_or_else(PoisonError::into_inner);
         let mut next = BTreeMap::new();

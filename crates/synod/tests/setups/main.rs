@@ -154,6 +154,20 @@ fn peers_change_to_tls_one_by_one() {
 }
 
 #[test]
+fn a_member_serves_between_the_update_of_its_url_and_its_restart() {
+    let machine = Machine::new();
+    let [mut a, b] = ["a", "b"].map(|name| one_of_two(&machine, name, [PEER, PEER2], ""));
+    a.wait_until_ready();
+    let id = id_of(&machine, &format!(":{}", machine.port("PEER2")));
+    let moved = "http://127.0.0.1:$EXTRA";
+    machine.ask(PLAIN2, &format!("member update {id} --peer-urls {moved}"));
+    machine.ask(PLAIN2, "put k 1");
+    b.stop();
+    let _b = machine.start(&serve("b", PLAIN2, moved, ""));
+    assert_eq!(machine.ask(PLAIN2, "get k"), "k\n1\n");
+}
+
+#[test]
 fn one_port_serves_http_and_https() {
     let machine = Machine::new();
     let secure = "https://127.0.0.1:$CLIENT";
