@@ -201,7 +201,7 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
         forget_forced(&config.data_dir).map_err(failed)?;
         return Ok(None);
     }
-    if !has_identity(config) {
+    if !config.has_identity() {
         return Ok(Some(
             "--force-new-cluster: the data directory is empty, so this member founds a cluster WITHOUT DATA, as etcd does. If it had data, stop it, and check --data-dir and its disk",
         ));
@@ -229,17 +229,13 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
 /// cluster's, and this member's disk is probably not mounted.
 pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
     let is_alone = config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
-    if !config.force_new_cluster || is_alone || has_identity(config) {
+    if !config.force_new_cluster || is_alone || config.has_identity() {
         return Ok(());
     }
     Err(Failure::usage(format!(
         "--force-new-cluster: {} has no data to go on with. Is its disk mounted? To start without data, remove the flag",
         config.data_dir.display()
     )))
-}
-
-fn has_identity(config: &ServeConfig) -> bool {
-    config.data_dir.join("member").join("identity").exists()
 }
 
 /// Refuses to found a cluster that runs and knows this member, whose directory is empty.

@@ -38,7 +38,7 @@ pub enum JoinError {
     NotExpected(String),
     /// The member had another data directory.
     #[error(
-        "the cluster knows this member, {name}, with another data directory, whose votes are lost with it: remove it with `synod member remove {id:x}`, add it again with `synod member add`, and start it with what that prints"
+        "member {id:x} has already been bootstrapped: the cluster knows this member, {name}, with another data directory, whose votes are lost with it: remove it with `synod member remove {id:x}`, add it again with `synod member add`, and start it with what that prints"
     )]
     StartedBefore {
         /// The member.

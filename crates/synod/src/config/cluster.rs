@@ -8,7 +8,8 @@
 //! that.
 //!
 //! The ids are stored and sent, so a change of the derivation would separate a new binary from its
-//! old cluster. A test pins it.
+//! old cluster. A test pins it. A member that founds a cluster alone has nobody to agree with, and
+//! takes the ids that etcd would have ([`etcds_ids`]).
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -75,6 +76,18 @@ pub fn cluster_id(members: &[InitialMember], token: &str) -> u64 {
     let mut ids: Vec<String> = members.iter().map(|member| format!("{:016x}", member.id)).collect();
     ids.sort_unstable();
     derived("synod cluster 1", &[&ids.join(","), token])
+}
+
+/// The ids that etcd gives to the cluster and to the member if that founds it alone.
+pub fn etcds_ids(peer_urls: &[Url], token: &str) -> (u64, u64) {
+    let hash = |bytes: &[u8]| {
+        let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, bytes);
+        u64::from_be_bytes(*digest.as_ref().first_chunk().expect("a digest has 20 bytes")).max(1)
+    };
+    let mut urls: Vec<String> = peer_urls.iter().map(Url::to_string).collect();
+    urls.sort_unstable();
+    let member = hash((urls.concat() + token).as_bytes());
+    (hash(&member.to_be_bytes()), member)
 }
 
 /// The id of the cluster that is restored from a file with the flags of the cluster `founded`. Its

@@ -10,8 +10,8 @@
 //!    does not start if both are set; Synod uses the flag and notes it.)
 //!
 //! There are two intended differences. A setting that is not supported is refused with a reason if
-//! its operator relies on it, and otherwise ignored with a note ([`catalogue`]). Member and cluster
-//! ids are derived from the same data as etcd's, but with another hash.
+//! its operator relies on it, and otherwise ignored with a note ([`catalogue`]). The ids of several
+//! founding members are derived from the same data as etcd's, but with another hash.
 //!
 //! [`flags`], [`environment`], [`file`] and [`yaml`] parse their sources into [`settings`], which are strings
 //! with an origin. [`serve`] validates them. These are tested as plain functions. Only

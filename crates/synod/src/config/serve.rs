@@ -218,6 +218,11 @@ impl ServeConfig {
         Ok(Loaded { config, notes: read.notes })
     }
 
+    /// Whether a member of Synod has started in the data directory, or was restored into it.
+    pub fn has_identity(&self) -> bool {
+        self.data_dir.join("member").join("identity").exists()
+    }
+
     /// The URLs at which clients and probes are served.
     pub fn client_listen_urls(&self) -> impl Iterator<Item = &Url> {
         self.listen_client_urls.iter().chain(&self.listen_client_http_urls).chain(&self.listen_metrics_urls)

@@ -56,16 +56,26 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
         Err(_) if has_data_of_etcd(data_dir) => return Ok(later),
         loaded => loaded?,
     };
+    use_etcds_ids(&mut loaded.config);
     if problem.is_some() {
         // The id of a restored cluster does not follow from the flags.
         loaded.config.cluster_id = cluster_id_of(data_dir).unwrap_or(loaded.config.cluster_id);
     }
     loaded.notes.extend(problem);
-    if data_dir.join("member").join("identity").exists() {
+    if loaded.config.has_identity() {
         // A version that did not keep the members has founded the cluster with these flags.
         loaded.config.initial_cluster_state = ClusterState::New;
     }
     Ok(loaded)
+}
+
+/// Gives etcd's ids to a member that founds a cluster alone, unless its directory has others.
+fn use_etcds_ids(config: &mut ServeConfig) {
+    let [own] = &config.initial_cluster[..] else { return };
+    let (cluster, member) = cluster::etcds_ids(&own.peer_urls, &config.initial_cluster_token);
+    if !config.has_identity() || cluster_id_of(&config.data_dir) == Some(cluster) {
+        (config.cluster_id, config.member_id, config.initial_cluster[0].id) = (cluster, member, member);
+    }
 }
 
 /// Replaces the configured members by the stored ones.
@@ -169,8 +179,9 @@ impl Stored<'_> {
             }
             // The ids of the initial members are derived from the token.
             "initial-cluster-token" => {
-                self.membership.index == 0
-                    && cluster::member_id(&self.own.peer_urls, &given.value) != self.own.id
+                let urls = &self.own.peer_urls;
+                let ids = [cluster::member_id(urls, &given.value), cluster::etcds_ids(urls, &given.value).1];
+                self.membership.index == 0 && !ids.contains(&self.own.id)
             }
             _ => false,
         }

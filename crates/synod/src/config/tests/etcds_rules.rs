@@ -72,6 +72,18 @@ fn data_makes_flags_of_discovery_harmless() {
 }
 
 #[test]
+fn a_lone_founder_has_etcds_ids_unless_its_directory_has_others() {
+    let data = tempfile::tempdir().expect("a temporary directory");
+    let ids = |config: ServeConfig| (config.cluster_id, config.member_id, config.initial_cluster[0].id);
+    let of_etcd = (0xcdf8_1819_4e3a_8c32, 0x8e9e_05c5_2164_694d, 0x8e9e_05c5_2164_694d);
+    assert_eq!(ids(served(data.path(), &[]).expect("valid").config), of_etcd);
+    std::fs::create_dir(data.path().join("member")).expect("created");
+    std::fs::write(data.path().join("member/identity"), "of an older version").expect("written");
+    let older = ids(served(data.path(), &[]).expect("valid").config);
+    assert!(older != of_etcd && older == ids(from_flags(&[]).expect("valid")), "{older:x?}");
+}
+
+#[test]
 fn self_signed_certificates_are_not_checked() {
     let loaded = from_all(&["--peer-auto-tls", "--peer-client-cert-auth", "--peer-trusted-ca-file=a"], &[]);
     let Loaded { config, notes } = loaded.expect("valid");
