@@ -23,6 +23,7 @@ metadata:
   name: synod
   labels: {app: synod}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {app: synod}
   ports:
     - name: client
@@ -36,6 +37,7 @@ metadata:
   labels: {app: synod}
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   publishNotReadyAddresses: true
   selector: {app: synod}
   ports:
@@ -103,6 +105,7 @@ spec:
                   fieldPath: metadata.name
             - name: ETCD_DATA_DIR
               value: /var/lib/synod/data
+            # 0.0.0.0 stands for all addresses, those of IPv6 too.
             - name: ETCD_LISTEN_CLIENT_URLS
               value: http://0.0.0.0:2379
             - name: ETCD_ADVERTISE_CLIENT_URLS

@@ -1,4 +1,4 @@
-# The static pod of RKE2, with three settings from its etcd-arg at the end of the file.
+# The static pod of RKE2, with four settings from its etcd-arg at the end of the file.
 # Endpoint: https://127.0.0.1:$CLIENT
 cat >config <<END
 advertise-client-urls: https://127.0.0.1:$CLIENT
@@ -32,10 +32,11 @@ peer-transport-security:
 socket-options:
   reuse-address: true
   reuse-port: true
+auto-compaction-mode: periodic
 auto-compaction-retention: 1h
 cipher-suites:
-- TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384
-- TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384
+- TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+- TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
 quota-backend-bytes: 8.589934592e+09
 END
 export FILE_HASH=0123abcd NO_PROXY=.svc,.cluster.local
