@@ -75,8 +75,8 @@ pub use membership::{
 };
 pub use node::{Node, NodeConfig};
 pub use replica::{
-    Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring, Tally, member_list_of,
-    members_of,
+    Founding, Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring, Tally,
+    member_list_of, members_of,
 };
 pub use replicas::Replicas;
 pub use shard::{Shard, ShardBoot, ShardConfig};

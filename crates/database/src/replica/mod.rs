@@ -41,7 +41,7 @@ use self::metadata::{META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, ME
 
 pub use self::metadata::{member_list_of, members_of};
 pub use self::recovery::Replayed;
-pub use self::restore::{Importing, Restored, Restoring};
+pub use self::restore::{Founding, Importing, Restored, Restoring};
 pub use self::tally::Tally;
 
 /// The most watch outputs that are read from history before other jobs have their turn.

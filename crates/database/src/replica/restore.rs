@@ -6,18 +6,25 @@
 //! made from the same copy, or their logs would begin at different entries. The former members must
 //! not run at the same time under the same cluster identity.
 //!
-//! [`Importing`] does the same with the history of another database.
+//! [`Importing`] does the same with the history of another database. Both end in a [`Founding`],
+//! which takes last changes before the replica is complete.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use synod_machine::NodeId;
 use synod_protocols::consensus::raft::{self, Index, SnapshotMeta, Term};
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{Importer, Installer, KeyChange, LeaseId, Revision, Store, StoreError};
+use synod_storage::mvcc::{
+    Events, Importer, InPlace, Installer, KeyChange, LeaseId, Operation, Revision, Store, StoreError,
+};
 
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
 
-use crate::Level;
 use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION, auth_of};
 use crate::level::too_new;
+use crate::{Level, ListedMember, MemberList};
 
 /// Receives the copy.
 pub struct Restoring<K: Kv> {
@@ -66,12 +73,16 @@ impl<K: Kv> Restoring<K> {
     /// # Errors
     /// When a chunk is missing, the copy is not from a replica, or the engine fails.
     pub fn finish(self, configuration: raft::Configuration) -> Result<Restored, StoreError> {
-        self.complete(configuration).map(|(restored, _)| restored)
+        self.into_founding()?.finish(configuration)
     }
 
-    fn complete(self, configuration: raft::Configuration) -> Result<(Restored, Store<K>), StoreError> {
+    /// Installs the copy, for more changes before it becomes a replica.
+    ///
+    /// # Errors
+    /// As [`Restoring::finish`].
+    pub fn into_founding(self) -> Result<Founding<K>, StoreError> {
         let Restoring { mut store, installer, ends_logins } = self;
-        let revision = store.install(installer)?;
+        store.install(installer)?;
         let point = store.meta(META_POINT)?.and_then(metadata::decode_point);
         let Some((SnapshotMeta { index, term, .. }, level)) = point else {
             return Err(StoreError::Snapshot("it does not say how far its group had come".to_owned()));
@@ -79,11 +90,87 @@ impl<K: Kv> Restoring<K> {
         if level > Level::NEWEST {
             return Err(StoreError::Snapshot(too_new("it", level)));
         }
+        let auth = auth_of(&store.view())?;
+        Ok(Founding { store, auth, index, term, ends_logins, members: None })
+    }
+}
+
+/// A store with all its keys that is about to become a replica. Its changes reach the engine
+/// together, when it is finished.
+pub struct Founding<K: Kv> {
+    store: Store<K>,
+    auth: AuthState,
+    index: Index,
+    term: Term,
+    ends_logins: bool,
+    members: Option<BTreeMap<NodeId, ListedMember>>,
+}
+
+impl<K: Kv> Founding<K> {
+    /// Whether the users and roles permit an operation to `caller`.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn permits(&self, caller: &Caller, operation: &Operation) -> Result<bool, StoreError> {
+        let failure = Cell::new(None);
+        let lease_keys = |id| {
+            self.store.lease_keys(id).unwrap_or_else(|error| {
+                failure.set(Some(error));
+                Vec::new()
+            })
+        };
+        let permitted = self.auth.rights(caller).and_then(|rights| rights.check(operation, &lease_keys));
+        failure.take().map_or(Ok(permitted.is_ok()), Err)
+    }
+
+    /// Applies an operation from the log of the original. It changes nothing if the store refuses
+    /// it as any database with this API would.
+    ///
+    /// # Errors
+    /// When the engine fails, or the operation exceeds a limit of this store.
+    pub fn apply(&mut self, operation: &Operation) -> Result<(), StoreError> {
+        self.index = Index(self.index.0 + 1);
+        match self.store.apply(self.index.0, operation, Events::Skip)?.outcome {
+            Ok(_)
+            | Err(
+                StoreError::Compacted { .. }
+                | StoreError::FutureRevision { .. }
+                | StoreError::KeyNotFound
+                | StoreError::LeaseNotFound(_)
+                | StoreError::LeaseExists(_),
+            ) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Raises the revision and compacts all history, as [`Store::bump_revision`].
+    ///
+    /// # Errors
+    /// When there is no such revision.
+    pub fn bump_revision(&mut self, amount: u64) -> Result<(), StoreError> {
+        self.store.bump_revision(amount)
+    }
+
+    /// Gives the group a list of members from its beginning. A group with learners needs one.
+    pub fn list_members(&mut self, members: BTreeMap<NodeId, ListedMember>) {
+        self.members = Some(members);
+    }
+
+    /// Makes the store a replica of the group with this `configuration`, durably.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn finish(self, configuration: raft::Configuration) -> Result<Restored, StoreError> {
+        self.complete(configuration).map(|(restored, _)| restored)
+    }
+
+    fn complete(self, configuration: raft::Configuration) -> Result<(Restored, Store<K>), StoreError> {
+        let Founding { mut store, mut auth, index, term, ends_logins, members } = self;
         let point = SnapshotMeta { index, term, configuration };
+        let list = members.map(|members| MemberList { version: index, members, ..MemberList::default() });
         // The entries that needed a higher level are not part of the new group. Users, roles and
         // checkpoints of leases stay, and a program that does not know them must not open the
         // store.
-        let mut auth = auth_of(&store.view())?;
         let has_users = auth.users().chain(auth.roles()).next().is_some();
         if ends_logins {
             auth.end_logins_of_original();
@@ -93,6 +180,7 @@ impl<K: Kv> Restoring<K> {
         let has_checkpoints = !store.view().lease_checkpoints()?.is_empty();
         let level = match (has_checkpoints, has_users) {
             (true, _) => Level::LEASE_CHECKPOINTS,
+            _ if list.is_some() => Level::MEMBERS,
             (false, true) => Level::AUTH,
             (false, false) => Level::FIRST,
         };
@@ -100,28 +188,50 @@ impl<K: Kv> Restoring<K> {
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);
-        store.set_meta(META_MEMBERSHIP, None);
+        store.set_meta(META_MEMBERSHIP, list.map(|list| list.encode()));
         store.flush()?;
         store.persist()?;
-        Ok((Restored { point, revision }, store))
+        Ok((Restored { point, revision: store.revision() }, store))
     }
 }
 
 /// Takes another database's history.
 pub struct Importing<K: Kv> {
-    store: Store<K>,
-    importer: Importer<K::Staging>,
+    importer: Importer<InPlace<K>>,
+    auth: AuthState,
 }
 
 impl<K: Kv> Importing<K> {
-    /// Begins on an empty engine. `compacted` is the compacted revision, 0 for none.
+    /// Begins on an empty engine, or continues an interrupted import of the same history: see
+    /// [`Importing::last_change`]. `compacted` is the compacted revision, 0 for none.
     ///
     /// # Errors
     /// When the engine cannot be used, or there is no such revision.
     pub fn begin(engine: K, compacted: Revision) -> Result<Self, StoreError> {
-        let mut store = Store::open(engine)?;
-        let importer = store.begin_import(compacted)?;
-        Ok(Importing { store, importer })
+        Ok(Importing { importer: Importer::in_place(engine, compacted)?, auth: AuthState::default() })
+    }
+
+    /// The revision of the last change that was added, and its place in that revision. If there is
+    /// one, all leases were added too. Users and roles have to be made again after an interruption.
+    pub fn last_change(&self) -> Option<(Revision, u32)> {
+        self.importer.last_change()
+    }
+
+    /// Makes all that was added durable, so that a later import continues from here.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn persist(&mut self) -> Result<(), StoreError> {
+        self.importer.persist()
+    }
+
+    /// Whether a change by `caller` would alter the users and roles that were made.
+    pub fn would_change_users(&self, caller: &Caller, change: AuthChange) -> bool {
+        let (before, mut after) = (&self.auth, self.auth.clone());
+        after.change(caller, change).is_ok()
+            && (after.version().enabled != before.version().enabled
+                || before.users().chain(after.users()).any(|name| before.user(name) != after.user(name))
+                || before.roles().chain(after.roles()).any(|name| before.role(name) != after.role(name)))
     }
 
     /// Adds a lease. All leases come before the keys that are attached to them.
@@ -150,8 +260,7 @@ impl<K: Kv> Importing<K> {
         for change in changes {
             auth.change(&Caller::Member, change)?;
         }
-        self.importer.set_meta(META_VERSION, auth.version().encode());
-        self.importer.set_meta(META_STATE, auth.encode());
+        self.auth = auth;
         Ok(())
     }
 
@@ -170,21 +279,31 @@ impl<K: Kv> Importing<K> {
     /// # Errors
     /// When the engine fails, or there is no such revision.
     pub fn finish(
-        mut self,
+        self,
         revision: Revision,
-        (index, term): (Index, Term),
+        point: (Index, Term),
         configuration: raft::Configuration,
     ) -> Result<Restored, StoreError> {
-        let point = SnapshotMeta { index, term, ..SnapshotMeta::default() };
-        self.importer.set_meta(META_POINT, metadata::encode_point(&point, Level::FIRST));
-        let installer = self.importer.finish(revision, index.0)?;
-        Restoring { store: self.store, installer, ends_logins: true }.finish(configuration)
+        self.into_founding(revision, point)?.finish(configuration)
+    }
+
+    /// Ends the history as [`Importing::finish`] does, for more changes before it becomes a replica.
+    ///
+    /// # Errors
+    /// As [`Importing::finish`].
+    pub fn into_founding(
+        self,
+        revision: Revision,
+        (index, term): (Index, Term),
+    ) -> Result<Founding<K>, StoreError> {
+        let store = self.importer.into_store(revision, index.0)?;
+        Ok(Founding { store, auth: self.auth, index, term, ends_logins: true, members: None })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use synod_machine::{NodeId, Output};
+    use synod_machine::Output;
     use synod_storage::kv::MemoryKv;
     use synod_storage::mvcc::SnapshotCursor;
 
@@ -217,7 +336,8 @@ mod tests {
             let chunk = copied.view().snapshot_chunk(&SnapshotCursor::default(), 1 << 20).unwrap();
             let mut restoring = Restoring::begin(MemoryKv::new()).unwrap();
             assert!(restoring.accept(&chunk.bytes).unwrap(), "it fits into one piece");
-            let (_, store) = restoring.complete(raft::Configuration::of([ME])).unwrap();
+            let (_, store) =
+                restoring.into_founding().unwrap().complete(raft::Configuration::of([ME])).unwrap();
             let restored = replica(store.into_engine());
             assert_eq!(restored.auth().user("ann"), copied.auth().user("ann"));
             assert_eq!(restored.remembered().level, expected);

@@ -99,6 +99,11 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
         self.meta.pages * u64::from(self.meta.page_bytes)
     }
 
+    /// The number of the last transaction. It rises with every change of the file.
+    pub fn transaction(&self) -> u64 {
+        self.meta.transaction
+    }
+
     /// The names of all buckets, in order.
     ///
     /// # Errors
@@ -120,6 +125,20 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
             }
         }
         Ok(Bucket::new(self, 0))
+    }
+
+    /// The entries of a bucket from the page on where `key` is or would be. So some smaller keys
+    /// may come first.
+    ///
+    /// # Errors
+    /// When a page is damaged or cannot be read.
+    pub fn bucket_near(&self, name: &[u8], key: &[u8]) -> Result<Bucket<'_, F>, BboltError> {
+        let mut bucket = self.bucket(name)?;
+        while let Some(page) = bucket.path.last_mut().filter(|page| page.header.kind == BRANCH) {
+            let child = page.skip_to(key).ok_or_else(|| bucket.damage("it is too short for its elements"))?;
+            bucket.enter(child)?;
+        }
+        Ok(bucket)
     }
 
     fn root(&self) -> Result<Bucket<'_, F>, BboltError> {
@@ -206,6 +225,22 @@ struct Page {
 }
 
 impl Page {
+    /// Skips the children of a branch that have only smaller keys, and takes the next one.
+    fn skip_to(&mut self, key: &[u8]) -> Option<u64> {
+        let mut child = None;
+        while self.next < usize::from(self.header.count) {
+            let header_at = HEADER_BYTES + self.next * ELEMENT_BYTES;
+            let key_at = header_at.checked_add(u32_at(&self.bytes, header_at)? as usize)?;
+            let first = self.bytes.get(key_at..)?.get(..u32_at(&self.bytes, header_at + 4)? as usize)?;
+            if child.is_some() && first > key {
+                break;
+            }
+            child = Some(u64_at(&self.bytes, header_at + 8)?);
+            self.next += 1;
+        }
+        child
+    }
+
     /// The flags, key and value of the leaf's element whose header is at `header_at`.
     fn entry(&self, header_at: usize) -> Option<(u32, Bytes, Bytes)> {
         let number = |place: usize| u32_at(&self.bytes, header_at + 4 * place);

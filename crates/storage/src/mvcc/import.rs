@@ -12,6 +12,9 @@
 //! A change *at* the compacted revision can be watched, but the version before it is gone. It gets
 //! a pointer to a position that no change has, which no reader follows and no sweep finds.
 //!
+//! [`Importer::in_place`] writes into an empty engine itself. Each batch says how far the import
+//! has come, so it continues after a crash.
+//!
 //! # What is checked
 //! Revisions ascend, and after the compacted revision each version follows the one before. So
 //! whatever the other database says, reads of any revision find what they need.
@@ -23,23 +26,26 @@ use bytes::Bytes;
 use super::{
     KeyChange, KeyValue, LeaseId, Revision, StoreError,
     check::check_key,
+    encoding::{DecodeError, Decoder, put_signed, put_varint},
     overlay::Overlay,
     range_tombstones::RangeTombstones,
     record::{
         Lease, LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, lease_key, meta_key,
-        milestone_key,
+        milestone_key, split_lease_key,
     },
     snapshot::Installer,
     state::{REVISION_MAX, STATE_KEY, State},
     store::Store,
     versions::supersede,
 };
-use crate::kv::{Kv, Space, Staging};
+use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Staging};
 
 /// About how many bytes of keys and values are written to the engine at once.
 const BATCH_BYTES: usize = 4 << 20;
 /// What a change takes in memory beside its key and value.
 const CHANGE_BYTES: usize = 256;
+/// The `Meta` key of the last change of an import that is not complete.
+const PROGRESS_KEY: Bytes = Bytes::from_static(&[2]);
 /// Where the version before a change at the compacted revision was.
 const COMPACTED_VERSION: VersionPointer =
     VersionPointer { position: Position { main: 0, sub: 0 }, in_past: true };
@@ -62,10 +68,102 @@ impl<K: Kv> Store<K> {
     /// # Errors
     /// When the engine fails, or there is no such revision.
     pub fn begin_import(&mut self, compacted: Revision) -> Result<Importer<K::Staging>, StoreError> {
+        Importer::new(self.overlay.engine.stage()?, compacted)
+    }
+
+    /// Raises the revision by `amount` without a change of keys, and compacts all history. After a
+    /// restore of older data this makes clients read anew: their revisions are compacted, where
+    /// they would otherwise be given to other changes.
+    ///
+    /// # Errors
+    /// When there is no such revision.
+    pub fn bump_revision(&mut self, amount: u64) -> Result<(), StoreError> {
+        let revision = self.state.revision.saturating_add_unsigned(amount);
+        check_revision(revision, 0)?;
+        // As in any compaction, the sweep has to look at the former compacted revision again.
+        self.state.swept = self.state.swept.min(Position { main: self.state.compacted, sub: 0 });
+        self.sweep_from = None;
+        (self.state.revision, self.state.compacted) = (revision, revision);
+        Ok(())
+    }
+}
+
+/// An engine into which an [`Importer`] writes directly.
+pub struct InPlace<K>(K);
+
+impl<K: Kv> Reader for InPlace<K> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.0.get(space, key)
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Entry, KvError>> {
+        self.0.scan(space, span, direction)
+    }
+}
+
+impl<K: Kv> Staging for InPlace<K> {
+    fn write(&mut self, batch: Batch) -> Result<(), KvError> {
+        self.0.write(batch)
+    }
+}
+
+impl<K: Kv> Importer<InPlace<K>> {
+    /// Begins on an empty engine, or continues an import of the same history that was interrupted
+    /// there: see [`Importer::last_change`]. `compacted` is as for [`Store::begin_import`].
+    ///
+    /// # Errors
+    /// When the engine fails or has a complete store, or there is no such revision.
+    pub fn in_place(engine: K, compacted: Revision) -> Result<Self, StoreError> {
+        let mut importer = Importer::new(InPlace(engine), compacted)?;
+        let Some(progress) = importer.overlay.get(Space::Meta, &PROGRESS_KEY)? else {
+            return match importer.overlay.get(Space::Meta, &STATE_KEY)? {
+                None => Ok(importer),
+                Some(_) => Err(refused("the engine has a store already".to_owned())),
+            };
+        };
+        let last = decode_progress(progress).map_err(damaged(Space::Meta))?;
+        importer.last = Some(last);
+        importer.state.revision = importer.state.revision.max(last.main);
+        for entry in importer.overlay.scan(Space::Lease, Span::ALL, Direction::Forward) {
+            let (id, _) = split_lease_key(entry?.0).map_err(damaged(Space::Lease))?;
+            importer.leases.insert(id);
+        }
+        Ok(importer)
+    }
+
+    /// Makes all that was added durable.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn persist(&mut self) -> Result<(), StoreError> {
+        self.flush_with_progress()?;
+        Ok(self.overlay.engine.0.persist()?)
+    }
+
+    /// As [`Importer::finish`], but returns the store. The import can be continued until the
+    /// store's first flush is durable.
+    ///
+    /// # Errors
+    /// When the engine fails, or there is no such revision.
+    pub fn into_store(mut self, revision: Revision, applied_index: u64) -> Result<Store<K>, StoreError> {
+        self.put_state(revision, applied_index)?;
+        self.flush_with_progress()?;
+        let mut store = Store::open(self.overlay.engine.0)?;
+        store.overlay.remove(Space::Meta, PROGRESS_KEY);
+        Ok(store)
+    }
+}
+
+impl<T: Staging> Importer<T> {
+    fn new(engine: T, compacted: Revision) -> Result<Self, StoreError> {
         check_revision(compacted, 0)?;
-        let staged = self.overlay.engine.stage()?;
         Ok(Importer {
-            overlay: Overlay::new(staged),
+            overlay: Overlay::new(engine),
             state: State {
                 revision: compacted.max(1),
                 compacted,
@@ -77,9 +175,13 @@ impl<K: Kv> Store<K> {
             pending_bytes: 0,
         })
     }
-}
 
-impl<T: Staging> Importer<T> {
+    /// The revision of the last change that was added, and its place in that revision. If there is
+    /// one, all leases were added too.
+    pub fn last_change(&self) -> Option<(Revision, u32)> {
+        self.last.map(|last| (last.main, last.sub))
+    }
+
     /// Adds a lease. All leases come before the keys that are attached to them.
     ///
     /// # Errors
@@ -150,13 +252,19 @@ impl<T: Staging> Importer<T> {
     /// # Errors
     /// When the engine fails, or there is no such revision.
     pub fn finish(mut self, revision: Revision, applied_index: u64) -> Result<Installer<T>, StoreError> {
+        self.put_state(revision, applied_index)?;
+        self.overlay.remove(Space::Meta, PROGRESS_KEY);
+        self.flush()?;
+        Ok(Installer::complete(self.overlay.engine, self.state))
+    }
+
+    fn put_state(&mut self, revision: Revision, applied_index: u64) -> Result<(), StoreError> {
         check_revision(revision, 0)?;
         self.state.revision = self.state.revision.max(revision);
         self.state.applied_index = applied_index;
         let state = self.state.encode_with(&RangeTombstones::default());
         self.overlay.put(Space::Meta, STATE_KEY, state);
-        self.flush()?;
-        Ok(Installer::complete(self.overlay.engine, self.state))
+        Ok(())
     }
 
     /// Takes over a change before the compacted revision, of which only the result counts.
@@ -207,7 +315,17 @@ impl<T: Staging> Importer<T> {
 
     fn written(&mut self, bytes: usize) -> Result<(), StoreError> {
         self.pending_bytes += bytes + CHANGE_BYTES;
-        if self.pending_bytes < BATCH_BYTES { Ok(()) } else { self.flush() }
+        if self.pending_bytes < BATCH_BYTES { Ok(()) } else { self.flush_with_progress() }
+    }
+
+    fn flush_with_progress(&mut self) -> Result<(), StoreError> {
+        if let Some(Position { main, sub }) = self.last {
+            let mut progress = Vec::new();
+            put_signed(&mut progress, main);
+            put_varint(&mut progress, sub.into());
+            self.overlay.put(Space::Meta, PROGRESS_KEY, progress.into());
+        }
+        self.flush()
     }
 
     fn flush(&mut self) -> Result<(), StoreError> {
@@ -215,6 +333,11 @@ impl<T: Staging> Importer<T> {
         let batch = self.overlay.take_batch();
         Ok(self.overlay.engine.write(batch)?)
     }
+}
+
+fn decode_progress(bytes: Bytes) -> Result<Position, DecodeError> {
+    let mut decoder = Decoder::new(bytes);
+    Ok(Position { main: decoder.signed("imported revision")?, sub: decoder.unsigned_32("imported change")? })
 }
 
 fn version_of(kv: &KeyValue, position: Position) -> Version {

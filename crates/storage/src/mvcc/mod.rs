@@ -37,7 +37,7 @@ pub use self::{
     encoding::DecodeError,
     hash::RevisionHash,
     history::{HistoryLimits, HistoryPage},
-    import::Importer,
+    import::{Importer, InPlace},
     operation::TXN_LIST_ITEMS_MAX,
     range_pages::{RangeCursor, RangePage, RangeTotal},
     record::KEY_BYTES_MAX,
