@@ -14,20 +14,22 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use ring::digest;
 pub use synod_database::Restored;
-use synod_database::{GroupId, Restoring, Write, raft, wire};
+use synod_database::{Founding, GroupId, Restoring, Write, raft, wire};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions, Kv, KvError, Reader};
 use synod_storage::mvcc::{ChunkSummary, SnapshotCursor, StoreError, View};
 use synod_storage::wal::{Log, LogError, LogOptions};
 
 use super::config::{MemberConfig, StartError};
-use super::etcd_files::{EtcdFile, RestoreOptions, SnapshotStatus};
+use super::etcd_files::{EtcdFile, RestoreOptions, SnapshotStatus, warn_of_log};
 use super::lives::LivesRecord;
+use super::log_directory::LogDirectory;
 use super::{force, identity, placeholder};
 
 /// The number is the version of the format.
@@ -118,7 +120,7 @@ pub fn restore(config: &MemberConfig, path: &Path) -> Result<Restored, RestoreEr
     restore_with(config, path, RestoreOptions::default()).map(|(restored, _)| restored)
 }
 
-/// Does the same with `options` for files of etcd. Also returns what the operator should know.
+/// Does the same with `options`. Also returns what the operator should know.
 ///
 /// # Errors
 /// [`RestoreError`]; then no member was created.
@@ -127,53 +129,111 @@ pub fn restore_with(
     path: &Path,
     options: RestoreOptions,
 ) -> Result<(Restored, Vec<String>), RestoreError> {
+    restore_as(config, path, &RestorePlan { options, ..RestorePlan::default() })
+}
+
+/// How a member is restored.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestorePlan {
+    /// What is accepted of the file.
+    pub options: RestoreOptions,
+    /// An empty or missing directory for the log, which `member/wal` then links to.
+    pub wal_dir: Option<PathBuf>,
+    /// Unless it is 0, it is added to the revision, and all history before the new revision is
+    /// compacted. All members of a cluster need the same number.
+    pub bump_revision: u64,
+}
+
+/// As [`restore_with`], with all that `etcdutl snapshot restore` can do.
+///
+/// # Errors
+/// [`RestoreError`]; then no member was created.
+pub fn restore_as(
+    config: &MemberConfig,
+    path: &Path,
+    plan: &RestorePlan,
+) -> Result<(Restored, Vec<String>), RestoreError> {
     let member = config.data_dir.join("member");
-    if member.exists() {
+    // Scripts may have created the directory, or emptied it.
+    if member.exists() && !fs::read_dir(&member).is_ok_and(|mut entries| entries.next().is_none()) {
         return Err(RestoreError::Exists(config.data_dir.clone()));
     }
+    let log_directory = LogDirectory::of(&config.data_dir, plan.wal_dir.as_deref())?;
+    log_directory.as_ref().map_or(Ok(()), LogDirectory::check_empty)?;
     let mut notes = Vec::new();
-    let mut source = match EtcdFile::open(path, options, &mut notes)? {
-        Some(file) => Source::Etcd(file),
-        None => Source::Synod(Box::new(SnapshotFile::open(path)?)),
+    let mut source = match EtcdFile::open(path, plan.options, &mut notes)? {
+        Some(file) => {
+            notes.extend(warn_of_log(&file, path));
+            Source::Etcd(file)
+        }
+        None => {
+            let checks_hash = !plan.options.skip_hash_check;
+            Source::Synod(Box::new(SnapshotFile { checks_hash, ..SnapshotFile::open(path)? }))
+        }
     };
     let fresh = config.data_dir.join("member.restoring");
-    let restored = create(config, &fresh, &mut source, &mut notes)?;
+    clear(&fresh)?;
+    let created = create(config, &fresh, &mut source, plan, &mut notes).and_then(|restored| {
+        log_directory.map_or(Ok(()), |directory| directory.receive_log(&fresh))?;
+        Ok(restored)
+    });
+    let restored = created.inspect_err(|_| {
+        // The next attempt removes what is left.
+        let _ = fs::remove_dir_all(&fresh);
+    })?;
     fs::rename(&fresh, &member).map_err(file_error(&member))?;
     sync_directory(&config.data_dir)?;
     Ok((restored, notes))
 }
 
-/// Creates a member in the directory `fresh`, durably. What is there is replaced.
-pub(super) fn create(
+/// Creates a member in the empty directory `fresh`, durably.
+fn create(
     config: &MemberConfig,
     fresh: &Path,
     source: &mut Source,
+    plan: &RestorePlan,
     notes: &mut Vec<String>,
 ) -> Result<Restored, RestoreError> {
-    if fresh.exists() {
-        fs::remove_dir_all(fresh).map_err(file_error(fresh))?;
+    let engine = open_engine(fresh)?;
+    let mut founding = match source {
+        Source::Etcd(file) => {
+            let importing = file.begin_import(engine, notes)?;
+            file.import_keys(importing, &mut |_| ControlFlow::Continue(()))?
+        }
+        Source::Synod(snapshot) => snapshot.restore(engine)?,
+    };
+    if plan.bump_revision > 0 && founding.bump_revision(plan.bump_revision).is_err() {
+        let text = format!("--bump-revision {} is too large: revisions stay below 2^62", plan.bump_revision);
+        return Err(StartError::Config(text).into());
     }
-    fs::create_dir_all(fresh).map_err(file_error(fresh))?;
-    let restored = (|| {
-        let engine = FjallKv::open(&fresh.join("store"), FjallOptions::default())?;
-        let voters = config.members.iter().map(|member| NodeId(member.id)).collect();
-        let configuration = raft::Configuration { voters, ..raft::Configuration::default() };
-        let restored = match source {
-            Source::Etcd(file) => file.import(engine, configuration, notes)?,
-            Source::Synod(snapshot) => snapshot.restore(engine, configuration)?,
-        };
-        create_log(&fresh.join("wal"), &restored)?;
-        let directory_id = identity::create(fresh, config)?;
-        LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
-        placeholder::create(fresh)?;
-        force::mark(fresh)?;
-        Ok(restored)
-    })();
-    if restored.is_err() {
-        // The next attempt removes what is left.
-        let _ = fs::remove_dir_all(fresh);
+    let voters = config.members.iter().map(|member| NodeId(member.id)).collect();
+    let configuration = raft::Configuration { voters, ..raft::Configuration::default() };
+    let restored = founding.finish(configuration).map_err(StartError::Store)?;
+    complete(config, fresh, &restored)?;
+    Ok(restored)
+}
+
+/// Makes `directory` an empty directory.
+pub(super) fn clear(directory: &Path) -> Result<(), RestoreError> {
+    if directory.exists() {
+        fs::remove_dir_all(directory).map_err(file_error(directory))?;
     }
-    restored
+    fs::create_dir_all(directory).map_err(file_error(directory))
+}
+
+/// Opens the engine of the member that is made in the directory `fresh`.
+pub(super) fn open_engine(fresh: &Path) -> Result<FjallKv, KvError> {
+    FjallKv::open(&fresh.join("store"), FjallOptions::default())
+}
+
+/// Adds all other files of a member to its store in the directory `fresh`, durably.
+pub(super) fn complete(config: &MemberConfig, fresh: &Path, restored: &Restored) -> Result<(), RestoreError> {
+    create_log(&fresh.join("wal"), restored)?;
+    let directory_id = identity::create(fresh, config)?;
+    LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
+    placeholder::create(fresh)?;
+    Ok(force::mark(fresh)?)
 }
 
 /// Makes what was renamed in a directory durable.
@@ -182,7 +242,7 @@ pub(super) fn sync_directory(path: &Path) -> Result<(), RestoreError> {
 }
 
 /// What a member is restored from.
-pub(super) enum Source {
+enum Source {
     Synod(Box<SnapshotFile>),
     Etcd(EtcdFile),
 }
@@ -211,6 +271,7 @@ pub(super) struct SnapshotFile {
     file_bytes: u64,
     /// Of all that was read.
     digest: digest::Context,
+    checks_hash: bool,
 }
 
 impl SnapshotFile {
@@ -223,21 +284,18 @@ impl SnapshotFile {
             read_bytes: 0,
             file_bytes,
             digest: digest::Context::new(&digest::SHA256),
+            checks_hash: true,
         };
         let found = snapshot.take(HEADER.len() as u64)?;
         if found != HEADER { Err(snapshot.broken("it begins with something else")) } else { Ok(snapshot) }
     }
 
-    /// Makes a replica on an empty engine.
-    fn restore<K: Kv>(
-        &mut self,
-        engine: K,
-        configuration: raft::Configuration,
-    ) -> Result<Restored, RestoreError> {
+    /// Fills an empty engine.
+    fn restore<K: Kv>(&mut self, engine: K) -> Result<Founding<K>, RestoreError> {
         let mut restoring = Restoring::begin(engine).map_err(|error| self.refused(error))?;
         while !restoring.accept(&self.next()?).map_err(|error| self.refused(error))? {}
         self.end()?;
-        restoring.finish(configuration).map_err(|error| self.refused(error))
+        restoring.into_founding().map_err(|error| self.refused(error))
     }
 
     /// Reads and checks all of it.
@@ -270,7 +328,7 @@ impl SnapshotFile {
     fn end(&mut self) -> Result<(), RestoreError> {
         self.take(padding_bytes(self.read_bytes))?;
         let expected = self.digest.clone().finish();
-        if self.take(DIGEST_BYTES)? != expected.as_ref() {
+        if self.take(DIGEST_BYTES)? != expected.as_ref() && self.checks_hash {
             return Err(self.broken("its SHA-256 does not fit its bytes"));
         }
         match self.file_bytes - self.read_bytes {
@@ -295,7 +353,11 @@ impl SnapshotFile {
     }
 
     fn refused(&self, error: StoreError) -> RestoreError {
-        self.broken(&error.to_string())
+        match error {
+            // A full disk says nothing about the file.
+            StoreError::Engine(_) => StartError::Store(error).into(),
+            error => self.broken(&error.to_string()),
+        }
     }
 }
 

@@ -44,6 +44,7 @@ mod compactor;
 mod config;
 mod core;
 mod data_dir;
+mod defragment;
 mod disk;
 mod etcd_files;
 mod force;
@@ -53,6 +54,7 @@ mod join;
 mod leader_log;
 mod leadership;
 mod lives;
+mod log_directory;
 mod member;
 mod members;
 mod membership;
@@ -69,12 +71,13 @@ mod watches;
 
 pub use alarm_task::COMPARE_EVERY;
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
-pub use backup::{RestoreError, Restored, restore, restore_with};
+pub use backup::{RestoreError, RestorePlan, Restored, restore, restore_as, restore_with};
 pub use compactor::{AutoCompaction, compact_history};
 pub use config::{MemberConfig, PeerMember, StartError};
+pub use defragment::defragment_offline;
 pub use etcd_files::{
-    RestoreOptions, SnapshotStatus, TakeOverError, TakenOver, has_data_of_etcd, snapshot_status,
-    take_over_etcd,
+    ImportProgress, RestoreOptions, SnapshotStatus, TakeOverError, TakeOverOptions, TakenOver,
+    has_data_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
 };
 pub use force::{can_be_forced, force_new_cluster, forget_forced};
 pub use identity::cluster_id_of;

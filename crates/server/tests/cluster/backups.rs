@@ -5,7 +5,7 @@ use std::path::Path;
 
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
-use synod_server::engine::{RestoreError, restore};
+use synod_server::engine::{RestoreError, RestorePlan, defragment_offline, restore, restore_as};
 use synod_server::proto::etcdserverpb as pb;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
@@ -155,4 +155,61 @@ async fn a_new_member_has_the_file_that_scripts_look_for_and_it_is_no_backup() {
     let refusal = restore(&other, &one.config(0).data_dir.join("member/snap/db")).unwrap_err().to_string();
     assert!(refusal.contains("it is a placeholder without keys"), "{refusal}");
     assert!(!other.data_dir.join("member").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_with_a_higher_revision_compacts_the_history_and_defragmenting_frees_it() {
+    let one = Cluster::start(1).await;
+    let mut kv = one.kv(0).await;
+    let mut seen = 0;
+    for number in 0..20_u32 {
+        // Random enough that compression does not shrink it.
+        let noise = (0..5_000).map(|at: u32| format!("{:08x}", (at * 20 + number).wrapping_mul(0x9e37_79b9)));
+        let answer = soon(kv.put(put("k", &noise.collect::<String>()))).await.unwrap();
+        seen = answer.into_inner().header.unwrap().revision;
+    }
+    let in_etcds_format = copy_as(&one, 0, Request::new(pb::SnapshotRequest {})).await;
+    for copy in [copy(&one, 0).await, in_etcds_format] {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("snapshot");
+        fs::write(&file, copy).unwrap();
+        let mut new = Cluster::down(1);
+        let config = new.config(0);
+        let mut plan = RestorePlan::default();
+        plan.bump_revision = 1_000;
+        plan.wal_dir = Some(folder.path().to_owned());
+        let refusal = restore_as(&config, &file, &plan).unwrap_err().to_string();
+        assert!(refusal.contains("expected an empty directory for --wal-dir"), "{refusal}");
+        plan.wal_dir = Some(folder.path().join("log"));
+        fs::create_dir_all(config.data_dir.join("member")).unwrap();
+        assert_eq!(restore_as(&config, &file, &plan).unwrap().0.revision, seen + 1_000);
+        assert_eq!(fs::read_link(config.data_dir.join("member/wal")).ok(), plan.wal_dir);
+
+        let store = config.data_dir.join("member/store");
+        let before = table_bytes(&store);
+        defragment_offline(&config.data_dir).unwrap();
+        assert!(table_bytes(&store) < before / 2, "{} of {before} bytes are left", table_bytes(&store));
+
+        new.restart(0).await;
+        new.leader().await;
+        let running = defragment_offline(&config.data_dir).unwrap_err().to_string();
+        assert!(running.contains("its member runs"), "{running}");
+        let mut kv = new.kv(0).await;
+        let old = soon(kv.range(pb::RangeRequest { revision: seen + 999, ..get("k") })).await.unwrap_err();
+        assert!(old.message().contains("has been compacted"), "{old}");
+        assert_eq!(soon(kv.range(get("k"))).await.unwrap().into_inner().kvs[0].mod_revision, seen);
+        let put = soon(kv.put(put("k", "v"))).await.unwrap().into_inner();
+        assert_eq!(put.header.unwrap().revision, seen + 1_001);
+    }
+}
+
+/// The size of the engine's tables below a path.
+fn table_bytes(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| table_bytes(&entry.unwrap().path())).sum(),
+        Err(_) if path.parent().is_some_and(|folder| folder.ends_with("tables")) => {
+            path.metadata().unwrap().len()
+        }
+        Err(_) => 0,
+    }
 }

@@ -1,24 +1,24 @@
 //! `synod snapshot`: saves a member's store to a file, says what is in it, and restores it as a new
 //! cluster.
 
+mod restore;
+
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use ring::digest;
-use synod_server::engine::{RestoreOptions, has_data_of_etcd, snapshot_status};
+use synod_server::engine::snapshot_status;
 use synod_server::proto::etcdserverpb::SnapshotRequest;
 use tonic::metadata::MetadataValue;
 
 use super::progress::show_while;
 use super::{Context, block_on};
+use crate::cli;
 use crate::client::{self, Client};
-use crate::config;
 use crate::failure::{Exit, Failure};
 use crate::format::cluster::size;
-use crate::serving;
-use crate::{cli, note};
 
 const SAVE_EXAMPLES: &str = "\
 Examples:
@@ -37,6 +37,10 @@ Examples:
   A cluster of one:
       synod snapshot restore /backup/monday --data-dir /var/lib/synod
       synod serve --data-dir /var/lib/synod
+
+  For Kubernetes, whose controllers have seen later revisions than the file's:
+      synod snapshot restore /backup/monday --data-dir /var/lib/etcd \\
+        --bump-revision 1000000000 --mark-compacted
 
   The first of three; the others are made likewise, from the same file:
       synod snapshot restore /backup/monday --name n1 \\
@@ -62,20 +66,18 @@ pub enum Command {
     /// with. The cluster's id follows from the file, so that members of the old
     /// cluster are refused.
     ///
-    /// The file may be a snapshot of etcd. Two more flags are for these:
-    /// --skip-hash-check takes what can be read of a damaged one, and
-    /// --without-auth leaves out users and roles.
+    /// The file may be a snapshot of etcd, or the directory of a stopped one.
     #[command(help_template = cli::TEMPLATE, before_help = RESTORE_EXAMPLES)]
-    Restore(RestoreArguments),
+    Restore(Box<restore::Arguments>),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct SaveArguments {
     /// The file to write; replaced when the copy is whole
     file: PathBuf,
-    /// Whose tools restore it: etcd's need etcd's format
-    #[arg(long, value_enum, default_value_t = Form::Synod)]
-    format: Form,
+    /// The format; etcd's tools read only etcd's [synod; as etcdctl: etcd]
+    #[arg(long, value_enum)]
+    format: Option<Form>,
 }
 
 /// The format of a snapshot.
@@ -91,25 +93,19 @@ pub struct StatusArguments {
     file: PathBuf,
 }
 
-#[derive(Debug, clap::Args)]
-pub struct RestoreArguments {
-    /// The file that `synod snapshot save` or `etcdctl snapshot save` wrote
-    file: PathBuf,
-    /// The member's flags, as `synod serve` takes them
-    #[arg(allow_hyphen_values = true, trailing_var_arg = true, value_name = "FLAGS")]
-    flags: Vec<String>,
-}
-
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     match command {
-        Command::Save(arguments) => save(context, &arguments.file, arguments.format),
+        Command::Save(arguments) => {
+            let usual = if context.is_etcds_tool() { Form::Etcd } else { Form::Synod };
+            save(context, &arguments.file, arguments.format.unwrap_or(usual))
+        }
         Command::Status(arguments) => {
-            let status = snapshot_status(&arguments.file);
+            let status = snapshot_status(&database_file(&arguments.file));
             let status = status.map_err(|error| Failure::usage(error.to_string()))?;
             context.printer().print(&status)?;
             Ok(Exit::Fine)
         }
-        Command::Restore(arguments) => restore(arguments),
+        Command::Restore(arguments) => restore::run(arguments, context.is_etcds_tool()),
     }
 }
 
@@ -126,16 +122,13 @@ fn save(context: &Context, path: &Path, form: Form) -> Result<Exit, Failure> {
             _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
         }
     });
-    let saved = copied.and_then(|bytes| {
-        file.sync_all().map_err(failed)?;
-        fs::rename(&part, path).map_err(failed)?;
-        Ok(bytes)
-    });
+    let saved = copied.and_then(|()| file.sync_all().and_then(|()| fs::rename(&part, path)).map_err(failed));
     if saved.is_err() {
         // An incomplete copy is useless.
         let _ = fs::remove_file(&part);
     }
-    context.printer().line(format_args!("Snapshot saved at {} ({} bytes)", path.display(), saved?))?;
+    saved?;
+    context.printer().line(format_args!("Snapshot saved at {}", path.display()))?;
     Ok(Exit::Fine)
 }
 
@@ -146,7 +139,7 @@ async fn copy(
     mut file: &File,
     form: Form,
     failed: impl Fn(io::Error) -> Failure,
-) -> Result<u64, Failure> {
+) -> Result<(), Failure> {
     let (_, channel) = client.connect(0).await?;
     let saved = Cell::new(0);
     let copying = async {
@@ -168,7 +161,7 @@ async fn copy(
             saved.set(saved.get() + piece.blob.len() as u64);
         }
         match digest.fits() {
-            true => Ok(saved.get()),
+            true => Ok(()),
             false => {
                 Err(Failure::unreachable("the copy is not whole: its SHA-256 does not fit; take it again"))
             }
@@ -212,42 +205,7 @@ fn part_of(path: &Path) -> Result<PathBuf, Failure> {
     Ok(path.with_file_name(name))
 }
 
-fn restore(arguments: &RestoreArguments) -> Result<Exit, Failure> {
-    let mut flags = arguments.flags.clone();
-    let options = RestoreOptions {
-        skip_hash_check: take_flag(&mut flags, "skip-hash-check"),
-        without_auth: take_flag(&mut flags, "without-auth"),
-    };
-    let loaded =
-        config::load_flags(&flags, std::env::vars_os()).map_err(|error| Failure::usage(error.to_string()))?;
-    loaded.notes.iter().for_each(|message| note(format_args!("Note: {message}")));
-    if has_data_of_etcd(&loaded.config.data_dir) {
-        return Err(Failure::usage(format!(
-            "{} holds the data of etcd: give another --data-dir",
-            loaded.config.data_dir.display()
-        )));
-    }
-    let mut file = arguments.file.clone();
-    if file.is_dir() {
-        // The data directory of an etcd.
-        file.extend(["member", "snap", "db"]);
-    }
-    let (restored, notes) = serving::restore(&loaded.config, &file, options)?;
-    notes.iter().for_each(|message| note(format_args!("Note: {message}")));
-    let members: Vec<&str> = loaded.config.initial_cluster.iter().map(|member| &*member.name).collect();
-    writeln!(
-        std::io::stdout(),
-        "{} is at revision {} as a member of a new cluster: {}. Start it with the same flags.",
-        loaded.config.data_dir.display(),
-        restored.revision,
-        members.join(", ")
-    )?;
-    Ok(Exit::Fine)
-}
-
-/// Removes a flag without a value from those of the member. Returns whether it was there.
-fn take_flag(flags: &mut Vec<String>, name: &str) -> bool {
-    let before = flags.len();
-    flags.retain(|flag| flag.strip_prefix("--").map(|flag| flag.trim_end_matches("=true")) != Some(name));
-    flags.len() < before
+/// The file itself, or the database file of a data directory.
+fn database_file(path: &Path) -> PathBuf {
+    if path.is_dir() { path.join("member/snap/db") } else { path.to_owned() }
 }

@@ -29,6 +29,16 @@ pub fn tell(state: &str) {
     }
 }
 
+/// Sets the line that `systemctl status` shows; an empty one removes it.
+pub fn status(line: &str) {
+    tell(&format!("STATUS={line}"));
+}
+
+/// Asks the service manager to wait at least this much longer for [`READY`].
+pub fn extend_timeout(time: Duration) {
+    tell(&format!("EXTEND_TIMEOUT_USEC={}", time.as_micros()));
+}
+
 /// The interval for [`ALIVE`], if the service manager expects it from this process.
 pub fn alive_interval() -> Option<Duration> {
     let number = |name| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());

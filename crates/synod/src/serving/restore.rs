@@ -2,21 +2,41 @@
 
 use std::path::Path;
 
-use synod_server::engine::{RestoreOptions, Restored};
+use synod_server::engine::{MemberConfig, PeerMember, RestorePlan, Restored, restore_as};
 
-use super::member;
-use crate::config::ServeConfig;
+use crate::config::cluster::InitialMember;
+use crate::config::{ServeConfig, restored_cluster_id};
 use crate::failure::Failure;
 
-/// Creates a member's data directory from a snapshot.
+/// Creates a member's data directory from a snapshot. Also returns notes for the user.
 pub fn restore(
     config: &ServeConfig,
     file: &Path,
-    options: RestoreOptions,
+    plan: &RestorePlan,
 ) -> Result<(Restored, Vec<String>), Failure> {
-    let mut member = member(config)?;
     let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
-    member.cluster_id = crate::config::restored_cluster_id(member.cluster_id, file).map_err(unreadable)?;
-    let restored = synod_server::engine::restore_with(&member, file, options);
-    restored.map_err(|error| Failure::usage(error.to_string()))
+    // Members with different revisions must not form one cluster.
+    let founded = config.cluster_id.wrapping_add(plan.bump_revision);
+    let peer = |member: &InitialMember| PeerMember {
+        id: member.id,
+        name: member.name.clone(),
+        urls: member.peer_urls.iter().map(ToString::to_string).collect(),
+        addresses: Vec::new(),
+    };
+    // A restore opens no connection, so it needs neither addresses nor certificates.
+    let member = MemberConfig {
+        cluster_id: restored_cluster_id(founded, file).map_err(unreadable)?,
+        member_id: config.member_id,
+        data_dir: config.data_dir.clone(),
+        client_urls: Vec::new(),
+        listen_peers: Vec::new(),
+        peer_tls: None,
+        members: config.initial_cluster.iter().map(peer).collect(),
+        heartbeat: config.heartbeat_interval,
+        election: config.election_timeout,
+        snapshot_entries: config.snapshot_entries,
+        quota_bytes: 0,
+        cache_bytes: 0,
+    };
+    restore_as(&member, file, plan).map_err(|error| Failure::usage(error.to_string()))
 }

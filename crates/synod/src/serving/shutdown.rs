@@ -29,6 +29,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(9);
 const SAME_REQUEST: Duration = Duration::from_millis(500);
 
 /// The shutdown of this process.
+#[derive(Clone)]
 pub struct Shutdown {
     requested: watch::Sender<bool>,
     failure: FirstFailure,
@@ -43,8 +44,18 @@ struct Members(Arc<Mutex<Vec<(String, Arc<Metrics>)>>>);
 type FirstFailure = Arc<OnceLock<String>>;
 
 impl Shutdown {
-    /// Starts the thread that receives signals. They no longer end the process by themselves.
+    /// Starts the thread that receives signals. They no longer end the process by themselves. A
+    /// later call returns the same shutdown, so a signal between two phases of a start is kept.
     pub fn watch_signals() -> Result<Shutdown, Failure> {
+        static STARTED: Mutex<Option<Shutdown>> = Mutex::new(None);
+        let mut started = STARTED.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*started {
+            Some(shutdown) => Ok(shutdown.clone()),
+            None => Ok(started.insert(Shutdown::start()?).clone()),
+        }
+    }
+
+    fn start() -> Result<Shutdown, Failure> {
         let failed = |error| Failure::internal(format!("no signals are heard: {error}"));
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let signals = {
@@ -75,6 +86,11 @@ impl Shutdown {
     /// Adds a member, whose health the watchdog depends on.
     pub fn add_member(&self, name: &str, member: &Running) {
         self.members.lock(|members| members.push((name.to_owned(), Arc::clone(member.metrics()))));
+    }
+
+    /// Whether a shutdown was requested.
+    pub fn is_requested(&self) -> bool {
+        *self.requested.borrow()
     }
 
     /// Waits until a shutdown is requested.

@@ -1,21 +1,55 @@
 //! Takes over the data directory of an etcd at the first start.
+//!
+//! That may take minutes. Meanwhile the progress goes to the log and to the service manager, which
+//! is asked for more time, and a signal interrupts the work so that the next start continues it.
 
-use synod_server::engine::has_data_of_etcd;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
 
+use synod_server::engine::{ImportProgress, TakeOverError, TakeOverOptions, take_over_etcd_with};
+
+use super::{Shutdown, notify};
 use crate::config::ServeConfig;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
+use crate::format::cluster::size;
+
+/// The interval between two reports of progress.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+/// The service manager waits this long after a report. The last step, which counts all keys and
+/// waits for the disk, makes no reports.
+const TIME_AFTER_REPORT: Duration = Duration::from_secs(300);
 
 /// Goes on with the data of an etcd that had this directory. Returns whether there was any.
+///
+/// After a signal the failure has the exit code 0.
 pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
-    if config.wal_dir.is_some() && has_data_of_etcd(&config.data_dir) {
-        return Err(Failure::usage(format!(
-            "--wal-dir: etcd's data is taken over only if its log lies in {0}/member/wal. Make the member with `synod snapshot \
-             restore {0} --data-dir ...`, and serve that directory with an empty --wal-dir",
-            config.data_dir.display()
-        )));
+    let mut options = TakeOverOptions::default();
+    options.wal_dir.clone_from(&config.wal_dir);
+    options.force_new_cluster = config.force_new_cluster;
+    let (mut shutdown, mut reported) = (None, None::<Instant>);
+    let taken = take_over_etcd_with(&config.data_dir, &options, |progress| {
+        // Not earlier: without work to save, a signal may end the process at once.
+        let shutdown = shutdown.get_or_insert_with(Shutdown::watch_signals);
+        if reported.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
+            reported = Some(Instant::now());
+            report(progress);
+        }
+        match shutdown.as_ref().is_ok_and(Shutdown::is_requested) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    });
+    let taken = taken.map_err(|error| match error {
+        TakeOverError::Interrupted => {
+            tracing::info!("{error}");
+            Failure { exit: Exit::Fine, message: None }
+        }
+        error => Failure::usage(error.to_string()),
+    })?;
+    if reported.is_some() {
+        notify::status("");
     }
-    let taken = synod_server::engine::take_over_etcd(&config.data_dir);
-    let Some(taken) = taken.map_err(|error| Failure::usage(error.to_string()))? else { return Ok(false) };
+    let Some(taken) = taken else { return Ok(false) };
     taken.notes.iter().for_each(|message| tracing::warn!("{message}"));
     tracing::info!(
         revision = taken.revision,
@@ -23,4 +57,17 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
         "has taken over the data of etcd, whose own files are kept for the way back: delete them when you are content"
     );
     Ok(true)
+}
+
+fn report(progress: ImportProgress) {
+    let status = match progress {
+        ImportProgress { revision: 0, .. } => "taking over the data of etcd: reading its log".to_owned(),
+        ImportProgress { revision, newest_revision, bytes, .. } => format!(
+            "taking over the data of etcd: at revision {revision} of {newest_revision}, {} read",
+            size(bytes as i64)
+        ),
+    };
+    tracing::info!("{status}");
+    notify::extend_timeout(TIME_AFTER_REPORT);
+    notify::status(&status);
 }

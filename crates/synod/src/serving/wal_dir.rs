@@ -32,6 +32,10 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700).create(directory).map_err(|error| failed(directory, &error))?;
     }
+    if link.exists() {
+        // The flag names the usual place.
+        return Ok(());
+    }
     let mut entries = fs::read_dir(&wanted).map_err(|error| failed(&wanted, &error))?;
     // A fresh file system has this folder.
     if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")) {
@@ -65,6 +69,16 @@ mod tests {
     use std::process::Command;
 
     use super::*;
+
+    #[test]
+    fn the_usual_place_needs_no_link() {
+        let data = tempfile::tempdir().expect("a folder");
+        let usual = data.path().join("member/wal");
+        for _ in 0..2 {
+            link(data.path(), &usual).expect("it is accepted");
+            assert!(usual.is_dir() && !usual.is_symlink());
+        }
+    }
 
     #[test]
     fn the_log_of_a_new_member_is_linked_and_that_of_an_old_one_is_moved_as_told() {

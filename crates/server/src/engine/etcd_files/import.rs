@@ -2,20 +2,23 @@
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read as _};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use prost::Message as _;
 use ring::digest;
 use synod_database::auth::AuthChange;
-use synod_database::{Importing, Restored, raft};
+use synod_database::{Founding, Importing, raft};
 use synod_storage::bbolt::{BboltError, Reader};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{KeyChange, KeyValue, StoreError};
 
-use super::{FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, TERM, users};
+use super::{
+    FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, STORAGE_VERSION, TERM, users,
+};
 use crate::engine::backup::{DIGEST_BYTES, RestoreError, file_error};
-use crate::engine::placeholder;
+use crate::engine::{StartError, placeholder};
 use crate::proto::{etcdserverpb as pb, mvccpb};
 
 /// A snapshot's length without its hash is a multiple of this, and so is that of a page.
@@ -24,11 +27,35 @@ const BLOCK_BYTES: u64 = 512;
 const ENTRY_BYTES_MAX: usize = 15 << 20;
 /// A log that came so far is damage.
 const INDEX_MAX: u64 = 1 << 62;
+/// The newest storage version of etcd whose buckets are known to be those that are read here.
+const STORAGE_VERSION_MAX: (u32, u32) = (3, 7);
+/// Progress is reported after so many bytes of keys and values.
+const REPORT_BYTES: u64 = 256 << 10;
+
+/// How far etcd's data has been read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ImportProgress {
+    /// The revision up to which keys were imported; 0 before the first key.
+    pub revision: i64,
+    /// The newest revision in etcd's file; 0 before the first key.
+    pub newest_revision: i64,
+    /// Bytes of keys and values that this process has imported.
+    pub bytes: u64,
+}
+
+/// Is told of progress many times a second, and may interrupt the work.
+pub type Observer<'a> = &'a mut dyn FnMut(ImportProgress) -> ControlFlow<()>;
+
+/// The error after an [`Observer`] has interrupted the work on this path.
+pub(super) fn interrupted(path: &Path) -> RestoreError {
+    file_error(path)(io::ErrorKind::Interrupted.into())
+}
 
 /// What is accepted of a file of etcd.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RestoreOptions {
-    /// Whether the hash of a snapshot is ignored.
+    /// Whether the SHA-256 of a snapshot is ignored, also of one in Synod's format.
     pub skip_hash_check: bool,
     /// Whether users and roles are left out.
     pub without_auth: bool,
@@ -98,38 +125,83 @@ impl EtcdFile {
         Err(self.broken("its SHA-256 does not fit its bytes (--skip-hash-check takes what can be read)"))
     }
 
-    /// Makes a replica on an empty engine.
-    pub fn import<K: Kv>(
+    /// Keeps etcd and other importers away from the file while this value exists.
+    pub(super) fn lock(&self) -> Result<(), RestoreError> {
+        match self.file.try_lock() {
+            Err(TryLockError::WouldBlock) => {
+                Err(file_error(&self.path)(io::Error::other("another process uses it: stop that")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A text that differs after any change of the file.
+    pub(super) fn fingerprint(&self) -> Result<String, RestoreError> {
+        let metadata = self.file.metadata().map_err(file_error(&self.path))?;
+        let modified =
+            metadata.modified().ok().and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+        Ok(format!(
+            "transaction {} index {} bytes {} modified {}",
+            self.reader()?.transaction(),
+            self.applied()?,
+            metadata.len(),
+            modified.unwrap_or_default().as_nanos()
+        ))
+    }
+
+    /// Imports users and leases into an empty engine, or into one with an interrupted import of
+    /// this file.
+    pub fn begin_import<K: Kv>(
         &self,
         engine: K,
-        configuration: raft::Configuration,
         notes: &mut Vec<String>,
-    ) -> Result<Restored, RestoreError> {
+    ) -> Result<Importing<K>, RestoreError> {
         let reader = self.reader()?;
+        self.check_storage_version()?;
         let users = self.read_users(&reader, notes)?;
-        self.note_alarms(&reader, notes)?;
-        let meta = self.read_meta(&reader)?;
-        let refused = |error: StoreError| match error {
-            StoreError::Snapshot(found) => self.broken(&found),
-            error => self.broken(&error.to_string()),
-        };
-        let mut importing = Importing::begin(engine, meta.compacted).map_err(refused)?;
-        let users_revision = self.value(&reader, "auth", users::REVISION)?;
-        let users_revision =
-            users_revision.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes);
-        importing.change_users_after(users_revision, users).map_err(|error| {
+        self.note_alarms(notes)?;
+        let compacted = self.read_meta(&reader)?.compacted;
+        let mut importing = Importing::begin(engine, compacted).map_err(|error| self.refused(error))?;
+        importing.change_users_after(self.users_revision()?, users).map_err(|error| {
             self.broken(&format!(
                 "its users and roles cannot be taken over: {error} (--without-auth leaves them out)"
             ))
         })?;
+        if importing.last_change().is_some() {
+            return Ok(importing);
+        }
         for entry in reader.bucket(b"lease").map_err(|error| self.damaged(error))? {
             let (_, value) = entry.map_err(|error| self.damaged(error))?;
             let lease = Lease::decode(value).map_err(|error| self.broken(&format!("a lease: {error}")))?;
-            importing.grant(lease.id, lease.ttl).map_err(refused)?;
+            importing.grant(lease.id, lease.ttl).map_err(|error| self.refused(error))?;
         }
-        let mut revision = meta.compacted;
-        for entry in reader.bucket(b"key").map_err(|error| self.damaged(error))? {
-            let (key, value) = entry.map_err(|error| self.damaged(error))?;
+        Ok(importing)
+    }
+
+    /// Imports the history that `importing` lacks. After an interruption all that was read is
+    /// durable.
+    pub fn import_keys<K: Kv>(
+        &self,
+        mut importing: Importing<K>,
+        observer: Observer<'_>,
+    ) -> Result<Founding<K>, RestoreError> {
+        let reader = self.reader()?;
+        let (damaged, refused) = (|error| self.damaged(error), |error| self.refused(error));
+        let main_of = |key: &[u8]| RevisionKey::decode(key).map_or(0, |at| at.main);
+        let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
+        let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| main_of(&key));
+        // With the mark of a deletion it is not before any key of that place.
+        let done =
+            importing.last_change().map(|(main, sub)| RevisionKey { main, sub: sub.into(), deleted: true });
+        let done = done.map_or_else(Vec::new, RevisionKey::encode);
+        let meta = self.read_meta(&reader)?;
+        let (mut revision, mut bytes, mut report_at) = (meta.compacted, 0, REPORT_BYTES);
+        for entry in reader.bucket_near(b"key", &done).map_err(damaged)? {
+            let (key, value) = entry.map_err(damaged)?;
+            if key[..] <= done[..] {
+                continue;
+            }
+            bytes += (key.len() + value.len()) as u64;
             if let Some(raised) = raised_revision(&key, &value) {
                 revision = revision.max(raised);
                 continue;
@@ -138,9 +210,63 @@ impl EtcdFile {
                 self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
             })?;
             importing.add(&change).map_err(refused)?;
+            if bytes >= report_at {
+                report_at = bytes + REPORT_BYTES;
+                if observer(ImportProgress { revision: main_of(&key), newest_revision, bytes }).is_break() {
+                    importing.persist().map_err(refused)?;
+                    return Err(interrupted(&self.path));
+                }
+            }
         }
-        let point = (raft::Index(meta.index), raft::Term(meta.term));
-        importing.finish(revision, point, configuration).map_err(refused)
+        importing.into_founding(revision, (raft::Index(meta.index), raft::Term(meta.term))).map_err(refused)
+    }
+
+    /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.
+    pub(super) fn check_storage_version(&self) -> Result<(), RestoreError> {
+        let found = self.value(&self.reader()?, "meta", STORAGE_VERSION)?.unwrap_or_default();
+        let found = String::from_utf8_lossy(&found);
+        let mut numbers = found.split('.').map(|number| number.parse::<u32>().ok());
+        let version = numbers.next().flatten().zip(numbers.next().flatten());
+        if found.is_empty() || version.is_some_and(|version| version <= STORAGE_VERSION_MAX) {
+            return Ok(());
+        }
+        let (major, minor) = STORAGE_VERSION_MAX;
+        let text = format!(
+            "it has etcd's storage version {found}, and this program reads up to {major}.{minor}: use a \
+             newer Synod, or downgrade etcd first"
+        );
+        Err(file_error(&self.path)(io::Error::new(io::ErrorKind::Unsupported, text)))
+    }
+
+    /// The revision of the users and roles; 0 if there were never any.
+    pub(super) fn users_revision(&self) -> Result<u64, RestoreError> {
+        let value = self.value(&self.reader()?, "auth", users::REVISION)?;
+        Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
+    }
+
+    /// All entries of a small bucket.
+    pub(super) fn entries(&self, bucket: &str) -> Result<Vec<(Bytes, Bytes)>, RestoreError> {
+        let reader = self.reader()?;
+        let entries = reader.bucket(bucket.as_bytes()).and_then(Iterator::collect);
+        entries.map_err(|error| self.damaged(error))
+    }
+
+    /// Whether etcd has stored nothing in it yet.
+    pub(super) fn is_blank(&self) -> Result<bool, RestoreError> {
+        let reader = self.reader()?;
+        for bucket in ["key", "lease", "members", "authUsers", "authRoles"] {
+            if reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))?.next().is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) fn alarms(&self) -> Result<Vec<pb::AlarmMember>, RestoreError> {
+        let decode = |(alarm, _): (Bytes, Bytes)| {
+            pb::AlarmMember::decode(alarm).map_err(|error| self.broken(&format!("an alarm: {error}")))
+        };
+        self.entries("alarm")?.into_iter().map(decode).collect()
     }
 
     /// The changes that make the file's users and roles.
@@ -173,11 +299,8 @@ impl EtcdFile {
     }
 
     /// Alarms are not taken over: they name members of the old cluster.
-    fn note_alarms(&self, reader: &Reader<'_, File>, notes: &mut Vec<String>) -> Result<(), RestoreError> {
-        for entry in reader.bucket(b"alarm").map_err(|error| self.damaged(error))? {
-            let (alarm, _) = entry.map_err(|error| self.damaged(error))?;
-            let alarm = pb::AlarmMember::decode(alarm);
-            let alarm = alarm.map_err(|error| self.broken(&format!("an alarm: {error}")))?;
+    fn note_alarms(&self, notes: &mut Vec<String>) -> Result<(), RestoreError> {
+        for alarm in self.alarms()? {
             let member = alarm.member_id;
             notes.push(match alarm.alarm() {
                 pb::AlarmType::Corrupt => format!(
@@ -236,6 +359,15 @@ impl EtcdFile {
     pub(super) fn damaged(&self, error: BboltError) -> RestoreError {
         match error {
             BboltError::Read { source, .. } => file_error(&self.path)(source),
+            error => self.broken(&error.to_string()),
+        }
+    }
+
+    pub(super) fn refused(&self, error: StoreError) -> RestoreError {
+        match error {
+            StoreError::Snapshot(found) => self.broken(&found),
+            // A full disk says nothing about the file.
+            StoreError::Engine(_) => StartError::Store(error).into(),
             error => self.broken(&error.to_string()),
         }
     }

@@ -9,16 +9,20 @@
 //! | `lease` | id | id and time to live |
 //! | `meta` | `consistent_index`, `term` | the last entry of etcd's log that was applied |
 //! | | `scheduledCompactRev`, `finishedCompactRev` | revisions, as in `key` |
+//! | | `storageVersion` | since etcd 3.6: the version of these buckets, such as `3.6.0` |
 //! | `alarm` | an alarm | nothing |
 //! | `auth` | `authEnabled`, `authRevision` | 1 if it is, and a count |
 //! | `authUsers`, `authRoles` | name | user, role |
-//! | `members`, `members_removed`, `cluster` | | etcd writes them anew when it restores |
+//! | `members`, `members_removed` | id | a member as JSON; etcd writes them anew when it restores |
 //!
 //! Numbers are big-endian, so that they sort; values are protocol buffers.
 
 mod export;
 mod import;
 mod log;
+mod members;
+mod replay;
+mod request;
 mod sorter;
 mod status;
 mod take_over;
@@ -29,9 +33,13 @@ mod tests;
 mod users;
 
 pub use export::export;
-pub use import::{EtcdFile, RestoreOptions};
+pub use import::{EtcdFile, ImportProgress, RestoreOptions};
+pub(super) use log::is_segment;
+pub(super) use replay::warn_of_log;
 pub use status::{SnapshotStatus, snapshot_status};
-pub use take_over::{TakeOverError, TakenOver, has_data_of_etcd, take_over_etcd};
+pub use take_over::{
+    TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, take_over_etcd, take_over_etcd_with,
+};
 
 /// etcd creates all of them, in this order.
 const BUCKETS: &[&str] = &[
@@ -48,6 +56,7 @@ const BUCKETS: &[&str] = &[
 ];
 /// In the bucket `meta`.
 const INDEX: &str = "consistent_index";
+const STORAGE_VERSION: &str = "storageVersion";
 const TERM: &str = "term";
 const FINISHED_COMPACTION: &str = "finishedCompactRev";
 const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";

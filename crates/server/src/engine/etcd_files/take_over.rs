@@ -1,27 +1,50 @@
 //! Takes over the data directory of an etcd that was stopped, in place.
 //!
-//! The keys of one member are the cluster's if it has no other members, or if all were restored
-//! from one snapshot and never served. Otherwise another member may know more, and the operator has
-//! to choose.
+//! The data of one member is the cluster's if no other member has ever voted with it, or if all
+//! were restored from one snapshot and never served. Otherwise another member may know more, and
+//! the operator has to choose.
 //!
-//! The new member is made beside etcd's, which is renamed when it is complete and stays for the way
-//! back. A crash between the two renames is made up for at the next start.
+//! The new member is made beside etcd's, from the database file and the end of the log. An import
+//! that was interrupted continues if the database file is unchanged. Then etcd's directory is
+//! renamed, and stays for the way back. The next start completes what a crash leaves undone after
+//! that.
 
 use std::fs;
+use std::io;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::Value;
+use synod_database::{Importing, ListedMember, MemberList, Restored};
+use synod_machine::NodeId;
+use synod_storage::kv::FjallKv;
 
-use super::import::{EtcdFile, RestoreOptions};
+use super::import::{EtcdFile, ImportProgress, Observer, RestoreOptions};
 use super::log::EtcdLog;
-use crate::engine::backup::{self, RestoreError, Source, file_error};
-use crate::engine::{KnownMember, MemberConfig, PeerMember, identity, peer_url, placeholder};
+use super::members::{EtcdCluster, EtcdMember};
+use super::replay;
+use crate::engine::backup::{self, RestoreError, file_error};
+use crate::engine::log_directory::LogDirectory;
+use crate::engine::{
+    MemberConfig, Membership, PeerMember, checked_file, identity, membership, peer_url, placeholder,
+};
 
 /// Where the new member is made.
 const FRESH: &str = "member.from-etcd";
-/// Where etcd's files are afterwards.
+/// Where etcd's files are afterwards, in the data directory and in that of the log.
 const KEPT: &str = "member.etcd";
+/// The file in [`FRESH`] that says which database file is being imported.
+const SOURCE: &str = "source";
+
+/// How etcd was run, and what is to become of its cluster.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct TakeOverOptions {
+    /// The directory of the log, if it has one of its own. The new log is made there too.
+    pub wal_dir: Option<PathBuf>,
+    /// Whether the member goes on without the others, whatever they may know.
+    pub force_new_cluster: bool,
+}
 
 /// What was taken over.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +67,8 @@ pub enum TakeOverError {
     #[error(
         "{} has the data of one of {members} members of an etcd cluster, and another one may know more. Choose one file for all: \
          stop every etcd, and run `synod snapshot restore` with the file of the highest revision, on each machine, for a new \
-         --data-dir. `synod snapshot status {}` prints the revision",
+         --data-dir. `synod snapshot status {}` prints the revision. Or start only that member, with \
+         --force-new-cluster, and add the others anew",
         data_dir.display(),
         file.display()
     )]
@@ -56,19 +80,53 @@ pub enum TakeOverError {
         /// How many members the cluster has.
         members: usize,
     },
-    /// etcd was killed.
+    /// etcd was killed, and its log has changes that only etcd can apply.
     #[error(
-        "{}: etcd did not stop in order, and the last changes are only in its log. Start etcd once more, stop it with SIGTERM, \
-         and start Synod again",
+        "{}: etcd's log has changes that its database file lacks, and Synod cannot apply them. Start etcd once more, write any \
+         key, stop it with SIGTERM, and start Synod again",
         .0.display()
     )]
     Behind(PathBuf),
     /// etcd's files of an earlier time are in the way.
     #[error("{}: etcd's files were kept here before: remove or rename them", .0.display())]
     Kept(PathBuf),
+    /// The database file has no log beside it.
+    #[error(
+        "{} has no log of etcd, and the log has the last writes. If etcd ran with --wal-dir, give the same, and check that its \
+         disk is mounted. To go on with the database file alone, run `synod snapshot restore {}` with a new --data-dir",
+        log.display(),
+        file.display()
+    )]
+    NoLog {
+        /// Where the log should be.
+        log: PathBuf,
+        /// The database file.
+        file: PathBuf,
+    },
+    /// The member is a learner, or was removed.
+    #[error(
+        "{}: etcd's cluster lacks the member as a voter, so its data may be outdated. Move the voters to Synod first. Then start \
+         this member with an empty data directory and --initial-cluster-state=existing",
+        .0.display()
+    )]
+    NoVoter(PathBuf),
+    /// The observer has interrupted it. The next attempt continues.
+    #[error("the take-over of etcd's data was interrupted, and continues at the next start")]
+    Interrupted,
     /// The files cannot be read, or the member cannot be made.
     #[error(transparent)]
-    Restore(#[from] RestoreError),
+    Restore(RestoreError),
+}
+
+impl From<RestoreError> for TakeOverError {
+    fn from(error: RestoreError) -> Self {
+        match error {
+            RestoreError::File { source, .. } if source.kind() == io::ErrorKind::Interrupted => {
+                Self::Interrupted
+            }
+            error => Self::Restore(error),
+        }
+    }
 }
 
 /// Whether a directory has the data of an etcd. One that is started in a member's directory ends at
@@ -76,8 +134,8 @@ pub enum TakeOverError {
 /// nobody's data.
 pub fn has_data_of_etcd(data_dir: &Path) -> bool {
     let member = data_dir.join("member");
-    placeholder::path(&member).exists()
-        && (!identity::exists(&member) || EtcdLog::exists(&member.join("wal")))
+    let (has_file, has_log) = (placeholder::path(&member).exists(), EtcdLog::exists(&member.join("wal")));
+    if identity::exists(&member) { has_file && has_log } else { has_file || has_log }
 }
 
 /// Makes a member of the data of an etcd in `data_dir`. `None` if there is none.
@@ -85,49 +143,241 @@ pub fn has_data_of_etcd(data_dir: &Path) -> bool {
 /// # Errors
 /// [`TakeOverError`].
 pub fn take_over_etcd(data_dir: &Path) -> Result<Option<TakenOver>, TakeOverError> {
+    take_over_etcd_with(data_dir, &TakeOverOptions::default(), |_| ControlFlow::Continue(()))
+}
+
+/// As [`take_over_etcd`], with options. `observer` is called many times a second while etcd's data
+/// is read, and may interrupt that.
+///
+/// # Errors
+/// [`TakeOverError`].
+pub fn take_over_etcd_with(
+    data_dir: &Path,
+    options: &TakeOverOptions,
+    mut observer: impl FnMut(ImportProgress) -> ControlFlow<()>,
+) -> Result<Option<TakenOver>, TakeOverError> {
     let [member, fresh, kept] = ["member", FRESH, KEPT].map(|name| data_dir.join(name));
-    if !member.exists() && fresh.exists() && kept.exists() {
-        fs::rename(&fresh, &member).map_err(file_error(&member))?;
-        return Ok(Some(TakenOver { revision: None, kept, notes: Vec::new() }));
+    let wal_dir = LogDirectory::of(data_dir, options.wal_dir.as_deref())?;
+    let take_over = TakeOver { data_dir, member, fresh, kept, wal_dir, is_forced: options.force_new_cluster };
+    take_over.run(&mut observer)
+}
+
+/// The directories of a take-over.
+struct TakeOver<'a> {
+    data_dir: &'a Path,
+    member: PathBuf,
+    fresh: PathBuf,
+    kept: PathBuf,
+    wal_dir: Option<LogDirectory>,
+    is_forced: bool,
+}
+
+impl TakeOver<'_> {
+    fn run(&self, observer: Observer<'_>) -> Result<Option<TakenOver>, TakeOverError> {
+        let taken = |revision, notes| Ok(Some(TakenOver { revision, kept: self.kept.clone(), notes }));
+        if !self.member.exists() && identity::exists(&self.fresh) && self.kept.exists() {
+            self.move_in()?;
+            return taken(None, Vec::new());
+        }
+        if !has_data_of_etcd(self.data_dir) {
+            return Ok(None);
+        }
+        self.check_room()?;
+        let Some((file, log)) = self.open(observer)? else {
+            tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: begins without data");
+            fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
+            self.wal_dir.as_ref().map_or(Ok(()), |wal_dir| wal_dir.set_aside(KEPT))?;
+            return Ok(None);
+        };
+        let mut notes = Vec::new();
+        let cluster = self.cluster(&file, &log, &mut notes)?;
+        let restored = self.create(&file, &log, &cluster, observer, &mut notes).inspect_err(|error| {
+            if !matches!(error, TakeOverError::Interrupted) {
+                // It may have filled the disk. The next attempt removes what is left.
+                let _ = fs::remove_dir_all(&self.fresh);
+            }
+        })?;
+        if self.wal_dir.is_none() && self.member.join("wal").is_symlink() {
+            notes.push(
+                "etcd's member/wal is a link. The new log is in the data directory: --wal-dir moves it."
+                    .to_owned(),
+            );
+        }
+        fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
+        backup::sync_directory(self.data_dir)?;
+        self.move_in()?;
+        taken(Some(restored.revision), notes)
     }
-    if !has_data_of_etcd(data_dir) {
-        return Ok(None);
+
+    /// Fails if files of another time or member are in the way.
+    fn check_room(&self) -> Result<(), TakeOverError> {
+        if self.kept.exists() {
+            return Err(TakeOverError::Kept(self.kept.clone()));
+        }
+        let Some(wal_dir) = &self.wal_dir else { return Ok(()) };
+        let kept = wal_dir.path.join(KEPT);
+        if EtcdLog::exists(&kept) {
+            return Err(TakeOverError::Kept(kept));
+        }
+        Ok(wal_dir.check_unused()?)
     }
-    let file = placeholder::path(&member);
-    if kept.exists() {
-        return Err(TakeOverError::Kept(kept));
+
+    /// Opens the database file and reads the log. `None` if etcd has written nothing into them.
+    fn open(&self, observer: Observer<'_>) -> Result<Option<(EtcdFile, EtcdLog)>, TakeOverError> {
+        let (path, usual) = (placeholder::path(&self.member), self.member.join("wal"));
+        let given = self.wal_dir.as_ref().map_or(&usual, |wal_dir| &wal_dir.path);
+        // The flag may be new, to give Synod's log a disk of its own.
+        let log_path = [given, &usual].into_iter().find(|path| EtcdLog::exists(path));
+        if log_path.is_none() && fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
+            return Ok(None);
+        }
+        // Its hash is behind snapshots only.
+        let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
+        let Some(file) = EtcdFile::open(&path, options, &mut Vec::new())? else {
+            return Err(RestoreError::NoCopy { path, found: "it is something else".to_owned() }.into());
+        };
+        file.lock()?;
+        file.check_storage_version()?;
+        let applied = file.applied()?;
+        let log = log_path.map(|path| EtcdLog::read(path, applied, observer)).transpose()?;
+        if log.as_ref().is_none_or(|log| log.last.max(log.committed) == 0) && file.is_blank()? {
+            return Ok(None);
+        }
+        // A log that ends before the file is a remnant, if the flag says that the real one is elsewhere.
+        let log = log.filter(|log| log_path == Some(given) || log.last >= applied);
+        let log = log.ok_or_else(|| TakeOverError::NoLog { log: given.clone(), file: path })?;
+        if !log.continues(applied) {
+            return Err(TakeOverError::Behind(self.data_dir.to_owned()));
+        }
+        Ok(Some((file, log)))
     }
-    // Its hash is behind snapshots only.
-    let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
-    let mut notes = Vec::new();
-    let Some(etcd) = EtcdFile::open(&file, options, &mut notes)? else {
-        return Err(RestoreError::NoCopy { path: file, found: "it is something else".to_owned() }.into());
-    };
-    let log = EtcdLog::read(&member.join("wal"))?;
-    let members = etcd.members()?;
-    if members.iter().all(|member| member.id != log.member_id) {
-        return Err(etcd.broken("it lacks the member whose log lies beside it").into());
+
+    /// The members that go on. Fails if one of them may know more than this one.
+    fn cluster(
+        &self,
+        file: &EtcdFile,
+        log: &EtcdLog,
+        notes: &mut Vec<String>,
+    ) -> Result<EtcdCluster, TakeOverError> {
+        let mut cluster = EtcdCluster::read(file, log, &self.member.join("snap"))?;
+        if cluster.members.get(&log.member_id).is_none_or(|own| own.is_learner) {
+            return Err(TakeOverError::NoVoter(self.data_dir.to_owned()));
+        }
+        if self.is_forced && cluster.members.len() > 1 {
+            cluster.members.retain(|id, _| *id == log.member_id);
+            notes.push("--force-new-cluster: etcd's other members were given up. Add them anew, with empty directories.".to_owned());
+        }
+        let others = || cluster.members.iter().filter(|(id, _)| **id != log.member_id);
+        let voters: Vec<&EtcdMember> =
+            others().map(|(_, member)| member).filter(|member| !member.is_learner).collect();
+        // Of two voters each has every committed entry. The one that has served first goes on.
+        let has_all = voters.is_empty() || matches!(voters[..], [other] if other.name.is_empty());
+        if log.has_served && !has_all {
+            let (data_dir, file) = (self.data_dir.to_owned(), placeholder::path(&self.member));
+            return Err(TakeOverError::Several { data_dir, file, members: cluster.members.len() });
+        }
+        notes.extend(others().filter(|_| log.has_served).map(|(id, member)| match member.is_learner {
+            true => format!("The learner {id:x} stays a member: start it with Synod and an empty directory, or remove it."),
+            false => format!(
+                "The member {id:x} has never started, and there is no majority without it: start it with Synod and an empty \
+                 directory, or start this member again with --force-new-cluster."
+            ),
+        }));
+        if cluster.has_v2_keys {
+            notes.push(
+                "Keys were written with the API of etcd 2, which Synod lacks. They are only in etcd's files."
+                    .to_owned(),
+            );
+        }
+        Ok(cluster)
     }
-    if members.len() != 1 && log.has_served {
-        let (data_dir, members) = (data_dir.to_owned(), members.len());
-        return Err(TakeOverError::Several { data_dir, file, members });
+
+    /// Makes the whole member in [`FRESH`], durably.
+    fn create(
+        &self,
+        file: &EtcdFile,
+        log: &EtcdLog,
+        cluster: &EtcdCluster,
+        observer: Observer<'_>,
+        notes: &mut Vec<String>,
+    ) -> Result<Restored, TakeOverError> {
+        let importing = self.begin_import(file, notes)?;
+        if replay::changes_users(file, log, &importing)? {
+            return Err(TakeOverError::Behind(self.data_dir.to_owned()));
+        }
+        let mut founding = file.import_keys(importing, observer)?;
+        if !replay::apply(file, log, &mut founding)? {
+            return Err(TakeOverError::Behind(self.data_dir.to_owned()));
+        }
+        let mut list = MemberList::default();
+        list.members.extend(cluster.members.iter().map(|(id, member)| {
+            (NodeId(*id), ListedMember { peer_urls: member.peer_urls.clone(), is_learner: member.is_learner })
+        }));
+        let configuration = list.configuration();
+        let has_learners = !configuration.learners.is_empty();
+        if has_learners {
+            founding.list_members(list.members);
+        }
+        let restored = founding.finish(configuration).map_err(|error| file.refused(error))?;
+        let source = self.fresh.join(SOURCE);
+        fs::remove_file(&source).map_err(file_error(&source))?;
+        let config = config(self.data_dir, log, cluster);
+        if has_learners {
+            let founders = restored.point.configuration.voters.iter().map(|id| id.0).collect();
+            let known = Membership { index: restored.point.index.0, founders, ..Membership::of(&config) };
+            membership::replace(&self.fresh, &known).map_err(RestoreError::from)?;
+        }
+        backup::complete(&config, &self.fresh, &restored)?;
+        Ok(restored)
     }
-    if etcd.applied()? < log.last_change {
-        return Err(TakeOverError::Behind(data_dir.to_owned()));
+
+    /// Continues an import of the same file, or begins one.
+    fn begin_import(
+        &self,
+        file: &EtcdFile,
+        notes: &mut Vec<String>,
+    ) -> Result<Importing<FjallKv>, RestoreError> {
+        let (path, fingerprint) = (placeholder::path(&self.member), file.fingerprint()?);
+        let begin = || -> Result<_, RestoreError> {
+            let mut notes = Vec::new();
+            Ok((file.begin_import(backup::open_engine(&self.fresh)?, &mut notes)?, notes))
+        };
+        let source = fs::read_to_string(self.fresh.join(SOURCE)).unwrap_or_default();
+        let is_same = checked_file::verify(&source) == Some(&*fingerprint);
+        // If the former attempt left something unusable, a new one takes its place.
+        let (importing, found) = match is_same.then(begin).and_then(Result::ok) {
+            Some(begun) => begun,
+            None => {
+                backup::clear(&self.fresh)?;
+                checked_file::write(&self.fresh, SOURCE, &fingerprint)?;
+                begin()?
+            }
+        };
+        notes.extend(found);
+        match importing.last_change() {
+            Some((revision, _)) => {
+                tracing::info!(path = %path.display(), revision, "continues to take over the data of etcd")
+            }
+            None => tracing::info!(path = %path.display(), "takes over the data of etcd"),
+        }
+        Ok(importing)
     }
-    tracing::info!(path = %file.display(), "takes over the data of etcd");
-    let config = config(data_dir, &log, &members);
-    let restored = backup::create(&config, &fresh, &mut Source::Etcd(etcd), &mut notes)?;
-    fs::rename(&member, &kept).map_err(file_error(&kept))?;
-    fs::rename(&fresh, &member).map_err(file_error(&member))?;
-    backup::sync_directory(data_dir)?;
-    Ok(Some(TakenOver { revision: Some(restored.revision), kept, notes }))
+
+    /// Puts the complete member in the place of etcd's, which was renamed.
+    fn move_in(&self) -> Result<(), RestoreError> {
+        if let Some(wal_dir) = &self.wal_dir {
+            wal_dir.set_aside(KEPT)?;
+            wal_dir.receive_log(&self.fresh)?;
+        }
+        fs::rename(&self.fresh, &self.member).map_err(file_error(&self.member))?;
+        backup::sync_directory(self.data_dir)
+    }
 }
 
 /// The member that etcd was, with its ids.
-fn config(data_dir: &Path, log: &EtcdLog, members: &[KnownMember]) -> MemberConfig {
-    let member = |member: &KnownMember| PeerMember {
-        id: member.id,
+fn config(data_dir: &Path, log: &EtcdLog, cluster: &EtcdCluster) -> MemberConfig {
+    let member = |(id, member): (&u64, &EtcdMember)| PeerMember {
+        id: *id,
         name: member.name.clone(),
         urls: member.peer_urls.clone(),
         addresses: peer_url::addresses(&member.peer_urls),
@@ -139,37 +389,11 @@ fn config(data_dir: &Path, log: &EtcdLog, members: &[KnownMember]) -> MemberConf
         client_urls: Vec::new(),
         listen_peers: Vec::new(),
         peer_tls: None,
-        members: members.iter().map(member).collect(),
+        members: cluster.members.iter().map(member).collect(),
         heartbeat: Duration::ZERO,
         election: Duration::ZERO,
         snapshot_entries: 0,
         quota_bytes: 0,
         cache_bytes: 0,
     }
-}
-
-impl EtcdFile {
-    /// The members of the cluster.
-    fn members(&self) -> Result<Vec<KnownMember>, RestoreError> {
-        let reader = self.reader()?;
-        let mut members = Vec::new();
-        for entry in reader.bucket(b"members").map_err(|error| self.damaged(error))? {
-            let (_, value) = entry.map_err(|error| self.damaged(error))?;
-            let member = member_of(&value).ok_or_else(|| self.broken("one of its members is damaged"))?;
-            members.push(member);
-        }
-        Ok(members)
-    }
-}
-
-/// Reads etcd's JSON.
-fn member_of(json: &[u8]) -> Option<KnownMember> {
-    let member: Value = serde_json::from_slice(json).ok()?;
-    let urls = member["peerURLs"].as_array()?.iter().map(|url| url.as_str().map(str::to_owned));
-    Some(KnownMember {
-        id: member["id"].as_u64()?,
-        name: member["name"].as_str().unwrap_or_default().to_owned(),
-        peer_urls: urls.collect::<Option<_>>()?,
-        has_started: true,
-    })
 }

@@ -46,13 +46,13 @@ fn with_hash(mut file: Vec<u8>) -> Vec<u8> {
     file
 }
 
-pub(super) fn put(main: i64, key: &'static str, version: i64, value: &'static str) -> Entry {
+pub(super) fn put(main: i64, key: &str, version: i64, value: &str) -> Entry {
     let kv = KeyValue {
-        key: key.into(),
+        key: key.to_owned().into(),
         create_revision: main + 1 - version,
         mod_revision: main,
         version,
-        value: value.into(),
+        value: value.to_owned().into(),
         lease: 0,
     };
     ("key", revision(main), kv.encode_to_vec())
@@ -65,6 +65,12 @@ fn deletion(main: i64, key: &'static str) -> Entry {
 
 fn revision(main: i64) -> Vec<u8> {
     RevisionKey { main, sub: 0, deleted: false }.encode()
+}
+
+fn import(file: &EtcdFile, engine: FjallKv, notes: &mut Vec<String>) -> Result<Restored, RestoreError> {
+    let importing = file.begin_import(engine, notes)?;
+    let founding = file.import_keys(importing, &mut |_| std::ops::ControlFlow::Continue(()))?;
+    Ok(founding.finish(raft::Configuration::default()).unwrap())
 }
 
 /// Restores into a store on disk, and returns its content.
@@ -80,7 +86,7 @@ fn restore(
         panic!("it is a file of etcd")
     };
     let engine = FjallKv::open(directory.path(), FjallOptions::default()).unwrap();
-    let restored = file.import(engine, raft::Configuration::default(), &mut notes)?;
+    let restored = import(&file, engine, &mut notes)?;
     let store = Store::open(FjallKv::open(directory.path(), FjallOptions::default()).unwrap()).unwrap();
     let request = RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
     let kvs = store.view().range(&request).unwrap().kvs;
@@ -121,7 +127,7 @@ fn a_raised_revision_is_that_of_the_store() {
 
 /// As etcd 3.5 writes them: the role `app` may read and write from `a` to `b`, and root has the
 /// role root.
-fn users() -> [Entry; 4] {
+pub(super) fn users() -> [Entry; 4] {
     let role = b"\n\x03app\x12\x08\x08\x02\x12\x01a\x1a\x01b".to_vec();
     let root = b"\n\x04root\x12\x04hash\x1a\x04root".to_vec();
     [
@@ -140,7 +146,7 @@ fn users_come_along_and_go_back() {
     let mut notes = Vec::new();
     let file = EtcdFile::open(on_disk.path(), RestoreOptions::default(), &mut notes).unwrap();
     let open = || FjallKv::open(directory.path(), FjallOptions::default()).unwrap();
-    file.unwrap().import(open(), raft::Configuration::default(), &mut notes).unwrap();
+    import(&file.unwrap(), open(), &mut notes).unwrap();
     let view = Store::open(open()).unwrap().view();
     let auth = auth_of(&view).unwrap();
     assert_eq!((auth.version().enabled, notes.len()), (true, 0));
@@ -211,6 +217,7 @@ fn entries_that_no_etcd_writes_are_named() {
         (("alarm", vec![0xff], vec![]), "an alarm: "),
         (("meta", b"term".to_vec(), vec![0xff; 8]), "its term is damaged"),
         (("meta", b"finishedCompactRev".to_vec(), vec![]), "its finishedCompactRev is damaged"),
+        (("meta", b"storageVersion".to_vec(), b"3.10.0".to_vec()), "storage version 3.10.0"),
     ] {
         let refused = error(&snapshot(&[entry]), RestoreOptions::default());
         assert!(refused.contains(expected), "expected {expected:?}, found {refused:?}");

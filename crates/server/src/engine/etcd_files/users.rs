@@ -37,17 +37,22 @@ struct Role {
     permissions: Vec<Permission>,
 }
 
+/// What a permission allows.
+pub fn access_of(permission: &Permission) -> Access {
+    match permission.perm_type() {
+        Type::Read => Access::Read,
+        Type::Write => Access::Write,
+        Type::Readwrite => Access::ReadWrite,
+    }
+}
+
 /// The changes that make a role of an entry of `authRoles`. etcd may keep several permissions for
 /// one range, and permits what any of them does.
 pub fn decode_role(value: Bytes) -> Result<Vec<AuthChange>, prost::DecodeError> {
     let Role { name, permissions } = Role::decode(value)?;
     let mut united = BTreeMap::new();
     for permission in permissions {
-        let access = match permission.perm_type() {
-            Type::Read => Access::Read,
-            Type::Write => Access::Write,
-            Type::Readwrite => Access::ReadWrite,
-        };
+        let access = access_of(&permission);
         let known = united.entry((permission.key, permission.range_end)).or_insert(access);
         if *known != access {
             *known = Access::ReadWrite;
