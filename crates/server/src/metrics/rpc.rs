@@ -1,9 +1,9 @@
 //! Counts RPCs by service and method: how many were started, how many ended with which code, and
 //! their messages.
 //!
-//! All series exist from the start, since `rate()` misses the first step of a series that begins at
-//! 1. A method has an array of numbers, and labels are made only for a scrape. A unary call receives
-//! one message, and sends one if it succeeds, so only streams count their messages.
+//! All series exist from the start, since `rate()` misses the step with which a series appears. A
+//! method has an array of numbers, and labels are made only for a scrape. A unary call receives one
+//! message, and sends one if it succeeds, so only streams count their messages.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
