@@ -6,8 +6,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_database::proposal::Envelope;
 use synod_database::{Done, GroupId, Job, Replicas, raft};
 use synod_machine::{Mono, Output, Worker as _};
+use synod_storage::mvcc::{Operation, RequestOp, TxnRequest};
 
 use self::meter::Meter;
 use super::clients::ClientResponse;
@@ -18,9 +20,13 @@ use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.
 const BATCH_ENTRIES_MAX: usize = 4_096;
-/// So few entries are applied more quickly than a thread wakes up.
-const QUICK_ENTRIES_MAX: usize = 4;
+/// So many changes of single keys take about half a millisecond, for which the core can wait.
+const QUICK_ENTRIES_MAX: usize = 128;
 const QUICK_BYTES_MAX: usize = 64 << 10;
+/// A batch may be slow all the same, because of reads from the disk or many watches.
+const SLOW_BATCH: Duration = Duration::from_millis(20);
+/// After a slow batch only the thread of apply applies for this long.
+const SLOW_FOR: Duration = Duration::from_secs(1);
 /// When the engine takes longer to make something durable, applying may soon have to wait for it.
 const ENGINE_LAGS_AFTER: Duration = Duration::from_millis(200);
 /// How often to check whether the engine has made something durable, when nothing else happens.
@@ -36,19 +42,42 @@ pub struct Applier {
     has_idle_work: bool,
     /// Since when the engine has been making something durable.
     persisting_since: Option<Instant>,
+    /// When the last slow batch began.
+    slow_at: Option<Instant>,
     /// When to drop an outdated view; `None` if nothing has changed since the last time.
     drop_view_at: Option<Instant>,
 }
 
-/// Whether these jobs are done more quickly than a thread wakes up.
+/// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
 pub fn is_quick(jobs: &[Job]) -> bool {
     let (mut count, mut bytes) = (0, 0);
-    for job in jobs {
+    jobs.iter().all(|job| {
         let Job::Apply { entries, .. } = job else { return false };
         count += entries.len();
         bytes += entries.iter().map(payload_bytes).sum::<usize>();
+        count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX && entries.iter().all(is_quick_entry)
+    })
+}
+
+fn is_quick_entry(entry: &raft::Entry) -> bool {
+    let raft::Payload::Command(command) = &entry.payload else { return true };
+    let envelope = Envelope::decode(command.clone());
+    match envelope.as_ref().and_then(|envelope| envelope.change.operation()) {
+        Some(Operation::Put(_) | Operation::LeaseGrant { .. }) => true,
+        Some(Operation::Delete(delete)) => delete.range.is_single(),
+        Some(Operation::Txn(txn)) => has_single_keys(txn),
+        _ => false,
     }
-    count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX
+}
+
+fn has_single_keys(txn: &TxnRequest) -> bool {
+    txn.compare.iter().all(|compare| compare.range.is_single())
+        && txn.success.iter().chain(&txn.failure).all(|op| match op {
+            RequestOp::Put(_) => true,
+            RequestOp::Range(range) => range.range.is_single(),
+            RequestOp::Delete(delete) => delete.range.is_single(),
+            RequestOp::Txn(txn) => has_single_keys(txn),
+        })
 }
 
 fn payload_bytes(entry: &raft::Entry) -> usize {
@@ -68,6 +97,7 @@ impl Applier {
             began: Instant::now(),
             has_idle_work: true,
             persisting_since: None,
+            slow_at: None,
             drop_view_at: None,
         }
     }
@@ -79,7 +109,8 @@ impl Applier {
     fn set_persisting(&mut self, is_persisting: bool) {
         self.persisting_since = is_persisting.then(|| self.persisting_since.unwrap_or_else(Instant::now));
         let lags = self.persisting_since.is_some_and(|since| since.elapsed() > ENGINE_LAGS_AFTER);
-        self.shared.set_engine_lags(lags);
+        self.slow_at.take_if(|at| at.elapsed() > SLOW_FOR);
+        self.shared.set_engine_lags(lags || self.slow_at.is_some() || self.shared.views.is_backlogged());
     }
 
     fn drop_outdated_view(&mut self) {
@@ -112,6 +143,9 @@ impl QueueWorker for Applier {
                 self.shared.members.publish(replica);
                 let (tally, took) = (replica.take_tally(), before.elapsed());
                 self.meter.applied(&tally, took);
+                if took > SLOW_BATCH {
+                    self.slow_at = Some(before);
+                }
                 self.out.done.iter().for_each(|done| self.meter.done(done, took));
                 if tally.promotions > 0 && self.shared.raft_status().role == raft::Role::Leader {
                     self.shared.metrics.promotions.inc_by(signed(tally.promotions));
@@ -186,5 +220,40 @@ fn deliver(out: &mut Output<synod_database::Node>, shared: &Shared) {
     }
     if !out.done.is_empty() {
         shared.submit(out.done.drain(..).map(CoreInput::Done));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_database::proposal::Change;
+    use synod_machine::NodeId;
+    use synod_storage::mvcc::{DeleteRequest, KeyRange, PutRequest, RangeRequest};
+
+    use super::*;
+
+    fn job(operation: Operation, count: usize) -> [Job; 1] {
+        let change = Change::Store(operation);
+        let envelope = Envelope { origin: NodeId(1), boot: 1, sequence: 1, floor: 1, change };
+        let payload = raft::Payload::Command(envelope.encode());
+        let entry = raft::Entry { term: raft::Term(1), index: raft::Index(1), payload };
+        [Job::Apply { group: GroupId::default(), boot: 1, entries: vec![entry; count] }]
+    }
+
+    /// The core sends no heartbeats while it applies.
+    #[test]
+    fn changes_of_unbounded_cost_are_left_to_the_thread_of_apply() {
+        let put = || Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
+        let delete = |range| Operation::Delete(DeleteRequest { range, prev_kv: false });
+        let read = |range| {
+            let read = RequestOp::Range(RangeRequest { range, ..RangeRequest::default() });
+            Operation::Txn(TxnRequest { failure: vec![read], ..TxnRequest::default() })
+        };
+        for quick in [put(), delete(KeyRange::key("k")), read(KeyRange::key("k"))] {
+            assert!(is_quick(&job(quick, QUICK_ENTRIES_MAX)));
+        }
+        assert!(!is_quick(&job(put(), QUICK_ENTRIES_MAX + 1)));
+        for slow in [delete(KeyRange::all()), read(KeyRange::all()), Operation::LeaseRevoke { id: 1 }] {
+            assert!(!is_quick(&job(slow, 1)));
+        }
     }
 }

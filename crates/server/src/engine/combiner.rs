@@ -14,6 +14,8 @@
 //!   empty. It processes what others enqueue meanwhile, too, but for at most [`ROUNDS_MAX`] rounds,
 //!   since it has other things to do.
 //! - [`Combiner::enqueue`] leaves items to the combiner.
+//! - [`Combiner::defer`] adds items and wakes nobody. Its caller promises one of the two calls
+//!   above, so that items from several sources form one batch.
 //! - The thread in [`Combiner::run`] does all else: items that were enqueued while there was no
 //!   combiner, and the worker's timers.
 //!
@@ -25,16 +27,16 @@
 //!
 //! # What it is worth
 //! A client that puts one key after the other at a single member gets its answer a sixth earlier,
-//! and the member takes a fifth less CPU time, than with plain queues behind the core. With eight
-//! clients there is no difference.
+//! and the member takes a fifth less CPU time, than with plain queues behind the core. With 64
+//! clients that each have a connection, three members take a quarter less CPU time.
 //!
 //! # What it costs
-//! The caller of [`Combiner::run_or_enqueue`] may do the work of others. So the engine calls it
-//! only under light load.
+//! The caller of [`Combiner::run_or_enqueue`] may do the work of others. So the engine does not
+//! call it under heavy load.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::thread::{self, ThreadId};
 use std::time::Instant;
 
 use synod_storage::wal::Progress;
@@ -76,6 +78,8 @@ struct Queue<T> {
     /// The worker's. Valid while `idle`.
     deadline: Option<Instant>,
     thread: ThreadState,
+    /// The last thread that has deferred items, until the next call that has them processed.
+    deferred_by: Option<ThreadId>,
 }
 
 /// The state of the thread in [`Combiner::run`].
@@ -101,6 +105,7 @@ impl<W: QueueWorker> Default for Combiner<W> {
             idle: false,
             deadline: None,
             thread: ThreadState::Awake,
+            deferred_by: None,
         };
         Combiner {
             queue: Mutex::new(queue),
@@ -123,12 +128,31 @@ impl<W: QueueWorker> Combiner<W> {
         self.enqueue_locked(self.queue(), items)
     }
 
-    /// Processes the items on this thread if there is no combiner and the queue is empty; else
-    /// enqueues them.
+    /// Adds items without waking a thread. Returns whether the caller must schedule a call of
+    /// [`Combiner::run_or_enqueue`] or [`Combiner::enqueue`]; `false` if this thread has done so.
+    pub fn defer(&self, items: impl IntoIterator<Item = W::Item>) -> bool {
+        let mut queue = self.queue();
+        if queue.closed {
+            return false;
+        }
+        queue.items.extend(items);
+        self.progress.set_work(true);
+        // A thread does not rely on another one, which may be busy for long.
+        let caller = thread::current().id();
+        queue.deferred_by.replace(caller) != Some(caller)
+    }
+
+    /// Processes the items, after deferred ones, on this thread if there is no combiner and the
+    /// queue has no others; else enqueues them.
     pub fn run_or_enqueue(&self, items: impl IntoIterator<Item = W::Item>) -> bool {
         let mut queue = self.queue();
-        if queue.closed || !queue.idle || !queue.items.is_empty() {
+        let is_free = queue.deferred_by.take().is_some() || queue.items.is_empty();
+        if queue.closed || !queue.idle || !is_free {
             return self.enqueue_locked(queue, items);
+        }
+        queue.items.extend(items);
+        if queue.items.is_empty() {
+            return true;
         }
         queue.idle = false;
         self.progress.set_work(true);
@@ -136,7 +160,7 @@ impl<W: QueueWorker> Combiner<W> {
         let _guard = CloseOnPanic(self);
         let mut active = self.active();
         let Some(Active { worker, batch }) = active.as_mut() else { return false };
-        batch.extend(items);
+        std::mem::swap(batch, &mut self.queue().items);
         for round in 1..=ROUNDS_MAX {
             worker.process(batch);
             self.progress.step();
@@ -192,6 +216,7 @@ impl<W: QueueWorker> Combiner<W> {
         if queue.closed {
             return false;
         }
+        queue.deferred_by = None;
         queue.items.extend(items);
         if !queue.items.is_empty() {
             self.progress.set_work(true);
@@ -369,6 +394,25 @@ mod tests {
         let seen = seen.lock().unwrap();
         assert!(seen.iter().map(|(item, _)| *item).eq(1..=ITEMS));
         assert_eq!(seen.iter().filter(|(_, thread)| *thread == here).count(), ROUNDS_MAX as usize);
+    }
+
+    #[test]
+    fn deferred_items_are_processed_first_by_the_next_caller() {
+        let combiner: Combiner<Log> = Combiner::default();
+        let (worker, seen) = log(|_| {});
+        thread::scope(|scope| {
+            scope.spawn(|| combiner.run(worker));
+            until(|| combiner.queue().thread != ThreadState::Awake);
+            assert!(combiner.defer([1]) && !combiner.defer([2]), "a thread schedules one call");
+            assert!(scope.spawn(|| combiner.defer([3])).join().unwrap(), "another thread schedules its own");
+            combiner.run_or_enqueue([4]);
+            let processed = seen.lock().unwrap().clone();
+            assert!(combiner.defer([5]), "the earlier calls are done");
+            combiner.enqueue([]);
+            until(|| seen.lock().unwrap().len() == 5);
+            combiner.close();
+            assert_eq!(processed, [1, 2, 3, 4].map(|item| (item, thread::current().id())));
+        });
     }
 
     #[test]

@@ -235,7 +235,7 @@ impl Core {
             self.shared.clients.respond(self.responses.drain(..));
         }
         if !self.jobs.is_empty() {
-            let applies_here = self.shared.is_lightly_loaded() && self.shared.applies_quickly();
+            let applies_here = !self.shared.is_heavily_loaded() && self.shared.applies_quickly();
             if applies_here && apply::is_quick(&self.jobs) {
                 self.shared.apply.run_or_enqueue(self.jobs.drain(..));
             } else {

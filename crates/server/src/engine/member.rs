@@ -350,7 +350,7 @@ fn start_transport(
                 return;
             }
         };
-        shared.submit([input]);
+        shared.submit_batched([input]);
     };
     Ok(Transport::start_listening(transport, sockets, Some(greeter), deliver, runtime)?)
 }

@@ -9,7 +9,7 @@
 //!      ▲                    └────────┘ ◀──done──── │ apply │   store, sessions, watches
 //!      └────────────────replies, events─────────── └───────┘
 //! ```
-//! - **core** runs the state machine. Except under light load (below) it waits neither for the log
+//! - **core** runs the state machine. Except for quick work (below) it waits neither for the log
 //!   nor for the store, so they delay no heartbeat.
 //! - **disk** appends all that waits and syncs once. Then the tickets of these writes are durable,
 //!   and core carries out the effects that waited for them.
@@ -19,10 +19,10 @@
 //!   first says that the view is fresh enough.
 //!
 //! A thread takes all that is in its queue at once. So batches form under load, and nothing waits
-//! for a batch to fill. Under light load, waking a thread can take longer than its work. Then the
-//! caller runs core, disk or apply on its own thread ([`combiner`]): apply for a few entries, disk
-//! for a few writes of a member without peers, if the disk has been quick. With peers the disk's
-//! thread does better: measured with eight clients, it batches what they write.
+//! for a batch to fill. Unless the load is heavy, waking a thread costs as much as its work. Then
+//! the caller runs core or apply on its own thread ([`combiner`]): apply only for changes of single
+//! keys. A member without peers also writes its log that way, under light load and if the disk has
+//! been quick. With peers the disk's thread does better, since it batches their writes.
 //!
 //! # Failures
 //! When the log or the store fails, or an invariant is broken, the member stops, gives the reason

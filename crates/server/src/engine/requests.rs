@@ -213,12 +213,9 @@ impl Backend for MemberBackend {
     }
 
     fn release(&self) {
-        let mut inputs = self.shared.batcher.release();
-        if inputs.len() == 1 {
-            self.shared.submit(inputs.pop());
-        } else if !inputs.is_empty() {
-            // A batch is worth a wake-up of the core's thread.
-            self.shared.core.enqueue(inputs);
+        let inputs = self.shared.batcher.release();
+        if !inputs.is_empty() {
+            self.shared.submit_batched(inputs);
         }
     }
 

@@ -10,6 +10,7 @@ use synod_database::raft;
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::{CountCache, FjallViews, Kv};
 use synod_storage::mvcc::{Revision, StoreError, View};
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
 use super::alarms::Alarms;
@@ -32,9 +33,11 @@ use crate::metrics::Metrics;
 pub type Engine = TimedKv;
 pub type StoreView = View<<Engine as Kv>::Snapshot>;
 
-/// The load is light up to this many waiting clients. With more, the batch that forms while a
-/// thread wakes up is worth the wait.
+/// The load is light up to this many waiting clients: there is nothing to batch.
 const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
+/// Up to this many waiting clients, waking the threads of core and apply costs about as much as a
+/// batch's work. With more, batches are large, and further cores raise the rate.
+const INLINE_CLIENTS_MAX: usize = 128;
 /// Snapshots that are sent at once.
 const SNAPSHOTS_MAX: usize = 2;
 /// How often an outdated view is dropped.
@@ -49,7 +52,7 @@ pub struct Shared {
     /// The last sync of the log took hardly longer than waking a thread.
     syncs_quickly: AtomicBool,
     pub apply: Combiner<Applier>,
-    /// The engine is behind with its writes, so applying may have to wait for it.
+    /// Applying may take long: the engine is behind with its writes, or a recent batch was slow.
     engine_lags: AtomicBool,
     pub clients: Clients,
     pub metrics: Arc<Metrics>,
@@ -79,6 +82,15 @@ pub struct Shared {
     watch_streams: AtomicU64,
     view_dropped_at: Mutex<Option<Instant>>,
     failure: watch::Sender<Option<String>>,
+}
+
+/// Submits the deferred inputs when it is dropped, so also if its task's runtime ends first.
+struct SubmitDeferred(Arc<Shared>);
+
+impl Drop for SubmitDeferred {
+    fn drop(&mut self) {
+        self.0.submit([]);
+    }
 }
 
 /// The member's part in consensus.
@@ -138,10 +150,10 @@ impl Shared {
         }
     }
 
-    /// Gives the core inputs. Under light load the caller runs the core's step on its own thread,
-    /// which saves a wake-up. Returns `false` when the member has stopped.
+    /// Gives the core inputs. Unless the load is heavy, the caller runs the core's step on its own
+    /// thread, which saves a wake-up. Returns `false` when the member has stopped.
     pub fn submit(&self, inputs: impl IntoIterator<Item = CoreInput>) -> bool {
-        if !self.is_lightly_loaded() {
+        if self.is_heavily_loaded() {
             return self.core.enqueue(inputs);
         }
         let submitted = catch_unwind(AssertUnwindSafe(|| self.core.run_or_enqueue(inputs)));
@@ -151,7 +163,29 @@ impl Shared {
         })
     }
 
-    /// Whether waking a thread would take longer than its work.
+    /// Gives the core inputs that were read from a connection. Under load they wait until this
+    /// thread has served its other connections that are ready. Otherwise, with a connection for
+    /// each client, each request would become a message to the leader.
+    pub fn submit_batched(self: &Arc<Self>, inputs: impl IntoIterator<Item = CoreInput>) {
+        if self.is_lightly_loaded() {
+            self.submit(inputs);
+        } else if self.core.defer(inputs) {
+            let deferred = SubmitDeferred(Arc::clone(self));
+            if let Ok(runtime) = Handle::try_current() {
+                runtime.spawn(async move {
+                    tokio::task::yield_now().await;
+                    drop(deferred);
+                });
+            }
+        }
+    }
+
+    /// Whether batches are large enough for a thread each.
+    pub fn is_heavily_loaded(&self) -> bool {
+        self.clients.waiting() > INLINE_CLIENTS_MAX
+    }
+
+    /// Whether so few clients wait that nothing is gained by batches.
     pub fn is_lightly_loaded(&self) -> bool {
         self.clients.waiting() <= LIGHT_LOAD_CLIENTS_MAX
     }

@@ -5,7 +5,10 @@
 //! requests for more, and failures. To hold both, lock `status` first.
 
 use std::{
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    sync::{
+        Arc, Condvar, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -41,6 +44,8 @@ pub struct EngineState {
     status: Mutex<Status>,
     /// Notified whenever `status` changes.
     changed: Condvar,
+    /// The memtable has half the size at which the writer waits.
+    is_backlogged: AtomicBool,
     /// The flusher and the compactor of an engine without threads: whoever waits runs them.
     manual_jobs: Mutex<Option<[BackgroundJob; 2]>>,
 }
@@ -82,6 +87,7 @@ impl EngineState {
             visible: RwLock::new(Visible { snapshot, written: 0, frozen: 0 }),
             status: Mutex::default(),
             changed: Condvar::new(),
+            is_backlogged: AtomicBool::new(false),
             manual_jobs: Mutex::default(),
         }
     }
@@ -126,6 +132,7 @@ impl EngineState {
             let bytes = visible.snapshot.memtable.bytes();
             (bytes, bytes >= flushed_at && visible.snapshot.flushing.is_none())
         };
+        self.is_backlogged.store(bytes >= memtable_max / 2, Ordering::Relaxed);
         if is_due {
             self.change(|_| ());
         }
@@ -133,6 +140,11 @@ impl EngineState {
             return self.status().failure.clone().map_or(Ok(()), Err);
         }
         self.wait_or_fail(|visible, _| visible.snapshot.memtable.bytes() < memtable_max)
+    }
+
+    /// Whether the last write found the flusher far behind.
+    pub fn is_backlogged(&self) -> bool {
+        self.is_backlogged.load(Ordering::Relaxed)
     }
 
     /// Requests a flush of everything written so far. Returns the number that

@@ -176,6 +176,11 @@ impl FjallViews {
         self.state.live_bytes()
     }
 
+    /// Whether flushes were so far behind at the last write that the writer may soon have to wait.
+    pub fn is_backlogged(&self) -> bool {
+        self.state.is_backlogged()
+    }
+
     /// An operation that fails and is retried, or the failure that has ended the engine; `None` if
     /// there is neither.
     pub fn trouble(&self) -> Option<EngineTrouble> {
@@ -562,6 +567,20 @@ mod tests {
         assert_eq!(frozen.count(Space::Current, Span::ALL), Ok(0), "a snapshot does not change");
         drop((kv, frozen));
         check(&FjallKv::open(directory.path(), options).unwrap());
+    }
+
+    #[test]
+    fn a_backlog_shows_before_the_writer_has_to_wait() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = FjallOptions { layer_bytes: 1_000, ..FjallOptions::default() };
+        let mut kv = FjallKv::open_without_threads(directory.path(), options).unwrap();
+        let mut write = |key: &'static str| {
+            let mut batch = Batch::default();
+            batch.push(Space::Current, key.into(), Some(vec![0; 2_000].into()));
+            kv.write(batch).unwrap();
+            kv.views().is_backlogged()
+        };
+        assert_eq!([write("a"), write("b")], [false, true]);
     }
 
     #[test]
