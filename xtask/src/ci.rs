@@ -110,6 +110,13 @@ const STEPS: &[Step] = &[
         is_extra: false,
     },
     Step {
+        name: "etcdctl",
+        what: "the program takes the commands and flags of etcd's programs, and prints as etcdctl does",
+        command: &["xtask", "compare-cli", PROGRAM],
+        minutes_max: 8,
+        is_extra: true,
+    },
+    Step {
         name: "torture",
         what: "killed and cut-off members lose no acknowledged write",
         command: &["xtask", "torture", "--short", "--program", PROGRAM],

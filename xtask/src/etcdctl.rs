@@ -19,6 +19,8 @@ pub struct Output {
     pub error: String,
     /// Whether it exited with 0, or was stopped on purpose.
     pub succeeded: bool,
+    /// The exit code, unless it was stopped.
+    pub code: Option<i32>,
 }
 
 /// When a command is stopped.
@@ -129,10 +131,11 @@ pub fn run(
         }
         std::thread::sleep(POLL / 4);
     };
-    let succeeded = was_stopped || running.0.wait()?.success();
+    let code = if was_stopped { None } else { running.0.wait()?.code() };
+    let succeeded = was_stopped || code == Some(0);
     drop(running);
     let error = finish(errors).trim_end().lines().last().unwrap_or_default().to_owned();
-    Ok(Output { stdout: finish(output), error, succeeded })
+    Ok(Output { stdout: finish(output), error, succeeded, code })
 }
 
 /// The bytes read from a pipe so far, and the thread that reads.

@@ -1,19 +1,21 @@
-//! `cargo xtask compare-cli`: runs one script with `etcdctl` and with `synod`, which must print the
-//! same.
+//! `cargo xtask compare-cli`: compares `synod` with the programs of etcd 3.5.16.
 //!
-//! Each program gets a fresh etcd on the same ports, so revisions and ids are equal. Standard
-//! output, success, and the last line of standard error of refused requests must be equal byte for
-//! byte, after lease ids are replaced, and names that changed between `etcdctl` 3.4, which
-//! distributions ship, and 3.5, whose behaviour Synod keeps.
+//! [`help`] checks that it takes their commands and flags. Then one script runs with etcdctl, with
+//! `synod`, and with a link to `synod` that is named `etcdctl`. Each gets a fresh etcd on the same
+//! ports, so revisions and ids are equal. Standard output, success, and the last line of standard
+//! error of refused requests must be equal byte for byte, after lease ids are replaced. The link
+//! must also have the same exit codes.
 
+mod help;
 mod steps;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 
 use crate::cluster::{Cluster, Place, Program, ServerKind};
+use crate::compare_etcd::debian;
 use crate::etcdctl::{self, Output, Stop};
 use steps::{STEPS, Step};
 
@@ -22,11 +24,14 @@ const OBSERVATION_TIME: Duration = Duration::from_millis(1200);
 /// Timeout of every other command.
 const COMMAND_MAX: Duration = Duration::from_secs(20);
 
-/// Compare the output of synod with etcdctl's, against a real etcd.
+/// Compare the commands, flags and output of synod with those of etcd's programs.
 #[derive(clap::Args)]
 pub struct CompareCli {
     /// The synod to compare; by default the one that is built beside this program
     synod: Option<PathBuf>,
+    /// An etcd 3.5.16, with etcdctl and etcdutl in its folder; by default Debian's is fetched
+    #[arg(long, value_name = "PATH")]
+    etcd: Option<PathBuf>,
 }
 
 impl CompareCli {
@@ -39,26 +44,45 @@ impl CompareCli {
         if !synod.exists() {
             bail!("{} does not exist: build it with `cargo build -p synod`", synod.display());
         }
-        etcdctl::install(&[etcdctl::CLIENT, etcdctl::SERVER])?;
+        let theirs = match &self.etcd {
+            Some(etcd) => etcd.canonicalize().context("--etcd")?.with_file_name(""),
+            None => debian::folder()?,
+        };
+        let links = tempfile::Builder::new().prefix("synod-links-").tempdir()?;
+        for name in help::PROGRAMS {
+            std::os::unix::fs::symlink(synod.canonicalize()?, links.path().join(name))?;
+        }
+        let (tried, mut differences) = help::compare(&theirs, links.path())?;
         let places = Place::on_loopback(1)?;
-        let expected = run_script(Path::new("etcdctl"), places.clone())?;
-        let found = run_script(&synod, places)?;
-        let mut differing = 0;
-        for ((step, expected), found) in STEPS.iter().zip(&expected).zip(&found) {
-            if expected != found {
-                differing += 1;
-                println!("✗ {}\n  etcdctl: {expected:?}\n  synod:   {found:?}", step.words.join(" "));
+        let script = |program: &Path| run_script(program, &theirs.join("etcd"), places.clone());
+        let expected = script(&theirs.join("etcdctl"))?;
+        for (program, is_link) in [(synod, false), (links.path().join("etcdctl"), true)] {
+            for ((step, expected), mut found) in STEPS.iter().zip(&expected).zip(script(&program)?) {
+                if !is_link {
+                    found.code = expected.code;
+                }
+                if *expected != found {
+                    let (program, words) = (program.display(), step.words.join(" "));
+                    differences
+                        .push(format!("{program} {words}\n  etcdctl: {expected:?}\n  synod:   {found:?}"));
+                }
             }
         }
-        println!("{} steps, {differing} differ", STEPS.len());
-        if differing > 0 { bail!("{differing} of {} steps differ", STEPS.len()) } else { Ok(()) }
+        differences.iter().for_each(|difference| println!("✗ {difference}"));
+        let summary =
+            format!("{tried} commands and flags, {} steps, {} differ", STEPS.len(), differences.len());
+        ensure!(differences.is_empty(), summary);
+        println!("{summary}");
+        Ok(())
     }
 }
 
 /// Runs all steps with one program on a new etcd.
-fn run_script(program: &Path, places: Vec<Place>) -> anyhow::Result<Vec<Output>> {
+fn run_script(program: &Path, etcd: &Path, places: Vec<Place>) -> anyhow::Result<Vec<Output>> {
     let directory = tempfile::Builder::new().prefix("synod-compare-").tempdir()?;
-    let mut cluster = Cluster::new(Program::find(ServerKind::Etcd, None)?, directory.path(), places)?;
+    let etcd = Program::find(ServerKind::Etcd, Some(etcd.to_owned()))?;
+    let mut cluster = Cluster::new(etcd, directory.path(), places)?;
+    cluster.add_arguments(&["--bcrypt-cost=4"]);
     cluster.start_all()?;
     let endpoint = &cluster.endpoints()[0];
     let mut lease: Option<String> = None;
@@ -79,7 +103,7 @@ fn run_script(program: &Path, places: Vec<Place>) -> anyhow::Result<Vec<Output>>
         .collect()
 }
 
-/// Replaces what differs from run to run or between versions of etcdctl.
+/// Replaces what differs from run to run.
 fn normalized(mut output: Output, lease: Option<&str>, step: &Step) -> Output {
     if !step.compares_error {
         output.error.clear();
@@ -90,12 +114,16 @@ fn normalized(mut output: Output, lease: Option<&str>, step: &Step) -> Output {
             *text = text.replace(lease, "LEASE").replace(&decimal, "LEASE");
         }
     }
-    for (old, new) in [
-        ("ResponseRange", "response_range"),
-        ("ResponsePut", "response_put"),
-        ("ResponseDeleteRange", "response_delete_range"),
-    ] {
-        output.stdout = output.stdout.replace(old, new);
+    // Under its own name `synod` also prints this field of later versions.
+    output.stdout =
+        without_number_after(&output.stdout, ",\"hash_revision\":").replace(",\"hash_revision\":", "");
+    if step.words.contains(&"timetolive") {
+        for marker in ["remaining(", "\"ttl\":", "\"TTL\" : "] {
+            output.stdout = without_number_after(&output.stdout, marker);
+        }
+    }
+    if step.words.contains(&"health") {
+        output.stdout.truncate(output.stdout.find("took").unwrap_or(output.stdout.len()));
     }
     if step.words.contains(&"grant") && !output.stdout.starts_with("lease LEASE") {
         output.stdout = without_number_after(&output.stdout, "\"ID\" : ");

@@ -41,7 +41,7 @@ put q 1
 
 "#;
 
-// No words in single quotes: etcdctl 3.4 cuts them off by mistake.
+// No words in single quotes: etcdctl cuts them off by mistake.
 const FAILING: &str = r#"create("a") = "0"
 
 put a x
@@ -94,7 +94,17 @@ pub const STEPS: &[Step] = &[
     step(&["get", "app/1", "--rev", "9"]),
     step(&["get", "a", "--consistency=s"]),
     refused(&["get", "a", "--rev", "99999"]),
+    // The syntax of the command line.
+    step(&["-w", "json", "get", "a", "--write-out=fields"]),
+    step(&["--limit", "1", "g", "app/", "--prefix"]),
+    step(&["get", "app/", "--prefix", "--prefix=false", "--order="]),
+    step(&["get", "a", "b", "surplus", "--dial-timeout=0"]),
+    step(&["get"]),
+    step(&["get", "a", "-w", "yaml"]),
+    step(&["get", "a", "--sort-by", "colour"]),
+    step(&["de", "a"]),
     // Transactions.
+    fed(&["txn", "-i"], "\nput \"\\xff\" x\nget \"\\xff\"\ndel \"\\xff\"\n\n\n"),
     fed(&["txn"], TRANSACTION),
     fed(&["txn", "-w", "json"], TRANSACTION),
     fed(&["txn", "-w", "fields"], TRANSACTION),
@@ -112,6 +122,7 @@ pub const STEPS: &[Step] = &[
     step(&["del", "app/3", "--prev-kv", "-w", "fields"]),
     step(&["del", "--prefix", "app/"]),
     step(&["del", "b", "c"]),
+    step(&["del", "b", "c", "--range"]),
     refused(&["del", "b", "c", "--prefix"]),
     // Watches.
     endless(&["watch", "a", "--rev", "2"]),
@@ -148,6 +159,9 @@ pub const STEPS: &[Step] = &[
     step(&["member", "list", "-w", "json"]),
     step(&["member", "list", "-w", "fields"]),
     step(&["endpoint", "status", "-w", "table"]),
+    step(&["mem", "l", "-w", "json", "--hex"]),
+    step(&["endpoint", "health"]),
+    step(&["alarm", "list", "-w", "protobuf"]),
     // Compaction.
     step(&["compaction", "5"]),
     refused(&["compaction", "5"]),
@@ -173,6 +187,12 @@ pub const STEPS: &[Step] = &[
     step(&["role", "get", "r", "-w", "fields"]),
     step(&["role", "revoke-permission", "r", "--from-key", "x"]),
     refused(&["role", "revoke-permission", "r", "x"]),
+    step(&["role", "grant", "r", "read", "", "--from-key", "-w", "protobuf"]),
+    step(&["role", "revoke", "r", "", "--from-key"]),
+    step(&["role", "get", "r", "-w", "protobuf"]),
+    step(&["role", "list", "-w", "protobuf"]),
+    step(&["user", "list", "-w", "protobuf"]),
+    step(&["auth", "status", "-w", "protobuf"]),
     step(&["role", "list"]),
     step(&["role", "list", "-w", "json"]),
     step(&["role", "list", "-w", "fields"]),
@@ -188,6 +208,8 @@ pub const STEPS: &[Step] = &[
     refused(&["get", "a", "--user=ann:wrong"]),
     step(&["get", "a", "--user=ann:a"]),
     step(&["get", "a", "--user=ann", "--password=a"]),
+    step(&["endpoint", "health", "--user=ann:a"]),
+    refused(&["endpoint", "health", "--user=ann:wrong"]),
     refused(&["get", "b", "--user=ann:a"]),
     refused(&["watch", "b", "--user=ann:a"]),
     refused(&["user", "delete", "root", "--user=root:r"]),

@@ -1,4 +1,4 @@
-//! Debian's etcd 3.5, unpacked from its package without installing it.
+//! Debian's etcd 3.5, unpacked from its packages without installing them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,19 +9,24 @@ use anyhow::{Context as _, bail};
 /// The release that has etcd 3.5.
 const RELEASE: &str = "trixie";
 const SOURCES: &[&str] = &["/etc/apt/sources.list.d/debian.sources", "/etc/apt/sources.list"];
-const PACKAGE: &str = "etcd-server";
+const PACKAGES: [&str; 2] = ["etcd-server", "etcd-client"];
 
-/// The program's path. Downloads it the first time.
+/// The server's path. Downloads it the first time.
 pub fn etcd() -> anyhow::Result<PathBuf> {
-    let cache = crate::repository::target().join("etcd-3.5");
-    let program = cache.join("unpacked/usr/bin/etcd");
-    if !program.exists() {
-        fetch(&cache).context("Debian's etcd 3.5 cannot be fetched; name an etcd with --etcd PATH")?;
-    }
-    Ok(program)
+    Ok(folder()?.join("etcd"))
 }
 
-/// Downloads the package with a copy of the system's sources for the other release. Lists and
+/// The folder with etcd, etcdctl and etcdutl. Downloads them the first time.
+pub fn folder() -> anyhow::Result<PathBuf> {
+    let cache = crate::repository::target().join("etcd-3.5");
+    let folder = cache.join("unpacked/usr/bin");
+    if !["etcd", "etcdctl"].iter().all(|program| folder.join(program).exists()) {
+        fetch(&cache).context("Debian's etcd 3.5 cannot be fetched; name an etcd with --etcd PATH")?;
+    }
+    Ok(folder)
+}
+
+/// Downloads the packages with a copy of the system's sources for the other release. Lists and
 /// archives go below `cache`, so the system's stay as they are.
 fn fetch(cache: &Path) -> anyhow::Result<()> {
     for folder in ["lists/partial", "cache/archives/partial", "unpacked"] {
@@ -38,16 +43,18 @@ fn fetch(cache: &Path) -> anyhow::Result<()> {
         format!("Dir::State::lists={}", cache.join("lists").display()),
         format!("Dir::Cache={}", cache.join("cache").display()),
     ];
-    for words in [&["update"][..], &["download", PACKAGE]] {
+    for words in [&["update"][..], &["download", PACKAGES[0], PACKAGES[1]]] {
         let mut apt = Command::new("apt-get");
         apt.current_dir(cache).args(options.iter().flat_map(|option| ["-o", option])).args(words);
         succeed(&mut apt)?;
     }
-    let package = fs::read_dir(cache)?
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .find(|path| path.extension().is_some_and(|extension| extension == "deb"))
-        .context("apt-get downloaded no package")?;
-    succeed(Command::new("dpkg").arg("-x").arg(package).arg(cache.join("unpacked")))
+    for entry in fs::read_dir(cache)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "deb") {
+            succeed(Command::new("dpkg").arg("-x").arg(path).arg(cache.join("unpacked")))?;
+        }
+    }
+    Ok(())
 }
 
 fn succeed(command: &mut Command) -> anyhow::Result<()> {

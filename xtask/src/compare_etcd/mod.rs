@@ -10,7 +10,7 @@
 //! Without `--etcd`, Debian's etcd 3.5 is downloaded once to a cache below the target folder.
 
 mod check_perf;
-mod debian;
+pub mod debian;
 mod failover;
 mod larger_than_memory;
 mod log;

@@ -194,7 +194,7 @@ fn run_script(server: &Server) -> anyhow::Result<Vec<Output>> {
         outputs.push(Output {
             stdout: names.normalize(&output.stdout),
             error: names.normalize(&output.error),
-            succeeded: output.succeeded,
+            ..output
         });
     }
     Ok(outputs)
