@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use synod_transport::{ListenOptions, Reloadable, TlsOptions};
+use synod_transport::{Reloadable, TlsOptions};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::engine::{AutoCompaction, Member, MemberBackend, MemberConfig, StartError, compact_history};
+use crate::engine::{
+    AutoCompaction, Member, MemberBackend, MemberConfig, MemberOptions, StartError, compact_history,
+};
 use crate::http::{self, Listener};
 use crate::metrics::Metrics;
 
@@ -77,17 +79,17 @@ impl Running {
         listeners: Vec<Listener>,
         metrics: Metrics,
     ) -> Result<Running, ServeError> {
-        Running::start_listening(options, peer_tls, ListenOptions::default(), listeners, metrics).await
+        let member_options = MemberOptions { peer_tls, ..MemberOptions::default() };
+        Running::start_with_options(options, member_options, listeners, metrics).await
     }
 
-    /// As [`Running::start_with`], with further sockets for peers and with options for theirs.
+    /// As [`Running::start_with`], with further settings of the member.
     ///
     /// # Errors
     /// As [`Running::start`].
-    pub async fn start_listening(
+    pub async fn start_with_options(
         options: ServeOptions,
-        peer_tls: TlsOptions,
-        peer_sockets: ListenOptions,
+        member_options: MemberOptions,
         mut listeners: Vec<Listener>,
         metrics: Metrics,
     ) -> Result<Running, ServeError> {
@@ -100,8 +102,7 @@ impl Running {
         let metrics = Arc::new(metrics);
         let member_metrics = Arc::clone(&metrics);
         // Opening a store reads the disk, which must not block this runtime.
-        let start =
-            move || Member::start_listening(member, peer_tls, &peer_sockets, member_metrics, &runtime);
+        let start = move || Member::start_with_options(member, member_options, member_metrics, &runtime);
         let started = tokio::task::spawn_blocking(start).await;
         let member = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
 

@@ -20,7 +20,8 @@ use futures_util::FutureExt as _;
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_server::engine::{
-    AuthOptions, AutoCompaction, JoinError, Jwt, KnownMember, MemberConfig, PeerMember, StartError,
+    AuthOptions, AutoCompaction, JoinError, Jwt, KnownMember, MemberConfig, MemberOptions, PeerMember,
+    StartError,
 };
 use synod_server::metrics::Metrics;
 use synod_server::serve::{Running, ServeOptions};
@@ -128,8 +129,11 @@ pub async fn start(config: &ServeConfig, threads: Threads) -> Result<Running, Fa
     if config.metrics == serve::Metrics::Extensive {
         metrics.measure_rpcs();
     }
-    let (peers, clients) = (sockets::for_peers(config), sockets::for_clients(config)?);
-    let running = Running::start_listening(options, peer_options(config)?, peers, clients, metrics).await;
+    let mut member = MemberOptions::default();
+    member.peer_tls = peer_options(config)?;
+    member.peer_sockets = sockets::for_peers(config);
+    member.retained_entries_max = Some(config.retained_entries);
+    let running = Running::start_with_options(options, member, sockets::for_clients(config)?, metrics).await;
     running.map_err(|error| Failure::internal(format!("member {} does not start: {error}", config.name)))
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use synod_storage::kv::KvError;
 use synod_storage::mvcc::StoreError;
 use synod_storage::wal::LogError;
-use synod_transport::{Address, TlsFiles};
+use synod_transport::{Address, ListenOptions, TlsFiles, TlsOptions};
 
 /// The configuration of a member.
 #[derive(Clone, Debug)]
@@ -38,6 +38,18 @@ pub struct MemberConfig {
     pub quota_bytes: u64,
     /// Bytes of memory for the store's caches.
     pub cache_bytes: u64,
+}
+
+/// Settings of a member beyond [`MemberConfig`]. Begin with the default.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct MemberOptions {
+    /// More about TLS between peers.
+    pub peer_tls: TlsOptions,
+    /// Further sockets for peers, and the options of those in [`MemberConfig::listen_peers`].
+    pub peer_sockets: ListenOptions,
+    /// Most entries that the log keeps behind a snapshot for followers that lag; `None` for 5,000.
+    pub retained_entries_max: Option<usize>,
 }
 
 /// A member of the cluster.

@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 
 use super::admission::{self, Admission};
 use super::apply::Applier;
-use super::config::{MemberConfig, StartError};
+use super::config::{MemberConfig, MemberOptions, StartError};
 use super::core::{Core, CoreInput};
 use super::data_dir::{self, DataDir};
 use super::disk::Disk;
@@ -126,24 +126,25 @@ impl Member {
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
-        Member::start_listening(config, tls, &ListenOptions::default(), metrics, runtime)
+        let options = MemberOptions { peer_tls: tls, ..MemberOptions::default() };
+        Member::start_with_options(config, options, metrics, runtime)
     }
 
-    /// As [`Member::start_with`], with further sockets for peers and with options for theirs.
+    /// As [`Member::start`], with further settings.
     ///
     /// # Errors
     /// As [`Member::start`].
-    pub fn start_listening(
+    pub fn start_with_options(
         config: MemberConfig,
-        tls: TlsOptions,
-        sockets: &ListenOptions,
+        options: MemberOptions,
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
+        let MemberOptions { peer_tls: tls, peer_sockets, retained_entries_max } = options;
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
-        let node = create_node(&config, &replica, opened.boot)?;
+        let node = create_node(&config, retained_entries_max, &replica, opened.boot)?;
         let members = Members::new(&config, opened.membership, &saved);
         let records = log.next_number().0.saturating_sub(1);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
@@ -157,7 +158,7 @@ impl Member {
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
         let transport =
-            Arc::new(start_transport(&config, tls.clone(), sockets, directory_id, &shared, runtime)?);
+            Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), watchdog: None };
         let mut member = Member { config, shared, transport, threads };
         let segment_progress = Arc::clone(log.preparation());
@@ -290,15 +291,18 @@ impl Member {
 
 fn create_node(
     config: &MemberConfig,
+    retained_entries_max: Option<usize>,
     replica: &Replica<Engine>,
     boot: ShardBoot,
 ) -> Result<Node, StartError> {
+    let default = raft::Config::default();
     let raft = raft::Config {
+        retained_entries_max: retained_entries_max.unwrap_or(default.retained_entries_max),
         heartbeat: config.heartbeat,
         heartbeat_at_rest: Some(config.heartbeat.max(config.election / HEARTBEATS_AT_REST)),
         election_least: config.election,
         election_most: config.election * 2,
-        ..raft::Config::default()
+        ..default
     };
     raft.validate().map_err(|error| StartError::Config(error.to_string()))?;
     let group = GroupId::default();

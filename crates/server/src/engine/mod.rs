@@ -73,7 +73,7 @@ pub use alarm_task::COMPARE_EVERY;
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
 pub use backup::{RestoreError, RestorePlan, Restored, restore, restore_as, restore_with};
 pub use compactor::{AutoCompaction, compact_history};
-pub use config::{MemberConfig, PeerMember, StartError};
+pub use config::{MemberConfig, MemberOptions, PeerMember, StartError};
 pub use defragment::defragment_offline;
 pub use etcd_files::{
     ImportProgress, RestoreOptions, SnapshotStatus, TakeOverError, TakeOverOptions, TakenOver,

@@ -233,6 +233,11 @@ const CLUSTER: &[Flag] = &[
     ),
     value("election-timeout", "1000", "Milliseconds without a leader before an election."),
     value("snapshot-count", "100000", "Committed entries between two snapshots of the log."),
+    value(
+        "experimental-snapshot-catchup-entries",
+        "5000",
+        "Entries kept behind a snapshot for followers that lag; at most 16 MiB of them.",
+    ),
 ];
 
 const LIMITS: &[Flag] = &[

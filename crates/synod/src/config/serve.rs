@@ -78,6 +78,8 @@ pub struct ServeConfig {
     pub election_timeout: Duration,
     /// Committed entries between two snapshots of the log. At least 1.
     pub snapshot_entries: u64,
+    /// Most entries that the log keeps behind a snapshot.
+    pub retained_entries: usize,
     /// Size limit of the store, if there is one.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: u32,
@@ -186,6 +188,10 @@ impl ServeConfig {
             force_new_cluster: read.switch("force-new-cluster")?,
             snapshot_entries: read
                 .number_or_default("snapshot-count", "a number of entries, such as 100000")?,
+            retained_entries: read.number_or_default(
+                "experimental-snapshot-catchup-entries",
+                "a number of entries, such as 5000",
+            )?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.number_or_default("max-txn-ops", "a number, such as 128")?,

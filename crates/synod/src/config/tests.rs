@@ -63,6 +63,7 @@ fn general_effects() -> Vec<Effect> {
         ("heartbeat-interval", "20", &[], |c| c.heartbeat_interval == Duration::from_millis(20)),
         ("election-timeout", "500", &[], |c| c.election_timeout == Duration::from_millis(500)),
         ("snapshot-count", "7", &[], |c| c.snapshot_entries == 7),
+        ("experimental-snapshot-catchup-entries", "7", &[], |c| c.retained_entries == 7),
         ("quota-backend-bytes", "9", &[], |c| c.quota_bytes == Some(9)),
         ("max-request-bytes", "9", &[], |c| c.request_bytes_max == 9),
         ("auth-token", "jwt,sign-method=HS256,priv-key=k", &[], |c| c.auth.jwt.is_some()),

@@ -123,6 +123,22 @@ fn a_member_joins_without_its_own_url_and_ends_well_after_its_removal() {
 }
 
 #[test]
+fn a_member_that_lags_by_more_than_the_kept_entries_gets_a_snapshot() {
+    let machine = Machine::new();
+    let flags =
+        format!("--initial-advertise-peer-urls {PEER} --snapshot-count 2 --snapshot-catchup-entries 1");
+    let mut first = machine.start(&serve("a", PLAIN, PEER, &flags));
+    for value in 0..10 {
+        machine.ask(PLAIN, &format!("put k {value}"));
+    }
+    machine.ask(PLAIN, &format!("member add b --peer-urls {PEER2}"));
+    let flags = format!("--initial-cluster a={PEER},b={PEER2} --initial-cluster-state existing");
+    let _second = machine.start(&serve("b", PLAIN2, PEER2, &flags));
+    first.wait_for_words("sent database snapshot");
+    assert_eq!(machine.ask(PLAIN2, "get k"), "k\n9\n");
+}
+
+#[test]
 fn peers_change_to_tls_one_by_one() {
     let machine = Machine::new();
     let start = |name| one_of_two(&machine, name, [PEER, PEER2], "");

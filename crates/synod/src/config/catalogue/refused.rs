@@ -153,11 +153,6 @@ pub const FLAGS: &[RefusedFlag] = &[
         "0",
         "the store never stops to defragment; remove the flag",
     )),
-    ignored(value(
-        "experimental-snapshot-catchup-entries",
-        "5000",
-        "the log behind a snapshot is kept by size; remove the flag",
-    )),
     // Of etcd 0.4.
     ignored(switch("cluster-active-size", "false", OBSOLETE)),
     ignored(switch("cluster-remove-delay", "false", OBSOLETE)),
