@@ -287,7 +287,7 @@ impl<K: Kv> Importing<K> {
         self.into_founding(revision, point)?.finish(configuration)
     }
 
-    /// Ends the history as [`Importing::finish`] does, for more changes before it becomes a replica.
+    /// Ends the history as [`Importing::finish`] does, and allows more changes before the end.
     ///
     /// # Errors
     /// As [`Importing::finish`].

@@ -243,7 +243,7 @@ impl TakeOver<'_> {
         if log.as_ref().is_none_or(|log| log.last.max(log.committed) == 0) && file.is_blank()? {
             return Ok(None);
         }
-        // A log that ends before the file is a remnant, if the flag says that the real one is elsewhere.
+        // If the flag names another place, a log that ends before the file is only a remnant.
         let log = log.filter(|log| log_path == Some(given) || log.last >= applied);
         let log = log.ok_or_else(|| TakeOverError::NoLog { log: given.clone(), file: path })?;
         if !log.continues(applied) {
@@ -265,7 +265,8 @@ impl TakeOver<'_> {
         }
         if self.is_forced && cluster.members.len() > 1 {
             cluster.members.retain(|id, _| *id == log.member_id);
-            notes.push("--force-new-cluster: etcd's other members were given up. Add them anew, with empty directories.".to_owned());
+            let note = "--force-new-cluster: the other members were given up. Add them anew.";
+            notes.push(note.to_owned());
         }
         let others = || cluster.members.iter().filter(|(id, _)| **id != log.member_id);
         let voters: Vec<&EtcdMember> =
