@@ -374,6 +374,7 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
         name: name.map_or_else(String::new, |member| member.name.clone()),
         client_urls: config.client_urls.clone(),
     };
+    let had_keys = backend.shared.revision() > 1;
     loop {
         match backend.command(Command::Publish(attributes.clone())).await {
             Ok(Reply::Completed) => break,
@@ -386,7 +387,9 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
     // The first comparison would close the way back to the first version.
     let may_compare =
         backend.shared.alarms.state().level >= Level::ALARMS || !backend.shared.lives.record().is_upgraded;
-    if may_compare && backend.shared.revision() > 1 {
+    // A founder may have applied the first writes of clients by now, which need no comparison.
+    let may_have_joined = backend.shared.members.state().list.is_some();
+    if may_compare && (had_keys || may_have_joined && backend.shared.revision() > 1) {
         backend.shared.alarms.compare_soon();
     }
     tracing::info!(
