@@ -112,7 +112,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             self.overlay.put(Space::Milestone, milestone_key(key, position), pointer.encode_milestone());
         }
         let EncodedPut { logged, current } =
-            LoggedChange::encode_put_in(&mut self.overlay.arena, pointer, key, &version);
+            LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, &version);
         self.overlay.put(Space::Current, current.0, current.1);
         self.overlay.put(Space::Log, logged.0, logged.1);
         if self.events.is_none() && !request.prev_kv {

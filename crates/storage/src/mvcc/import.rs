@@ -299,9 +299,9 @@ impl<T: Staging> Importer<T> {
             }
             pointer => {
                 self.attach(kv);
-                let (change, current) = LoggedChange::encode_put(pointer, &kv.key, &version);
-                self.overlay.put(Space::Current, kv.key.clone(), current);
-                change
+                let put = LoggedChange::encode_put(&mut self.overlay.arena, pointer, &kv.key, &version);
+                self.overlay.put(Space::Current, put.current.0, put.current.1);
+                put.logged.1
             }
         };
         self.overlay.put(Space::Log, position.key(), change);

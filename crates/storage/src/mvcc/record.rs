@@ -276,16 +276,9 @@ impl LoggedChange {
         Span { start: from.key(), end: Some(Position { main: end, sub: 0 }.key()) }
     }
 
-    /// Encodes a put, for the `Log` and for `Current`. If both contain the version, they share its
-    /// memory.
-    pub fn encode_put(pointer: Option<VersionPointer>, key: &[u8], version: &Version) -> (Bytes, Bytes) {
-        let put = Self::encode_put_in(&mut Arena::default(), pointer, key, version);
-        (put.logged.1, put.current.1)
-    }
-
     /// Encodes a put, for the `Log` and for `Current`. The two entries share the memory of the key,
     /// and of the version if both contain it.
-    pub fn encode_put_in(
+    pub fn encode_put(
         arena: &mut Arena,
         pointer: Option<VersionPointer>,
         key: &[u8],
@@ -470,7 +463,9 @@ mod tests {
             let (value, current) = match pointer {
                 Some(pointer) if deleted => (LoggedChange::encode_delete(pointer, &key), None),
                 pointer => {
-                    let (change, current) = LoggedChange::encode_put(pointer, &key, &version);
+                    let EncodedPut { logged: (log_key, change), current: (current_key, current) } =
+                        LoggedChange::encode_put(&mut Arena::default(), pointer, &key, &version);
+                    prop_assert_eq!((log_key, &current_key[..]), (position.key(), &key[..]));
                     prop_assert_eq!(Version::decode_current(current.clone()), Ok(version.clone()));
                     (change, Some(current).filter(|_| pointer.is_some()))
                 }

@@ -106,7 +106,7 @@ fn every_revision_of_a_busy_key_can_be_read_until_it_is_compacted() {
 }
 
 /// A snapshot that counts its reads.
-struct Counted(MemorySnapshot, Rc<Cell<usize>>);
+pub struct Counted(pub MemorySnapshot, pub Rc<Cell<usize>>);
 
 impl Reader for Counted {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {

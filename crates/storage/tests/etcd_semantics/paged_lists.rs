@@ -1,40 +1,19 @@
 //! The cost of lists and counts at old revisions, in entries that are read from the engine.
 
-use std::{cell::Cell, sync::Arc};
+use std::{cell::Cell, rc::Rc, sync::Arc};
 
-use synod_storage::kv::{
-    CountCache, Direction, Entry, Kv as _, KvError, MemorySnapshot, Reader, Space, Span,
-};
+use synod_storage::kv::{CountCache, Kv as _};
 
-use super::*;
+use super::{history::Counted, *};
 
-const KEYS: u64 = 20_000;
+const KEYS: usize = 20_000;
 const PAGE_KEYS: i64 = 500;
 
-/// Counts the entries that are read.
-struct Counting<'c>(MemorySnapshot, &'c Cell<u64>);
-
-impl Reader for Counting<'_> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.1.update(|read| read + 1);
-        self.0.get(space, key)
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        span: Span,
-        direction: Direction,
-    ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        self.0.scan(space, span, direction).inspect(|_| self.1.update(|read| read + 1))
-    }
-}
-
-fn key(number: u64) -> Bytes {
+fn key(number: usize) -> Bytes {
     format!("k{number:06}").into()
 }
 
-fn write(fixture: &mut Fixture, numbers: impl Iterator<Item = u64>) {
+fn write(fixture: &mut Fixture, numbers: impl Iterator<Item = usize>) {
     for number in numbers {
         fixture.apply(Operation::Put(PutRequest { key: key(number), ..PutRequest::default() }));
     }
@@ -53,8 +32,8 @@ fn a_count_at_a_recent_revision_reads_the_changes_since() {
     let (mut fixture, revision) = filled();
     write(&mut fixture, KEYS - 50..KEYS + 50);
     fixture.delete(KeyRange { key: key(100), end: key(130) });
-    let read = Cell::new(0);
-    let view = View::of(Counting(fixture.store.engine().snapshot(), &read)).unwrap();
+    let read = Rc::new(Cell::new(0));
+    let view = View::of(Counted(fixture.store.engine().snapshot(), Rc::clone(&read))).unwrap();
     let all = RangeRequest { revision, ..reading(KeyRange::prefix("k")) };
     for request in [
         RangeRequest { count_only: true, ..all.clone() },
@@ -71,10 +50,10 @@ fn a_count_at_a_recent_revision_reads_the_changes_since() {
 fn a_paged_list_takes_linear_time_however_much_was_written_since() {
     let (mut fixture, revision) = filled();
     write(&mut fixture, 0..KEYS + 100);
-    let (read, cache) = (Cell::new(0), Arc::new(CountCache::default()));
+    let (read, cache) = (Rc::new(Cell::new(0)), Arc::new(CountCache::default()));
     let mut request = RangeRequest { revision, limit: PAGE_KEYS, ..reading(KeyRange::prefix("k")) };
     for listed in (0..KEYS).step_by(PAGE_KEYS as usize) {
-        let view = View::of(Counting(fixture.store.engine().snapshot(), &read)).unwrap();
+        let view = View::of(Counted(fixture.store.engine().snapshot(), Rc::clone(&read))).unwrap();
         let page = view.with_count_cache(Arc::clone(&cache)).range(&request).unwrap();
         assert_eq!((&page.kvs[0].key, page.count), (&key(listed), (KEYS - listed) as i64));
         request.range.key = [&page.kvs.last().unwrap().key[..], &[0]].concat().into();

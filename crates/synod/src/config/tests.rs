@@ -33,7 +33,7 @@ type Effect = (&'static str, &'static str, &'static [&'static str], fn(&ServeCon
 
 /// Every supported setting.
 fn effects() -> Vec<Effect> {
-    [general_effects(), tls_effects()].concat()
+    [general_effects(), certificate_effects(), tls_effects()].concat()
 }
 
 fn general_effects() -> Vec<Effect> {
@@ -107,7 +107,7 @@ fn general_effects() -> Vec<Effect> {
     ]
 }
 
-fn tls_effects() -> Vec<Effect> {
+fn certificate_effects() -> Vec<Effect> {
     vec![
         ("cert-file", "c", &["--key-file=k"], |c| {
             c.client_tls.as_ref().is_some_and(|tls| tls.certificate == Path::new("c"))
@@ -172,6 +172,11 @@ fn tls_effects() -> Vec<Effect> {
             &["--listen-client-urls=https://10.0.0.1:1", "--advertise-client-urls=https://a:1"],
             |c| c.client_tls.as_ref().is_some_and(|tls| tls.self_signed_years == Some(1)),
         ),
+    ]
+}
+
+fn tls_effects() -> Vec<Effect> {
+    vec![
         ("cipher-suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", &[], |c| {
             c.cipher_suites != CipherSuites::choose(&[], true, true).expect("all")
         }),
