@@ -151,7 +151,8 @@ metrics! {
     hash_seconds: Histogram = "etcd_mvcc_hash_duration_seconds", Histogram::new(latencies(0.01, 15));
     /// Seconds of each hash of the keys up to a revision.
     hash_kv_seconds: Histogram = "etcd_mvcc_hash_rev_duration_seconds", Histogram::new(latencies(0.01, 15));
-    /// Seconds of each durable commit of the store, which also is the snapshot that shortens the log.
+    /// Seconds of each durable commit of the store, which also is the snapshot that shortens the
+    /// log.
     backend_commit_seconds: Histogram = "etcd_disk_backend_commit_duration_seconds" | "etcd_snap_fsync_duration_seconds" | "etcd_debugging_snap_save_total_duration_seconds", Histogram::new(latencies(0.001, 14));
     /// Seconds of each commit that is not durable yet.
     apply_seconds: Histogram = "synod_server_apply_duration_seconds", Histogram::new(latencies(0.0001, 16));

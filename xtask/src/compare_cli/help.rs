@@ -1,4 +1,5 @@
-//! Checks that `synod` takes every command and flag that the help of etcd, etcdctl and etcdutl lists.
+//! Checks that `synod` takes every command and flag that the help of etcd, etcdctl and etcdutl
+//! lists.
 //!
 //! Each is tried through a link with that program's name. No command runs, since each line ends
 //! with `--help` or with a flag that does not exist.
@@ -88,7 +89,8 @@ fn complaint(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or_default().to_owned()
 }
 
-/// What the complaint about a flag and [`PROBES`] tells of the flag. `None` if it is refused itself.
+/// What the complaint about a flag and [`PROBES`] tells of the flag. `None` if it is refused
+/// itself.
 fn takes_value(complaint: &str, long: &str) -> Option<bool> {
     match PROBES.map(|probe| complaint.contains(probe.trim_start_matches('-'))) {
         [_, true] => Some(true),

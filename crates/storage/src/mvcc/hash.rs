@@ -44,8 +44,8 @@ impl<S: Reader> View<S> {
         self.hash_with(hasher, &[Space::Lease, Space::LeaseKey, Space::Meta])
     }
 
-    /// Hashes versions, leases, attachments and the revisions. Like etcd's `Hash`, it stays the same
-    /// when entries without such changes are applied, as after a restart.
+    /// Hashes versions, leases, attachments and the revisions. Like etcd's `Hash`, it stays the
+    /// same when entries without such changes are applied, as after a restart.
     pub fn hash_content(&self) -> Result<u64, StoreError> {
         self.hash_with(Hasher::default(), &[Space::Lease, Space::LeaseKey])
     }

@@ -108,7 +108,8 @@ pub struct GlobalOptions {
 }
 
 impl GlobalOptions {
-    /// The options, with the user's password if it has to be asked for, and before [`Self::discovery`].
+    /// The options, with the user's password if it has to be asked for, and before
+    /// [`Self::discovery`].
     pub fn client_options(&self, program: Program) -> Result<client::Options, Failure> {
         let user = password::user(self.user.as_deref(), self.password.as_deref(), "Password: ")?;
         let is_etcdctl = program.is_etcds_tool();

@@ -175,8 +175,8 @@ struct Address {
 
 impl Address {
     /// Parses `host:port`, `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`.
-    /// Without a scheme, TLS is used if there are certificates. As in Go, a socket needs no `//`, an
-    /// empty host is this machine, and the path of a URL is ignored.
+    /// Without a scheme, TLS is used if there are certificates. As in Go, a socket needs no `//`,
+    /// an empty host is this machine, and the path of a URL is ignored.
     fn parse(name: &str, is_tls_wanted: bool) -> Result<Self, Failure> {
         let socket = name.split_once(':').filter(|(scheme, _)| ["unix", "unixs"].contains(scheme));
         let (scheme, address) = match name.split_once("://").or(socket) {

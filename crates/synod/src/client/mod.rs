@@ -70,8 +70,9 @@ pub struct Options {
     pub insecure_transport: bool,
     /// Accept every certificate of a server.
     pub skip_verification: bool,
-    /// Behave as etcdctl where no server answers: dial again until the timeout, so that a script may
-    /// start a server and use it at once, and report the timeout in the words that scripts look for.
+    /// Behave as etcdctl where no server answers: dial again until the timeout, so that a script
+    /// may start a server and use it at once, and report the timeout in the words that scripts look
+    /// for.
     pub waits_for_server: bool,
     /// Timeout for connecting.
     pub dial_timeout: Duration,

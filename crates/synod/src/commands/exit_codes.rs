@@ -1,4 +1,5 @@
-//! The exit codes of etcdctl and etcdutl, which apply when the program is started under their names.
+//! The exit codes of etcdctl and etcdutl, which apply when the program is started under their
+//! names.
 //!
 //! They depend on the command as well as on the failure.
 

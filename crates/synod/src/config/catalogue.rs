@@ -114,7 +114,8 @@ pub fn nearest(name: &str) -> Option<&'static str> {
 }
 
 /// The candidate to suggest for an unknown name: one that ends with it after a dash, or the one
-/// with the smallest edit distance, preferably with `name` as a prefix, or else one that contains it.
+/// with the smallest edit distance, preferably with `name` as a prefix, or else one that contains
+/// it.
 pub fn nearest_of(name: &str, candidates: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let candidates: Vec<&str> = candidates.collect();
     let suffix = format!("-{name}");

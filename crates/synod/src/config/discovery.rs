@@ -78,7 +78,8 @@ mod tests {
     use super::*;
     use crate::config::flags;
 
-    /// A name server that knows two members with TLS, fails for those without, and answers four questions.
+    /// A name server that knows two members with TLS, fails for those without, and answers four
+    /// questions.
     fn server() -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
         let address = socket.local_addr().expect("an address");

@@ -1,4 +1,5 @@
-//! Go's syntax for durations, string literals, integers and booleans, as far as etcd's users see it.
+//! Go's syntax for durations, string literals, integers and booleans, as far as etcd's users see
+//! it.
 //!
 //! etcd's flags contain `2s` and `-client-cert-auth=T`, `etcdctl -w fields` prints keys as Go
 //! string literals, and transaction scripts quote keys in the same way. Only these forms are

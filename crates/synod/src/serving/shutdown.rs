@@ -44,7 +44,7 @@ struct Members(Arc<Mutex<Vec<(String, Arc<Metrics>)>>>);
 type FirstFailure = Arc<OnceLock<String>>;
 
 impl Shutdown {
-    /// Starts the thread that receives signals. They no longer end the process by themselves. A
+    /// Starts the thread that receives signals. They then do not end the process directly. A
     /// later call returns the same shutdown, so a signal between two phases of a start is kept.
     pub fn watch_signals() -> Result<Shutdown, Failure> {
         static STARTED: Mutex<Option<Shutdown>> = Mutex::new(None);

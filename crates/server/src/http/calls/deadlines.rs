@@ -1,9 +1,9 @@
 //! Deadlines of gRPC calls (`grpc-timeout`).
 //!
-//! A client cancels a call itself when its time is up, unless its machine or the network has failed.
-//! Then the server must end the call, or a request for a lock would stay in line. One timer serves
-//! all calls of a connection. It is set again only for an earlier deadline, so a call usually costs
-//! one reading of the clock.
+//! A client cancels a call itself when its time is up, unless its machine or the network has
+//! failed. Then the server must end the call, or a request for a lock would stay in line. One timer
+//! serves all calls of a connection. It is set again only for an earlier deadline, so a call
+//! usually costs one reading of the clock.
 
 use std::pin::Pin;
 use std::task::Context;

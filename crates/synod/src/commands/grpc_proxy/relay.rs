@@ -33,7 +33,8 @@ pub struct Relay {
 
 impl Relay {
     pub async fn serve(self, client: TcpStream) {
-        // Both sides learn of the end by themselves, so an error is only worth a line for debugging.
+        // Both sides learn of the end by themselves, so an error is only worth a line for
+        // debugging.
         if let Err(error) = self.handshake_and_relay(client).await {
             tracing::debug!(%error, "a connection of the proxy has failed");
         }
