@@ -1,12 +1,10 @@
 //! Members that are started as distributions and scripts start etcd.
 
-mod machine;
-
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv6Addr, TcpListener, TcpStream};
 use std::os::unix::net::UnixDatagram;
 
-use machine::{Machine, Member};
+use crate::machine::{Machine, Member};
 
 const PLAIN: &str = "http://127.0.0.1:$CLIENT";
 const PLAIN2: &str = "http://127.0.0.1:$CLIENT2";
@@ -40,7 +38,7 @@ macro_rules! setups {
     ($($test:ident: $file:literal,)*) => {$(
         #[test]
         fn $test() {
-            serves(include_str!($file));
+            serves(include_str!(concat!("../setups/", $file)));
         }
     )*};
 }
