@@ -2,7 +2,7 @@
 //! one process, with a connection for each client.
 //! `cargo bench -p synod-server --bench edge_cost`.
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/it/edge/support.rs"]
 mod support;
 
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@
 //! A step is one request, or 64 at once, to a leader without followers or with two. The requests
 //! are batched as on a connection. HTTP/2 is not included; `cargo bench -p synod-grpc` measures it.
 
-#[path = "../tests/cluster/support.rs"]
+#[path = "../tests/it/cluster/support.rs"]
 #[allow(dead_code, reason = "tests use the rest")]
 mod support;
 

@@ -5,7 +5,7 @@
 //! missing is listed, unless `accepted.txt` beside this file accepts it: a line there is a finding,
 //! ` # ` and the reason.
 //!
-//! `crates/server/tests/released/main.rs` tests that released data opens, and `cargo xtask upgrade`
+//! `crates/server/tests/it/released.rs` tests that released data opens, and `cargo xtask upgrade`
 //! that a released cluster can be upgraded.
 
 mod commands;

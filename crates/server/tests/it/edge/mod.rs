@@ -1,9 +1,6 @@
 //! The API over real sockets, with the generated client and a store in memory: what etcd's clients
 //! rely on, and what a hostile client can cost.
 
-#[path = "../support/mod.rs"]
-mod support;
-
 mod compression;
 mod decode;
 mod gateway;
@@ -16,6 +13,7 @@ mod listeners;
 mod lock;
 mod member;
 mod probes;
+mod support;
 mod tls;
 mod watch;
 mod websocket;

@@ -1,6 +1,6 @@
 //! Opens the data of released versions with a real member of this version.
 //!
-//! Each folder is named after the commit of the version that wrote it. Its member, `keep`, was
+//! Each folder in `tests/released` is named after the commit that wrote it. Its member, `keep`, was
 //! killed while some changes were only in the log, and during a compaction. The files are stored
 //! without trailing zeros; `sizes.txt` has their original sizes.
 //!
@@ -17,10 +17,6 @@
 //! History was compacted at revision 60 before the last of them. `snapshot` was made after that by
 //! `synod snapshot save`.
 
-#[path = "../cluster/support.rs"]
-#[allow(dead_code, reason = "a member is started here on data that are there")]
-mod support;
-
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -34,7 +30,7 @@ use synod_server::proto::etcdserverpb as pb;
 use synod_server::serve::{Running, ServeOptions};
 use tonic::transport::{Channel, Endpoint};
 
-use self::support::{Cluster, Kv, put, soon};
+use crate::cluster::support::{Cluster, Kv, put, soon};
 
 /// The ids that follow from the member's flags.
 const CLUSTER: u64 = 13_702_702_186_807_247_128;

@@ -9,7 +9,7 @@ mod lives;
 mod members;
 mod metrics;
 mod stalls;
-mod support;
+pub mod support;
 
 use std::fs;
 use std::path::Path;
