@@ -40,7 +40,8 @@ impl Engine {
 fn run_tests(package: &str, tests: &[&str], variable: &str, cases: u32) -> anyhow::Result<()> {
     let status = Command::new("cargo")
         .args(["test", "--package", package])
-        .args(tests.iter().flat_map(|test| ["--test", test]))
+        .args(["--test", "it", "--"])
+        .args(tests)
         .env(variable, cases.to_string())
         .status()
         .context("cannot run cargo")?;

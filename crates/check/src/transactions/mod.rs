@@ -31,7 +31,7 @@
 //!
 //! # What it guarantees
 //! *Kept* and *broken* are exact for these definitions; tests compare them with a brute-force
-//! search over all orders of small histories (`crates/check/tests/transactions/`). If a limit is
+//! search over all orders of small histories (`crates/check/tests/it/transactions/`). If a limit is
 //! reached the answer is *unknown*, with the reason.
 //!
 //! # What it assumes

@@ -2,12 +2,10 @@
 //! and break each of them, small random ones compared with the definitions, and simulated replicas,
 //! which keep a model by construction.
 
-mod cases;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cases::cases;
+use crate::cases::cases;
 use synod_check::generate::{self, Random, Shape};
 use synod_check::history::{Client, History, Operation};
 use synod_check::linearizability::Effort;

@@ -12,8 +12,8 @@ use synod_check::transactions::{
     check_all,
 };
 
-use super::cases::cases;
 use super::random::{random_history, reads_the_future, written};
+use crate::cases::cases;
 
 /// The classes of cycles, the gravest first.
 const CLASSES: [Anomaly; 5] =

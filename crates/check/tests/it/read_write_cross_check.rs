@@ -6,12 +6,10 @@
 //! model, with the fast checker and by brute force, and all verdicts together must be consistent
 //! with the implications between models.
 
-mod cases;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cases::cases;
+use crate::cases::cases;
 use synod_check::generate::Random;
 use synod_check::history::{Client, History, Operation};
 use synod_check::linearizability::{Effort, brute_force as linearizations};

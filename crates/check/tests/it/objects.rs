@@ -1,12 +1,9 @@
 //! Objects other than registers and the etcd-like store: textbook histories that are linearizable
 //! or not, and random histories compared with the definition.
 
-mod cases;
-mod sequential_objects;
-
 use std::time::Duration;
 
-use cases::cases;
+use crate::cases::cases;
 use synod_check::generate::{self, Random, Shape};
 use synod_check::history::{Client, History, Operation};
 use synod_check::linearizability::{brute_force, check};

@@ -4,7 +4,7 @@
 use synod_check::model::Model;
 use synod_check::transactions::{Effort, brute_force, check_all};
 
-use crate::written::history;
+use super::written::history;
 
 /// A history that is kept by exactly the models that imply none of the weakest broken ones.
 fn golden(name: Option<&str>, weakest_broken: &[Model], text: &str) {

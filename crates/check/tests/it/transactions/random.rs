@@ -5,7 +5,7 @@ use synod_check::model::{Finding, Model};
 use synod_check::transactions::{Builder, Effort, Header, History, Key, Operation, Status, Value};
 use synod_check::transactions::{brute_force, check_all};
 
-use super::cases::cases;
+use crate::cases::cases;
 
 /// How small the histories are: transactions, keys, and operations of a transaction.
 const TRANSACTIONS_MAX: u64 = 5;

@@ -1,12 +1,10 @@
 //! The fast checker against the definition, on random small histories, and against histories that
 //! are right by construction.
 
-mod cases;
-
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cases::cases;
+use crate::cases::cases;
 use proptest::prelude::*;
 use synod_check::generate::{self, Shape};
 use synod_check::history::{Client, History, Operation};

@@ -12,7 +12,7 @@ use synod_check::specification::{
 };
 use synod_check::views::brute_force;
 
-use super::cases::cases;
+use crate::cases::cases;
 
 /// Histories of a real object, with some answers changed, get the verdict of the definition.
 fn random_histories_agree<S: Specification>(

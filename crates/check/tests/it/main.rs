@@ -1,0 +1,19 @@
+//! The tests of `synod-check`, as one program.
+
+mod cases;
+mod corrupted_histories;
+mod cross_check;
+mod etcd_contradictions;
+mod etcd_properties;
+mod examples;
+mod formats;
+mod golden;
+mod informal_histories;
+mod judge;
+mod objects;
+mod read_write_cross_check;
+mod read_write_models;
+mod sequential_objects;
+mod third_party_histories;
+mod transactions;
+mod views;
