@@ -20,7 +20,8 @@ pub struct Experiment {
 }
 
 /// A parameter set with known results. It applies if every parameter has the value that the row
-/// names, or its default if the row does not name it. The value `*` stands for all.
+/// names, or its default if the row does not name it. The value `*` stands for all values, and
+/// the name `*` for all parameters that the row does not name.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
     /// Parameters that differ from their defaults.
@@ -103,7 +104,7 @@ impl Row {
     fn fits(&self, parameters: &[Parameter], settings: &Settings) -> bool {
         parameters.iter().all(|parameter| {
             let named = self.settings.iter().find(|(name, _)| *name == parameter.name);
-            match named {
+            match named.or_else(|| self.settings.iter().find(|(name, _)| *name == "*")) {
                 Some((_, "*")) => true,
                 Some((_, value)) => {
                     parameter.canonical(value).as_ref() == Some(&settings.text(parameter.name))

@@ -11,5 +11,6 @@ pub mod mutex;
 pub mod replication;
 pub mod routing;
 pub mod rpc;
+pub mod shorthand;
 pub mod snapshot;
 pub mod time_sync;

@@ -4,22 +4,16 @@ use synod_protocols::mutex::lamport::Process;
 
 use crate::entry::Exploration;
 use crate::mechanism::mutex::explore::{PARAMETERS, world};
+use crate::mechanism::shorthand::explorer;
 
 pub static EXPLORATIONS: [Exploration; 2] = [
-    Exploration {
-        name: "small",
-        sentence: "Each process is asked to enter, and to leave when it is in.",
-        parameters: &PARAMETERS,
-        run: |settings, explore, progress| explore.run_with(&world::<Process>(settings, ()), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "no-fifo",
-        sentence: "The same where messages overtake each other: an acknowledgement passes a request, and two are in at once.",
-        parameters: &PARAMETERS,
-        violates: Some("exclusion"),
-        run: |settings, explore, progress| {
-            explore.run_with(&world::<Process>(settings, ()).unordered(), progress)
-        },
-    },
+    Exploration::new("small", &PARAMETERS, explorer!(|settings| world::<Process>(settings, ())))
+        .sentence("Each process is asked to enter, and to leave when it is in."),
+    Exploration::new(
+        "no-fifo",
+        &PARAMETERS,
+        explorer!(|settings| world::<Process>(settings, ()).unordered()),
+    )
+    .sentence("Messages are reordered: an acknowledgement overtakes a request, and two processes enter.")
+    .violates("exclusion"),
 ];

@@ -1,0 +1,143 @@
+//! Short forms of the parts that most entries have: weaknesses, explorations, expected
+//! values, and the runs of experiments.
+
+use std::time::Duration;
+
+use synod_sim::explore::{Counts, Explore, Report};
+use synod_sim::{Delay, Plan, Run, Swarm};
+
+use crate::entry::{
+    Ensemble, EnsembleSubject, Expected, Exploration, Measured, Origin, Parameter, Row, Sample, Settings,
+    Tolerance, Weakness,
+};
+
+/// The value of an integer parameter whose range fits into 32 bits.
+pub fn small(settings: &Settings, name: &str) -> u32 {
+    u32::try_from(settings.integer(name)).unwrap_or(u32::MAX)
+}
+
+/// Replaces the faults of a plan by these fault lines.
+///
+/// # Panics
+/// When a line is not valid, which is a mistake in the catalogue.
+pub fn set_faults(plan: &mut Plan, lines: &str) {
+    plan.faults = lines.parse().expect("the catalogue has valid fault lines");
+}
+
+/// Sets the delay of messages, and the bound that follows from it.
+pub fn set_delay(plan: &mut Plan, delay: Delay) {
+    plan.network.delay_bound = Some(delay.most());
+    plan.network.delay = delay;
+}
+
+/// A world without faults, in which each message takes `delay` and commands take no time.
+pub fn constant_delay(seed: u64, nodes: u64, delay: Duration) -> Plan {
+    let mut plan = Plan::calm(seed, nodes);
+    set_delay(&mut plan, Delay::Constant(delay));
+    plan.client = Delay::Constant(Duration::ZERO);
+    plan
+}
+
+/// Makes one run of an experiment.
+///
+/// # Errors
+/// When the plan cannot be run.
+pub fn simulate(plan: Plan, ensemble: impl Ensemble) -> Result<Run, String> {
+    synod_sim::run(plan, |_| EnsembleSubject::new(ensemble)).map_err(|error| error.to_string())
+}
+
+/// Makes one run of an experiment, in which all properties must hold.
+///
+/// # Errors
+/// When the plan cannot be run, or a property is violated.
+pub fn simulate_clean(plan: Plan, ensemble: impl Ensemble) -> Result<Run, String> {
+    let run = simulate(plan, ensemble)?;
+    match &run.found {
+        Some(found) => Err(found.violation.to_string()),
+        None => Ok(run),
+    }
+}
+
+/// The mean of a value over the results of all runs.
+pub fn mean<T>(figure: &str, results: &[T], value: impl Fn(&T) -> f64) -> Measured {
+    results.iter().map(value).collect::<Sample>().mean_as(figure)
+}
+
+/// A figure that must have exactly the value of a formula.
+pub const fn exact(figure: &'static str, source: &'static str, formula: fn(&Settings) -> f64) -> Expected {
+    Expected::of(figure, formula, Tolerance::Exact, source)
+}
+
+/// In the settings of a row: every parameter that the row does not name may have any value.
+pub const ANY: (&str, &str) = ("*", "*");
+
+/// A row of an experiment.
+pub const fn row(settings: &'static [(&'static str, &'static str)], expected: &'static [Expected]) -> Row {
+    Row { settings, expected }
+}
+
+impl Weakness {
+    /// A weakness in which the world breaks a need of the machine.
+    pub const fn need(name: &'static str, need: &'static str, violates: &'static [&'static str]) -> Self {
+        Weakness { name, origin: Origin::Need(need), violates, ..Weakness::EMPTY }
+    }
+
+    /// A known limit of the mechanism, which `source` describes.
+    pub const fn known(name: &'static str, source: &'static str, violates: &'static [&'static str]) -> Self {
+        Weakness { name, origin: Origin::Known(source), violates, ..Weakness::EMPTY }
+    }
+
+    /// A planted bug.
+    pub const fn planted(name: &'static str, violates: &'static [&'static str]) -> Self {
+        Weakness { name, violates, ..Weakness::EMPTY }
+    }
+
+    /// Sets the sentence that explains it.
+    pub const fn sentence(self, sentence: &'static str) -> Self {
+        Weakness { sentence, ..self }
+    }
+
+    /// Sets the parameters that differ from their defaults.
+    pub const fn settings(self, settings: &'static [(&'static str, &'static str)]) -> Self {
+        Weakness { settings, ..self }
+    }
+
+    /// Sets the change to the distribution of plans.
+    pub const fn space(self, space: fn(&mut Swarm)) -> Self {
+        Weakness { space, ..self }
+    }
+
+    /// Sets the change to each plan.
+    pub const fn plan(self, plan: fn(&mut Plan)) -> Self {
+        Weakness { plan, ..self }
+    }
+}
+
+impl Exploration {
+    /// An exploration. Its last argument is usually made by `explorer!`.
+    pub const fn new(
+        name: &'static str,
+        parameters: &'static [Parameter],
+        run: fn(&Settings, &Explore, &mut dyn FnMut(&Counts)) -> Report,
+    ) -> Self {
+        Exploration { name, sentence: "", parameters, violates: None, run }
+    }
+
+    /// Sets the sentence that explains it.
+    pub const fn sentence(self, sentence: &'static str) -> Self {
+        Exploration { sentence, ..self }
+    }
+
+    /// Sets the property that it violates with the default settings.
+    pub const fn violates(self, property: &'static str) -> Self {
+        Exploration { violates: Some(property), ..self }
+    }
+}
+
+/// Makes [`Exploration::run`] from a closure that builds a small world from the settings.
+macro_rules! explorer {
+    (|$settings:pat_param| $world:expr) => {
+        |$settings, explore, progress| explore.run_with(&$world, progress)
+    };
+}
+pub(crate) use explorer;
