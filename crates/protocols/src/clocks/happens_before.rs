@@ -101,7 +101,7 @@ impl Execution {
         let id = EventId(self.events.len());
         assert!(
             cause.is_none_or(|cause| cause < id),
-            "a cause is told before its effect, found {cause:?} at {id}"
+            "expected a cause before its effect, found {cause:?} at {id}"
         );
         let previous = self.last.insert(node, id);
         self.events.push(Event { node, previous, cause });

@@ -4,8 +4,9 @@
 //! [`DifferentialClock`] does so with fewer numbers over FIFO channels, and [`HybridClock`] also
 //! stays close to the wall clock. [`Stamped`] adds any of them to any machine. [`Execution`] knows
 //! the actual happens-before relation, to check clocks against it. [`MatrixClock`] knows what the
-//! others know, and [`ReplicatedLog`] lets go of what everybody has. [`VersionVector`] counts
-//! updates of replicas instead of events, and [`Siblings`] are the concurrent versions of a key.
+//! others know, and [`ReplicatedLog`] discards the records that all processes have.
+//! [`VersionVector`] counts updates of replicas instead of events, and [`Siblings`] are the
+//! concurrent versions of a key.
 
 pub mod differential;
 pub mod dotted;

@@ -50,9 +50,9 @@ pub const SOURCE: &str = include_str!("stamped.rs");
 
 /// A clock of one process that can be added to a machine.
 pub trait LogicalClock {
-    /// What a message carries.
+    /// The stamp that a message carries.
     type Stamp: Data;
-    /// What the clock shows after an event.
+    /// The value of the clock after an event.
     type Reading: Data;
     /// Whether the clock needs FIFO channels that lose and repeat nothing.
     const NEEDS_CHANNELS: bool = false;

@@ -141,13 +141,13 @@ impl<R: Ord + Clone> VersionVector<R> {
         }
     }
 
-    /// Its counters, except those that are impossible as far as `known` tells: after the highest
+    /// Its counters, except those that are impossibly far ahead of `known`: after the highest
     /// possible counter a replica could make no further update.
     pub fn credible_to<'a>(&'a self, known: &'a Self) -> impl Iterator<Item = (&'a R, u64)> {
         self.iter().filter(move |(replica, counter)| *counter <= credible_max(known.get(replica)))
     }
 
-    /// Whether all its counters are possible as far as `known` tells.
+    /// Whether all its counters are within reach of `known`.
     pub fn is_credible_to(&self, known: &Self) -> bool {
         self.credible_to(known).count() == self.len()
     }
@@ -204,8 +204,8 @@ impl<R: Ord + fmt::Debug> fmt::Debug for VersionVector<R> {
     /// `{n1:2 n3:1}`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
-        for (place, (replica, counter)) in self.0.iter().enumerate() {
-            write!(f, "{}{replica:?}:{counter}", if place == 0 { "" } else { " " })?;
+        for (index, (replica, counter)) in self.0.iter().enumerate() {
+            write!(f, "{}{replica:?}:{counter}", if index == 0 { "" } else { " " })?;
         }
         f.write_str("}")
     }
@@ -215,8 +215,8 @@ impl<R: Ord + fmt::Display> fmt::Display for VersionVector<R> {
     /// `{n1:2 n3:1}`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
-        for (place, (replica, counter)) in self.0.iter().enumerate() {
-            write!(f, "{}{replica}:{counter}", if place == 0 { "" } else { " " })?;
+        for (index, (replica, counter)) in self.0.iter().enumerate() {
+            write!(f, "{}{replica}:{counter}", if index == 0 { "" } else { " " })?;
         }
         f.write_str("}")
     }

@@ -1,7 +1,7 @@
 //! Atomic commitment of transactions on several nodes.
 
 mod common {
-    //! What the protocols have in common: commands and outcomes, the data that transactions change,
+    //! The common parts of the protocols: commands and outcomes, the data that transactions change,
     //! the participant's log, and the conditions that must hold.
 
     pub mod invariants;

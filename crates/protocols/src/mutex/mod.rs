@@ -1,7 +1,7 @@
-//! Mutual exclusion: at most one process is in the critical section, and each that asks gets in
-//! eventually.
+//! Mutual exclusion: at most one process is in the critical section, and every request is granted
+//! in the end.
 //!
-//! Each process is a machine with a client, which asks to enter and says when it leaves. All
+//! Each process is a machine with a client, which sends a command to enter and one to leave. All
 //! algorithms here have the same [`Command`] and [`Reply`], so one workload can drive them all.
 
 pub mod central;

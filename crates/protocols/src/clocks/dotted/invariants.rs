@@ -1,4 +1,4 @@
-//! What must hold for siblings, expressed with causal histories. Dotted version vectors are a
+//! The invariants of siblings, expressed with causal histories. Dotted version vectors are a
 //! compact form of these.
 //!
 //! The causal history of a version is the set of all writes that it includes (Schwarz and Mattern
@@ -55,7 +55,7 @@ impl<R: Ord + Clone> Histories<R> {
     /// counters than there are `replicas`.
     ///
     /// # Errors
-    /// What was expected and what was found.
+    /// A sentence with the expected and the found state.
     pub fn check<V>(&self, siblings: &Siblings<V, R>, replicas: usize) -> Result<(), String>
     where
         R: core::fmt::Debug,

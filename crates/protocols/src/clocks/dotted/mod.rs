@@ -91,7 +91,7 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub struct Version<R: Ord = NodeId> {
     /// The dot of the write.
     pub dot: Dot<R>,
-    /// What the writer had read.
+    /// The writes that the writer had read.
     pub past: VersionVector<R>,
 }
 

@@ -1,4 +1,4 @@
-//! What must hold for all logs together (Wuu and Bernstein 1984).
+//! The invariants of all logs together (Wuu and Bernstein 1984).
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -8,11 +8,11 @@ use synod_machine::NodeId;
 
 use super::ReplicatedLog;
 
-/// What a process knows of the others' knowledge is true: if `MC[k][j] = t` at any process, `k` has
-/// the records of `j` up to `t`.
+/// Every row of every matrix is true: if `MC[k][j] = t` at any process, `k` has the records of `j`
+/// up to `t`.
 ///
 /// # Errors
-/// The claim, and what the process itself says.
+/// The false entry, and the actual count of its process.
 pub fn claims_are_true<T: Clone>(logs: &BTreeMap<NodeId, &ReplicatedLog<T>>) -> Result<(), String> {
     for (me, log) in logs {
         for (process, row) in log.clock().rows() {
@@ -22,7 +22,7 @@ pub fn claims_are_true<T: Clone>(logs: &BTreeMap<NodeId, &ReplicatedLog<T>>) -> 
             {
                 let found = other.clock().now().get(author);
                 return Err(format!(
-                    "{me} takes it that {process} has the records of {author} up to {count}, and it has them up to {found}"
+                    "the matrix of {me} shows that {process} has the records of {author} up to {count}, but it has them only up to {found}"
                 ));
             }
         }
@@ -33,7 +33,7 @@ pub fn claims_are_true<T: Clone>(logs: &BTreeMap<NodeId, &ReplicatedLog<T>>) -> 
 /// A log keeps only records that some row does not cover.
 ///
 /// # Errors
-/// A record that everybody is known to have.
+/// A record that all processes are known to have.
 pub fn nothing_is_kept_in_vain<T: Clone>(me: NodeId, log: &ReplicatedLog<T>) -> Result<(), String> {
     match log.records().iter().find(|(event, _)| log.clock().is_known_to_all(event)) {
         None => Ok(()),

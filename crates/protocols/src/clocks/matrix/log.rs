@@ -1,4 +1,4 @@
-//! The replicated log: it keeps a record until the matrix shows that everybody has it.
+//! The replicated log: it keeps a record until the matrix shows that all processes have it.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -10,10 +10,10 @@ use crate::clocks::stamped::LogicalClock;
 use crate::clocks::version_vector::{Dot, VersionVector};
 use crate::words::few;
 
-/// What a message carries.
+/// The stamp that a message carries.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Update<T> {
-    /// What the sender knows of everybody's knowledge.
+    /// The sender's matrix.
     pub matrix: Matrix,
     /// The records that the receiver is not known to have, causes before effects.
     pub records: Vec<(Dot, T)>,
@@ -23,9 +23,9 @@ impl<T> fmt::Debug for Update<T> {
     /// The matrix, a row for each process, and the number of records: `[7 0 7|0 0 0|0 0 5], 2 records`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[")?;
-        for (place, row) in self.matrix.values().enumerate() {
+        for (index, row) in self.matrix.values().enumerate() {
             let counters = self.matrix.keys().map(|process| row.get(process));
-            write!(f, "{}{}", if place == 0 { "" } else { "|" }, few(counters, usize::MAX))?;
+            write!(f, "{}{}", if index == 0 { "" } else { "|" }, few(counters, usize::MAX))?;
         }
         write!(f, "], {} records", self.records.len())
     }
@@ -35,9 +35,10 @@ impl<T> fmt::Debug for Update<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicatedLog<T> {
     clock: MatrixClock,
-    /// In the order in which they came: causes before effects.
+    /// The records in the order of arrival: causes before effects.
     records: Vec<(Dot, T)>,
-    /// So many processes may lack a record that is discarded: a bug if it is not zero.
+    /// A planted bug, unless it is zero: a record is discarded although this many processes lack
+    /// it.
     forgotten: usize,
 }
 
@@ -47,7 +48,7 @@ impl<T: Clone> ReplicatedLog<T> {
         ReplicatedLog { clock: MatrixClock::new(me, processes), records: Vec::new(), forgotten: 0 }
     }
 
-    /// Puts in a bug: records are discarded although so many processes may lack them.
+    /// Plants a bug: a record is discarded although this many processes may lack it.
     #[doc(hidden)]
     #[must_use]
     pub fn forgetting(mut self, processes: usize) -> Self {
@@ -60,7 +61,7 @@ impl<T: Clone> ReplicatedLog<T> {
         &self.clock
     }
 
-    /// The records that somebody may lack, causes before effects.
+    /// The records that another process may lack, causes before effects.
     pub fn records(&self) -> &[(Dot, T)] {
         &self.records
     }
@@ -104,7 +105,7 @@ impl<T: Clone> ReplicatedLog<T> {
         records
     }
 
-    /// Lets go of what everybody has (rule 4).
+    /// Discards the records that all processes have (rule 4).
     fn discard(&mut self) {
         let Self { clock, records, forgotten } = self;
         let lacking = |event: &Dot| clock.rows().values().filter(|row| !row.contains(event)).count();

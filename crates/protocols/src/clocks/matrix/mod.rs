@@ -1,11 +1,11 @@
-//! The matrix clock: what each process knows of what the others know, and a log that lets go of
-//! what everybody has.
+//! The matrix clock: what each process knows of what the others know, and a log that discards the
+//! records that all of them have.
 //!
 //! # The problem
 //!
 //! Processes write records into a log that all of them should have. Messages may be lost, so a
 //! record is sent until its receiver is known to have it, and kept until all are. A vector clock
-//! says what a process knows itself. It does not say what it knows of the others.
+//! shows which events a process knows, but not which events the others know.
 //!
 //! # The rules
 //!
@@ -26,10 +26,9 @@
 //! # What is guaranteed
 //!
 //! If an event happened before another, its record was in the log of the other's process then, or
-//! was already discarded there. What a row says is true: its process has all these records. So a
-//! record is discarded only when everybody has it, and nobody needs it again. The own row is a
-//! [vector clock](super::vector), and represents exactly what happened before what. `invariants.rs`
-//! checks this.
+//! was already discarded there. Every row is true: its process has all these records. So a record
+//! is discarded only when all processes have it. The own row is a [vector clock](super::vector),
+//! and represents exactly what happened before what. `invariants.rs` checks this.
 //!
 //! # What is assumed
 //!
@@ -38,9 +37,9 @@
 //!
 //! # What it costs
 //!
-//! N² numbers per message and process. If all talk to all, a record is gone after its second round
-//! of messages. But a process that is silent stops this: its row does not move, and all others keep
-//! every record since.
+//! N² numbers per message and process. If all processes send to all others, a record is discarded
+//! after two rounds of messages. A silent process prevents this: its row does not advance, so the
+//! others keep all later records.
 //!
 //! # What is left out
 //!
@@ -77,7 +76,7 @@ pub use log::{ReplicatedLog, Update};
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// The vector clock of each process, as far as somebody knows it.
+/// The vector clock of each process, as far as one process knows it.
 pub type Matrix = BTreeMap<NodeId, VersionVector>;
 
 /// The clock of one process.
@@ -121,10 +120,10 @@ impl MatrixClock {
             .map(|(node, count)| (*node, count))
             .collect();
         for (process, row) in &mut self.rows {
-            let told = sent.get(process).into_iter().flat_map(VersionVector::iter);
-            // Nor can the sender know of more than it knows itself.
-            let told = told.filter(|(node, count)| *count <= theirs.get(node));
-            row.merge(&told.map(|(node, count)| (*node, count)).collect());
+            let counts = sent.get(process).into_iter().flat_map(VersionVector::iter);
+            // No row of the sender can be ahead of the sender's own row.
+            let counts = counts.filter(|(node, count)| *count <= theirs.get(node));
+            row.merge(&counts.map(|(node, count)| (*node, count)).collect());
         }
         self.rows.entry(self.me).or_default().merge(&theirs);
         self.tick()

@@ -166,7 +166,7 @@ pub fn agreement<'a, N: CommitNode + 'a>(
     Ok(())
 }
 
-/// AC2 for clients: no node knows another outcome than a client was told, even after crashes.
+/// AC2 for clients: no node knows another outcome than a client received, even after crashes.
 ///
 /// # Errors
 /// The node and the two outcomes, as a sentence.
@@ -179,8 +179,7 @@ pub fn as_told<'a, N: CommitNode + 'a>(
             |(name, outcome): &(TransactionId, Outcome)| told.get(name).is_some_and(|told| told != outcome);
         if let Some((transaction, outcome)) = node.decided().find(differs) {
             let (id, told) = (node.id(), told[&transaction]);
-            let sentence =
-                format!("a client was told {told:?} for {transaction}, and {id} knows {outcome:?}");
+            let sentence = format!("a client received {told:?} for {transaction}, but {id} has {outcome:?}");
             return Err(BrokenInvariant::new("AC2", sentence));
         }
     }

@@ -1,5 +1,5 @@
-//! What depends on a node's log: messages and events that wait until a record is durable, and the
-//! messages that a node sends to itself.
+//! A node's log, with the messages and events that wait until a record is durable, and the messages
+//! that the node sends to itself.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +19,7 @@ pub enum Local<T> {
 pub struct Journal<T> {
     /// The newest record about each transaction, until it is durable.
     pub(super) unsynced: BTreeMap<TransactionId, Ticket>,
-    /// Each with the record that must be durable first.
+    /// The local messages and events, each with the record that must be durable first.
     pub(super) local: VecDeque<(Option<Ticket>, Local<T>)>,
     /// Records since the last checkpoint.
     pub records: usize,
@@ -82,7 +82,7 @@ impl<T> Journal<T> {
         self.local.push_back((self.unsynced(event.transaction()), Local::Event(event)));
     }
 
-    /// Takes note that writes up to `durable` are durable.
+    /// Records that the writes up to `durable` are durable.
     pub fn confirm(&mut self, durable: Ticket) {
         self.unsynced.retain(|_, ticket| *ticket > durable);
     }

@@ -21,7 +21,7 @@ pub struct LogState<R: Resource> {
     pub forgotten: BTreeMap<NodeId, u64>,
 }
 
-/// What a coordinator has recorded of a transaction.
+/// A coordinator's record of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Coordinated {
     /// The decision; `None` if none was recorded.
@@ -30,7 +30,7 @@ pub struct Coordinated {
     pub told: BTreeSet<NodeId>,
 }
 
-/// What a participant that voted Yes has recorded.
+/// The record of a participant that voted Yes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Prepared<W> {
     /// Its part, which is also what it locks.
@@ -96,7 +96,7 @@ impl<R: Resource> LogState<R> {
     }
 }
 
-/// Removes what is known of a coordinator's oldest transaction if there are more than `most`, and
+/// Removes the entry of a coordinator's oldest transaction if there are more than `most`, and
 /// returns its number.
 pub(in crate::commit) fn drop_oldest<V>(
     known: &mut BTreeMap<TransactionId, V>,

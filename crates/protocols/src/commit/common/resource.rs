@@ -1,5 +1,5 @@
-//! What a transaction changes: the part of a resource manager that the commit protocol needs.
-//! [`Accounts`] is an example.
+//! The data that a transaction changes: the part of a resource manager that the commit protocol
+//! needs. [`Accounts`] is an example.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

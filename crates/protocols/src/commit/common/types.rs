@@ -71,12 +71,13 @@ impl Vote {
     }
 }
 
-/// A message between two nodes that take part in a transaction. `B` is what a protocol says.
+/// A message between two nodes that take part in a transaction. `B` is the content, which depends
+/// on the protocol.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Message<B> {
     /// The transaction.
     pub transaction: TransactionId,
-    /// What is said about it.
+    /// The content.
     pub body: B,
 }
 

@@ -7,8 +7,8 @@ use synod_machine::NodeId;
 use super::{Ballot, Body, Fx, PaxosCommit, Pledge, Proposal, Record, Resource, TransactionId, Vote, Votes};
 
 impl<R: Resource> PaxosCommit<R> {
-    /// What this acceptor has promised and accepted. None if it may have forgotten it: then it must
-    /// not promise anything.
+    /// The promise and the accepted votes of this acceptor. `None` if it may have forgotten them:
+    /// then it must not promise anything.
     fn pledge(&self, transaction: TransactionId) -> Option<Pledge> {
         match self.log_state.pledges.get(&transaction) {
             Some(pledge) => Some(pledge.clone()),
@@ -42,7 +42,7 @@ impl<R: Resource> PaxosCommit<R> {
 
     /// Accepts votes. In ballot 0 they come one by one, and the acceptor waits until it can answer
     /// for all, or knows that one voted No. So it writes and answers once for all instances. Until
-    /// then nobody knows what it has accepted, and a crash may take it back.
+    /// then no other node knows the accepted votes, so a crash may lose them.
     pub(super) fn on_phase2a(
         &mut self,
         transaction: TransactionId,

@@ -13,12 +13,12 @@ use crate::quorum::majority;
 pub struct Config {
     /// The acceptors: 2F + 1 of them survive the failure of F.
     pub acceptors: BTreeSet<NodeId>,
-    /// Acceptors tell the participants as well as the leader what they accepted: one message delay
-    /// less, and more messages (Faster Paxos Commit).
+    /// Acceptors send the accepted votes to the participants as well as the leader. This saves one
+    /// message delay and takes more messages (Faster Paxos Commit).
     pub faster: bool,
     /// A leader that has waited this long for the votes begins a ballot.
     pub votes_within: Duration,
-    /// A participant in doubt that has heard nothing for this long begins a ballot. Each further
+    /// A participant in doubt that has received nothing for this long begins a ballot. Each further
     /// ballot comes after a longer wait, of random length.
     pub retry: Duration,
     /// Transactions that a node leads or is in doubt about at once.

@@ -1,11 +1,11 @@
-//! What one transaction costs if nothing fails and all vote Yes. There are N participants and
-//! 2F + 1 acceptors, and the leader is on the node of an acceptor.
+//! The costs of one transaction if nothing fails and all vote Yes. There are N participants and 2F
+//! + 1 acceptors, and the leader is on the node of an acceptor.
 //!
 //! Gray and Lamport (figure 4) count a message less where acceptors and participants are on
 //! different nodes, because a participant begins there and needs no request. Here a client asks the
 //! leader.
 
-/// Where the acceptors are, and who is told what they accepted.
+/// The placement of the acceptors, and the variant of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// Participants (N).
@@ -18,14 +18,14 @@ pub struct Setting {
     pub faster: bool,
 }
 
-/// Messages until all participants know the outcome. What a node tells itself is no message.
+/// Messages until all participants know the outcome. A node's messages to itself are not counted.
 pub fn messages(setting: Setting) -> u64 {
     let Setting { participants: n, failures: f, together, faster } = setting;
     match (together, faster) {
         (true, false) => n * (f + 3) - 3,
         (true, true) => (n - 1) * (2 * f + 3),
         (false, false) => (n + 1) * (f + 3) - 3,
-        // The first acceptor is on the leader's node. The others tell it as well.
+        // The first acceptor is on the leader's node. The other acceptors send to the leader too.
         (false, true) => n * (2 * f + 3) + f,
     }
 }

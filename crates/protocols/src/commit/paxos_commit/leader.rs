@@ -1,5 +1,5 @@
-//! The leader: it asks for votes, learns from the acceptors which are chosen, and finishes with
-//! higher ballots what another leader has left.
+//! The leader: it asks for votes, learns from the acceptors which are chosen, and uses higher
+//! ballots to finish the transactions of another leader.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::{
 };
 
 /// An open transaction at a node that wants to know its outcome: the first leader, or a participant
-/// that voted Yes and leads when its patience ends.
+/// that voted Yes and leads after a timeout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Round {
     /// The first leader's request.
@@ -20,7 +20,7 @@ pub struct Round {
     pub participants: BTreeSet<NodeId>,
     /// This node's ballot. In ballot 0 the participants propose.
     pub ballot: Ballot,
-    /// The highest ballot that it was refused for.
+    /// The highest ballot that an acceptor named in a rejection.
     pub seen: Ballot,
     /// Phase 1: what the acceptors reported under this ballot.
     pub promises: BTreeMap<NodeId, Accepted>,
@@ -83,8 +83,7 @@ impl<R: Resource> PaxosCommit<R> {
         fx.arm(Timeout(transaction), retry..=retry * (2 << attempts.min(DOUBLINGS_MAX)));
     }
 
-    /// Phase 1a: begins a ballot for all instances. Its number is on disk before anybody hears of
-    /// it.
+    /// Phase 1a: begins a ballot for all instances. Its number is durable before it is sent.
     pub(super) fn begin_ballot(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(round) = self.rounds.get_mut(&transaction) else { return };
         let mut pledge = self.log_state.pledges.get(&transaction).cloned().unwrap_or_default();
@@ -105,8 +104,8 @@ impl<R: Resource> PaxosCommit<R> {
     }
 
     /// Phase 2a, with promises from a quorum. Each instance gets the vote with the highest ballot
-    /// that was reported. If there is none, the participant may not have voted, and must not any
-    /// more: the leader proposes No.
+    /// that was reported. If there is none, no vote of the participant has been chosen, and the
+    /// leader proposes No.
     pub(super) fn on_phase1b(
         &mut self,
         from: NodeId,
@@ -151,14 +150,15 @@ impl<R: Resource> PaxosCommit<R> {
         round.accepted.insert(from, (ballot, votes));
         let Some(outcome) = round.outcome(ballot, self.config.quorum()) else { return };
         let participants = round.participants.clone();
-        // With Faster Paxos Commit the participants hear it from the acceptors.
-        let tells = if ballot == Ballot::default() {
+        // With Faster Paxos Commit the participants receive it from the acceptors.
+        let announces = if ballot == Ballot::default() {
             round.client.is_some() && !self.config.faster
         } else {
             ballot.proposer == self.me
         };
         self.finish(transaction, outcome, fx);
-        for participant in participants.into_iter().filter(|participant| tells && *participant != self.me) {
+        for participant in participants.into_iter().filter(|participant| announces && *participant != self.me)
+        {
             fx.send(participant, Message { transaction, body: Body::Decision(outcome) });
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! # The problem
 //!
-//! With [two-phase commit](super::two_phase) everybody waits for a coordinator that crashed. With
-//! [three-phase commit](super::three_phase) the others go on, but a partition can split the
+//! With [two-phase commit](super::two_phase) all participants wait for a coordinator that crashed.
+//! With [three-phase commit](super::three_phase) the others go on, but a partition can split the
 //! decision. Both have the same reason: one node knows something that the others need, and they
 //! cannot tell whether it is down or only silent. Consensus is the answer to that question. Gray
 //! and Lamport ("Consensus on Transaction Commit", 2006: *the paper*) let 2F + 1 acceptors remember
@@ -17,12 +17,12 @@
 //! - **Ballot 0 belongs to the participant.** It writes its promise and proposes its own vote to
 //!   the acceptors (phase 2a), without a phase 1: `participant.rs`.
 //! - **Acceptors answer for all instances at once.** An acceptor waits until it has the votes of
-//!   all, or a No. Then it writes them and tells the leader (phase 2b): `acceptor.rs`.
-//! - **The leader decides** when a quorum of F + 1 acceptors has accepted the same votes, and tells
-//!   the participants. It writes nothing that anybody waits for: `leader.rs`.
-//! - **Any node can finish a transaction.** If votes are missing, or a participant hears no
-//!   outcome, it leads a higher ballot for all instances. Phase 1 tells it what was accepted. It
-//!   must propose the vote with the highest ballot that was reported, and No if there was none.
+//!   all, or a No. Then it writes them and sends them to the leader (phase 2b): `acceptor.rs`.
+//! - **The leader decides** when a quorum of F + 1 acceptors has accepted the same votes, and sends
+//!   the outcome to the participants. It forces no write: `leader.rs`.
+//! - **Any node can finish a transaction.** If votes are missing, or a participant receives no
+//!   outcome, the node leads a higher ballot for all instances. Phase 1 returns the accepted votes.
+//!   It must propose the vote with the highest ballot that was reported, and No if there was none.
 //!
 //! Participants send their votes to F + 1 acceptors only. Any quorum has one of them.
 //!
@@ -31,7 +31,7 @@
 //! The conditions AC1 to AC4 of the atomic commitment problem, which [two-phase
 //! commit](super::two_phase) lists, whatever nodes crash and restart, and whatever messages are
 //! lost, delayed, repeated or reordered. AC5 holds as soon as F + 1 acceptors are up and messages
-//! arrive, with probability 1: who is up decides, and needs nobody who is down.
+//! arrive, with probability 1: the running nodes decide without the crashed ones.
 //!
 //! # What is assumed
 //!
@@ -52,16 +52,16 @@
 //! # Where this differs from the paper, and why
 //!
 //! - *A client asks the leader.* In the paper a participant begins, and needs no request.
-//! - *Leaders are not elected.* Each participant in doubt leads when its patience ends. The waits
-//!   are random and grow, so that one of them finishes.
+//! - *Leaders are not elected.* Each participant in doubt leads after a timeout. The waits are
+//!   random and grow, so that one of them finishes.
 //! - *A node that knows the outcome answers a new leader with it*, which ends late ballots early.
 //!
 //! # What is left out
 //!
 //! Participants that join while the transaction runs (paper, section 6), and a vote for those that
 //! only read: they vote Yes like the others. Acceptors keep the votes of the latest transactions of
-//! each coordinator and do not answer about older ones. Nobody waits for locks: a participant that
-//! needs a held lock votes No.
+//! each coordinator and do not answer about older ones. No transaction waits for locks: a
+//! participant that needs a held lock votes No.
 
 mod acceptor;
 mod config;
@@ -108,7 +108,7 @@ pub struct PaxosCommit<R: Resource> {
 type Fx<'a, R> = Effects<'a, PaxosCommit<R>>;
 
 impl<R: Resource> PaxosCommit<R> {
-    /// The node `me`. What it wrote before a restart comes with `Input::Start`.
+    /// The node `me`. After a restart, its log comes with `Input::Start`.
     ///
     /// # Panics
     /// If `config` is not valid.

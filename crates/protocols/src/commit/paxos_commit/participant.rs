@@ -24,7 +24,7 @@ impl<R: Resource> PaxosCommit<R> {
             // The request was repeated, so the vote is repeated.
             Vote::Yes
         } else if !state.is_new(transaction) {
-            // It has voted No, or heard the outcome.
+            // It has voted No, or received the outcome.
             return;
         } else if state.can_promise(&work) {
             let peers = participants.clone();

@@ -1,4 +1,4 @@
-//! What nodes say to each other, and what they write.
+//! The messages and the log records of nodes.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -15,8 +15,8 @@ pub type Votes = BTreeMap<NodeId, Vote>;
 /// The vote that an acceptor accepted last for each participant.
 pub type Accepted = BTreeMap<NodeId, Proposal<Vote>>;
 
-/// What a message says. The phases are those of Paxos. Each participant's vote is decided by an
-/// instance of Paxos, and one message serves all instances of a transaction.
+/// The content of a message. The phases are those of Paxos. Each participant's vote is decided by
+/// an instance of Paxos, and one message serves all instances of a transaction.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Body<W> {
     /// Leader to participant: asks whether it can do its part.
@@ -58,8 +58,8 @@ pub enum Body<W> {
     Decision(Outcome),
 }
 
-/// What an acceptor has promised and accepted for a transaction. A leader that is no acceptor
-/// records its ballots here, so that it never uses one twice.
+/// An acceptor's promise and accepted votes for a transaction. A leader that is no acceptor records
+/// its ballots here, so that it never uses one twice.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Pledge {
     /// The acceptor accepts nothing below this ballot any more.
@@ -68,7 +68,8 @@ pub struct Pledge {
     pub accepted: Accepted,
 }
 
-/// What must survive a crash. A record is *forced* if something waits until it is durable.
+/// A record of the log, which survives crashes. A record is *forced* if something waits until it is
+/// durable.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Record<R: Resource> {
     /// Participant: it has voted Yes and is bound by the decision.

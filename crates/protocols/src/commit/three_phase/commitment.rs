@@ -1,4 +1,4 @@
-//! The protocol while nobody fails: vote, pre-commit, commit.
+//! The protocol while no node fails: vote, pre-commit, commit.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +79,7 @@ impl<R: Resource> ThreePhase<R> {
     }
 
     /// The coordinator's second phase. Its own PRE-COMMIT arrives when the record is durable, and
-    /// with it the time begins in which the others must answer.
+    /// starts the timeout for the answers of the others.
     fn begin_precommit(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(Phase::Voting { client, participants, .. }) = self.phases.remove(&transaction) else {
             return;
@@ -105,7 +105,7 @@ impl<R: Resource> ThreePhase<R> {
                     self.decide(transaction, Outcome::Commit, fx);
                 }
             }
-            // After a crash it has no say, and the sender does not wait for it.
+            // After a crash it takes no part in the decision, and the sender does not wait for it.
             Some(Phase::Recovering { .. }) => {}
             _ if self.log_state.prepared.contains_key(&transaction) => {
                 self.precommitted.insert(transaction);
@@ -125,7 +125,7 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
-    /// Decides, as coordinator or backup, and tells the others.
+    /// Decides, as coordinator or backup, and sends the decision to the others.
     pub(super) fn decide(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
         let (me, members) = (self.me, self.members(transaction));
         self.finish(transaction, outcome, fx);

@@ -9,11 +9,11 @@ use crate::config_error::ConfigError;
 pub struct Config {
     /// A coordinator that has waited this long for a vote aborts.
     pub votes_within: Duration,
-    /// Who has not answered for this long is down. The protocol is only correct if this is true: it
-    /// must be more than two message delays, by the fastest clock.
+    /// A node that has not answered for this long counts as crashed. The protocol is only correct
+    /// if this is true: it must be more than two message delays, by the fastest clock.
     pub answers_within: Duration,
-    /// A participant that has heard nothing for this long asks whether the coordinator is up. After
-    /// a crash it asks for the outcome as often.
+    /// A participant that has received nothing for this long checks whether the coordinator is up.
+    /// After a crash it requests the outcome at this interval.
     pub patience: Duration,
     /// Transactions that a node coordinates at once.
     pub transactions_max: usize,
@@ -31,7 +31,7 @@ pub struct Config {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Flaws {
-    /// A participant whose patience ends decides alone: commit in PRECOMMIT, abort in WAIT.
+    /// A participant that times out decides alone: commit in PRECOMMIT, abort in WAIT.
     pub decide_alone: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What one transaction costs if nothing fails. The coordinator is not one of the n participants.
+//! The costs of one transaction if nothing fails. The coordinator is not one of the n participants.
 
 /// Messages of a commit: prepare, vote, pre-commit, acknowledgement, commit.
 pub fn messages(participants: u64) -> u64 {

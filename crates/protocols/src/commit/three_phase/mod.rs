@@ -3,11 +3,11 @@
 //! # The problem
 //!
 //! With [two-phase commit](super::two_phase), a coordinator that crashes after all voted Yes leaves
-//! the participants in doubt. Perhaps it has committed and nobody heard of it, perhaps not. They
-//! may neither commit nor abort, and keep their locks until it is back. Skeen ("Nonblocking Commit
-//! Protocols", 1981) found what is missing: a node may still be in doubt while another one has
-//! committed. So there must be a state between the two. Nobody commits before all who are up know
-//! that all voted Yes.
+//! the participants in doubt. They cannot know whether it has committed, so they can neither commit
+//! nor abort, and keep their locks until it is back. Skeen ("Nonblocking Commit Protocols", 1981)
+//! found what is missing: a node may still be in doubt while another one has committed. So there
+//! must be a state between the two. No node commits until every running node knows that all voted
+//! Yes.
 //!
 //! # The rules, and where they are
 //!
@@ -16,22 +16,23 @@
 //!   `commitment.rs`.
 //! - **Second phase**: if all vote Yes, the coordinator writes PRECOMMIT and sends PRE-COMMIT. The
 //!   participants acknowledge it and are in PRECOMMIT.
-//! - **Third phase**: when all have acknowledged it, the coordinator writes *commit* and tells all.
-//!   It does not wait for participants that are down.
+//! - **Third phase**: when all have acknowledged it, the coordinator writes *commit* and sends it
+//!   to all participants. It does not wait for participants that are down.
 //! - **Termination protocol**: participants that wait for too long elect a backup coordinator. It
 //!   is the first member that is up, where the coordinator comes first and then the participants by
-//!   their ids. It asks the others for their states. If nobody is in PRECOMMIT, nobody can have
-//!   committed, and it aborts. If somebody is, it first brings all who are in WAIT to PRECOMMIT,
-//!   and then commits: `termination.rs`.
+//!   their ids. It asks the others for their states. If one of them is in PRECOMMIT, it first
+//!   brings the members in WAIT to PRECOMMIT, and then commits. Otherwise a commit is impossible,
+//!   and it aborts: `termination.rs`.
 //! - **Independent recovery**: after a crash, a participant that had not voted aborts, and so does
-//!   a coordinator that had not written PRECOMMIT. They need not ask anybody (Skeen and
+//!   a coordinator that had not written PRECOMMIT. They decide without any message (Skeen and
 //!   Stonebraker, "A Formal Model of Crash Recovery in a Distributed System", 1983).
-//! - **Recovery**: all others ask for the outcome, and have no say in it, because the survivors may
-//!   have decided without them. If every member crashed there are no survivors. Then all must be
-//!   back. If none of them has a decision on its disk, they abort.
+//! - **Recovery**: all other restarted nodes request the outcome and take no part in the decision,
+//!   because the survivors may have decided without them. If every member crashed there are no
+//!   survivors. Then all must be back. If none of them has a decision on its disk, they abort.
 //!
-//! To have seen PRE-COMMIT is no reason to commit alone. The coordinator may have crashed while it
-//! sent PRE-COMMIT. If the only participant that got it crashes as well, the others abort.
+//! A participant that has received PRE-COMMIT must not commit alone. The coordinator may have
+//! crashed while it sent PRE-COMMIT. If the only participant that got it crashes as well, the
+//! others abort.
 //!
 //! # What is guaranteed
 //!
@@ -44,8 +45,8 @@
 //!
 //! # What is assumed
 //!
-//! That a node can tell who is down. Messages between nodes that are up arrive, and within a known
-//! time; clocks run at about the same rate. So who does not answer for
+//! Crashes can be detected. Messages between nodes that are up arrive, and within a known time;
+//! clocks run at about the same rate. So a node that does not answer for
 //! [`answers_within`](Config::answers_within) is down. Disks may be slow, because a question for
 //! the state is answered without them. Stable storage. A transaction id is never used twice.
 //!
@@ -53,7 +54,7 @@
 //!
 //! If the network is divided, each side takes the other one for dead and ends the transaction
 //! alone. If PRE-COMMIT has reached only one side, that side commits and the other one aborts. No
-//! protocol can do better: none that survives partitions is without blocking (Skeen and
+//! protocol can do better: every protocol that survives partitions can block (Skeen and
 //! Stonebraker, 1983). [Paxos Commit](super::paxos_commit) lets only a majority decide.
 //!
 //! # What it costs
@@ -67,13 +68,13 @@
 //! - *The network does not report failures.* The papers assume that it does. Here timeouts take its
 //!   place, and the essay's assumptions are those that make them true.
 //! - *A participant does not write PRECOMMIT to disk.* It would only read it after a crash, when it
-//!   has no say any more.
+//!   takes no part in the decision.
 //!
 //! # What is left out
 //!
 //! The decentralized variant, quorum-based termination (Skeen, 1982), which blocks minorities
 //! instead of splitting the decision, and a vote for participants that only read: they vote Yes
-//! like the others. Nobody waits for locks: a participant that needs a held lock votes No.
+//! like the others. No transaction waits for locks: a participant that needs a held lock votes No.
 
 mod commitment;
 mod config;
@@ -105,7 +106,7 @@ pub use crate::config_error::ConfigError;
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// What a node does about an open transaction. A participant that only waits has no phase.
+/// The phase of an open transaction at a node. A participant that only waits has no phase.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     /// Coordinator in WAIT: it collects votes.
@@ -114,7 +115,7 @@ pub enum Phase {
         client: RequestId,
         /// The participants.
         participants: BTreeSet<NodeId>,
-        /// Those that voted Yes.
+        /// The participants that voted Yes.
         willing: BTreeSet<NodeId>,
     },
     /// Coordinator or backup in PRECOMMIT: it waits for acknowledgements.
@@ -130,7 +131,7 @@ pub enum Phase {
     Collecting {
         /// The members that have not answered.
         silent: BTreeSet<NodeId>,
-        /// Those in WAIT.
+        /// The members in WAIT.
         waiting: BTreeSet<NodeId>,
     },
     /// Any node after a crash: it asks for the outcome.
@@ -155,7 +156,7 @@ pub struct ThreePhase<R: Resource> {
 type Fx<'a, R> = Effects<'a, ThreePhase<R>>;
 
 impl<R: Resource> ThreePhase<R> {
-    /// The node `me`. What it wrote before a restart comes with `Input::Start`.
+    /// The node `me`. After a restart, its log comes with `Input::Start`.
     ///
     /// # Panics
     /// If `config` is not valid.
@@ -178,7 +179,7 @@ impl<R: Resource> ThreePhase<R> {
         &self.log_state
     }
 
-    /// What it does about open transactions.
+    /// The phases of its open transactions.
     pub fn phases(&self) -> &BTreeMap<TransactionId, Phase> {
         &self.phases
     }
@@ -227,7 +228,7 @@ impl<R: Resource> ThreePhase<R> {
         let open: BTreeSet<TransactionId> = coordinated.keys().chain(prepared.keys()).copied().collect();
         for transaction in open {
             if transaction.coordinator == self.me && !self.log_state.coordinated.contains_key(&transaction) {
-                // It had not sent PRE-COMMIT, so nobody can have committed.
+                // It had not sent PRE-COMMIT, so a commit is impossible.
                 self.decide(transaction, Outcome::Abort, fx);
             } else {
                 self.recover(transaction, fx);
@@ -266,8 +267,9 @@ impl<R: Resource> ThreePhase<R> {
         self.journal.write(transaction, record, self.config.records_max, checkpoint, fx);
     }
 
-    /// Sends a message. What leads to a commit waits until its record is durable. An abort is what
-    /// a node without a record comes to as well, and all else must not wait for a slow disk.
+    /// Sends a message. A message that leads to a commit waits until its record is durable. An
+    /// abort need not wait, because a node without a record aborts too. The other messages must not
+    /// wait for a slow disk.
     fn send(&mut self, to: NodeId, transaction: TransactionId, body: Body<R::Work>, fx: &mut Fx<R>) {
         let forced =
             matches!(body, Body::Vote(Vote::Yes) | Body::Precommit | Body::Decision(Outcome::Commit));

@@ -1,5 +1,5 @@
-//! The protocol when somebody failed: the participants elect a backup coordinator, which ends the
-//! transaction, and who crashed asks for the outcome.
+//! The protocol after a failure: the participants elect a backup coordinator, which ends the
+//! transaction, and restarted nodes request the outcome.
 
 use alloc::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ impl<R: Resource> ThreePhase<R> {
                 fx.note("three_phase.vote_missed", 1);
                 self.decide(transaction, Outcome::Abort, fx);
             }
-            // Who did not acknowledge is down.
+            // The participants that did not acknowledge are down.
             Some(Phase::Precommitting { .. }) => self.decide(transaction, Outcome::Commit, fx),
             Some(Phase::Electing) => self.collect_states(transaction, fx),
             Some(Phase::Collecting { .. }) => self.terminate(transaction, fx),
@@ -50,8 +50,8 @@ impl<R: Resource> ThreePhase<R> {
         self.wait(transaction, self.config.answers_within, fx);
     }
 
-    /// All before this one are down, and what they sent has arrived. This node is the backup
-    /// coordinator, and asks for the states of those after it.
+    /// All members before this one are down, and their messages have arrived. This node is the
+    /// backup coordinator, and asks for the states of those after it.
     fn collect_states(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         fx.note("three_phase.backup", 1);
         let silent: BTreeSet<NodeId> =
@@ -67,9 +67,9 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
-    /// The termination protocol. If nobody who is up has seen PRE-COMMIT, nobody can have
-    /// committed, and the transaction is aborted. If somebody has, all are brought to PRECOMMIT
-    /// first: if this node crashes as well, the next one must come to the same decision.
+    /// The termination protocol. If a running member has received PRE-COMMIT, all are brought to
+    /// PRECOMMIT before the commit: if this node crashes as well, the next one must reach the same
+    /// decision. Otherwise a commit is impossible, and the transaction is aborted.
     fn terminate(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(Phase::Collecting { waiting, .. }) = self.phases.get(&transaction) else { return };
         let waiting = waiting.clone();
@@ -89,7 +89,7 @@ impl<R: Resource> ThreePhase<R> {
     pub(super) fn on_inquire(&mut self, from: NodeId, transaction: TransactionId, fx: &mut Fx<R>) {
         if self.log_state.is_new(transaction) && !self.is_open(transaction) {
             // It has never voted, or as coordinator it had not sent PRE-COMMIT before it crashed.
-            // Either way nobody can have committed.
+            // Either way a commit is impossible.
             self.finish(transaction, Outcome::Abort, fx);
         }
         if let Some(outcome) = self.log_state.outcomes.get(&transaction).copied() {
@@ -151,8 +151,8 @@ impl<R: Resource> ThreePhase<R> {
         self.wait(transaction, self.config.patience, fx);
     }
 
-    /// If all members crashed, nobody decides any more. If none of them has a decision on its disk
-    /// either, there was none.
+    /// Aborts if all members have crashed and are recovering, because then no decision is on any
+    /// disk.
     fn check_total_failure(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         if let Some(Phase::Recovering { recovering }) = self.phases.get(&transaction)
             && self.members(transaction).iter().all(|member| recovering.contains(member))

@@ -1,4 +1,4 @@
-//! What nodes say to each other, and what they write.
+//! The messages and the log records of nodes.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -8,7 +8,7 @@ use synod_machine::NodeId;
 
 use super::{Coordinated, LogState, Outcome, Prepared, Resource, TransactionId, Vote};
 
-/// What a message says.
+/// The content of a message.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Body<W> {
     /// Coordinator to participant, first phase: asks whether it can do its part.
@@ -40,11 +40,12 @@ pub enum State {
     Wait,
     /// It knows that all voted Yes.
     Precommit,
-    /// It crashed after its vote. It has no say, and waits for the outcome.
+    /// It crashed after its vote. It takes no part in the decision, and waits for the outcome.
     Recovering,
 }
 
-/// What must survive a crash. A record is *forced* if something waits until it is durable.
+/// A record of the log, which survives crashes. A record is *forced* if something waits until it is
+/// durable.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Record<R: Resource> {
     /// Participant: it has voted Yes and is bound by the decision.

@@ -28,8 +28,7 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// What a coordinator answers about a transaction that it does not know (Mohan, Lindsay and
-/// Obermarck, 1986).
+/// A coordinator's answer about an unknown transaction (Mohan, Lindsay and Obermarck, 1986).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Presumption {
     /// The basic protocol. Each decision is logged and acknowledged, so the question arises only

@@ -1,4 +1,4 @@
-//! The coordinator: it collects the votes, decides, and repeats the decision until all who need it
+//! The coordinator: it collects the votes, decides, and repeats the decision until the participants
 //! have acknowledged it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -53,7 +53,8 @@ impl<R: Resource> TwoPhase<R> {
         }
         // Without this record, a crash before the decision would leave nothing, which means commit.
         // Read-only participants are never in doubt. If there are no others the record is useless,
-        // and after a crash it would abort a transaction that the client was told is committed.
+        // and after a crash it would abort a transaction that was reported to the client as
+        // committed.
         let participants: BTreeSet<NodeId> =
             work.iter().filter(|(_, part)| !R::reads_only(part)).map(|(node, _)| *node).collect();
         let collects = self.config.presumption == Presumption::Commit && !participants.is_empty();
@@ -152,7 +153,7 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
-    /// Sends the decision again to those who have not acknowledged it.
+    /// Sends the decision again to the participants that have not acknowledged it.
     pub(super) fn resend_decision(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(Phase::Telling { outcome, unacknowledged }) = self.coordinating.get(&transaction) else {
             return;

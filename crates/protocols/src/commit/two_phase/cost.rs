@@ -1,4 +1,4 @@
-//! What one transaction costs if nothing fails: messages and forced writes for each presumption.
+//! The costs of one transaction if nothing fails: messages and forced writes for each presumption.
 //! The coordinator is not one of the participants.
 
 use super::Presumption;

@@ -16,7 +16,7 @@ impl fmt::Display for Nodes<'_> {
         self.0
             .iter()
             .enumerate()
-            .try_for_each(|(place, node)| write!(f, "{}{node}", if place == 0 { "" } else { " " }))
+            .try_for_each(|(index, node)| write!(f, "{}{node}", if index == 0 { "" } else { " " }))
     }
 }
 

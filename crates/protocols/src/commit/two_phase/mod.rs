@@ -5,7 +5,7 @@
 //!
 //! A transaction changes something at several resource managers. Each can do its part or refuse it,
 //! each may crash and restart, and messages may be lost. All must end the transaction in the same
-//! way. But a node cannot tell the others its decision and act on it in one atomic step. So one
+//! way. But a node cannot send its decision to the others and act on it in one atomic step. So one
 //! node, the *coordinator*, decides, and the others promise beforehand that they can follow either
 //! decision (Gray, "Notes on Data Base Operating Systems", 1978; Lampson and Sturgis, 1976;
 //! Bernstein, Hadzilacos and Goodman, "Concurrency Control and Recovery in Database Systems", 1987,
@@ -18,10 +18,10 @@
 //!   its part changes nothing, and touches nothing that another transaction has locked, it votes
 //!   read-only and needs no decision (Mohan et al., below): `participant.rs`.
 //! - **Decision phase**: if all vote Yes, the coordinator writes *commit*, which is the commit
-//!   point of the transaction, and tells all. If one votes No, or a vote is missing for too long,
-//!   it aborts: `coordinator.rs`.
-//! - **A participant that voted Yes is in doubt** until it hears the decision. It keeps its locks
-//!   and must not decide by itself. It asks the coordinator and, if configured, the other
+//!   point of the transaction, and sends it to all participants. If one votes No, or a vote is
+//!   missing for too long, it aborts: `coordinator.rs`.
+//! - **A participant that voted Yes is in doubt** until it receives the decision. It keeps its
+//!   locks and must not decide by itself. It asks the coordinator and, if configured, the other
 //!   participants: one that knows the decision answers with it, and one that has not voted yet
 //!   aborts (*cooperative termination*, book, section 7.4): `participant.rs`.
 //! - **Recovery**: a restarted coordinator repeats its decisions and aborts what was undecided. A
@@ -49,7 +49,7 @@
 //!
 //! # What it does not guarantee: it blocks
 //!
-//! If the coordinator crashes after all participants voted Yes, and before any of them heard the
+//! If the coordinator crashes after all participants voted Yes, and before any of them received the
 //! decision, they stay in doubt and keep their locks until it is back. No protocol avoids this if
 //! messages may be lost (Skeen, 1982; the Two Generals problem). [`TwoPhase::in_doubt`] lists these
 //! transactions, [`Event::InDoubt`] reports them, and work that needs their locks is refused. A
@@ -72,21 +72,21 @@
 //!   acknowledgement.
 //! - *Presumed commit*: 3n messages; the coordinator forces 2 records and each participant 1.
 //! - *A read-only participant* writes nothing, and after its vote it gets no further message. If
-//!   all only read, nobody writes anything.
+//!   all participants only read, nothing is written.
 //!
 //! `cost.rs` has the formulas.
 //!
 //! # Where this differs from the literature, and why
 //!
 //! - *Channels may reorder and repeat messages*, while the papers assume sessions. So a decision
-//!   may arrive before the request to prepare. A participant that hears of an abort first writes it
-//!   down if the presumption could otherwise contradict it (with presumed commit also before it
-//!   votes No).
+//!   may arrive before the request to prepare. A participant that receives an abort first records
+//!   it if the presumption could otherwise contradict it (with presumed commit also before it votes
+//!   No).
 //! - *A read-only participant is never asked by others*: it keeps no record, so after a crash it
 //!   could not tell whether it has voted. The coordinator knows which participants only read, and
 //!   names the others.
-//! - *Nobody waits for locks*: a participant that needs a held lock votes No, even if it only
-//!   reads. So there are no deadlocks.
+//! - *No transaction waits for locks*: a participant that needs a held lock votes No, even if it
+//!   only reads. So there are no deadlocks.
 //! - *The collecting record names only participants that change something*, while in R\* it names
 //!   all. So presumed commit writes nothing if all only read.
 //!
@@ -188,7 +188,7 @@ pub struct TwoPhase<R: Resource> {
 type Fx<'a, R> = Effects<'a, TwoPhase<R>>;
 
 impl<R: Resource> TwoPhase<R> {
-    /// The node `me`. What it wrote before a restart comes with `Input::Start`.
+    /// The node `me`. After a restart, its log comes with `Input::Start`.
     ///
     /// # Panics
     /// If `config` is not valid.

@@ -85,7 +85,7 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
-    /// In doubt for too long: asks those who may know the decision.
+    /// Requests the decision from the nodes that may know it, after a timeout.
     pub(super) fn on_doubt_timer(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(Prepared { peers, .. }) = self.log_state.prepared.get(&transaction) else { return };
         let peers = if self.config.cooperative { peers.clone() } else { BTreeSet::new() };
@@ -103,7 +103,7 @@ impl<R: Resource> TwoPhase<R> {
     }
 
     /// Answers another participant that is in doubt (cooperative termination). If this one knows
-    /// the outcome it says so. If it has never voted it aborts, and then cannot vote Yes any more.
+    /// the outcome it sends it. If it has never voted it aborts, and then cannot vote Yes any more.
     /// If it is in doubt itself, or may have forgotten the outcome, it does not answer.
     pub(super) fn on_peer_inquiry(&mut self, from: NodeId, transaction: TransactionId, fx: &mut Fx<R>) {
         if self.log_state.is_new(transaction) {

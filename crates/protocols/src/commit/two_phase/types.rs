@@ -45,8 +45,8 @@ pub enum Message<W> {
     },
 }
 
-/// What must survive a crash. A record is *forced* if something waits until it is durable. Others
-/// become durable with the next forced one.
+/// A record of the log, which survives crashes. A record is *forced* if something waits until it is
+/// durable. Others become durable with the next forced one.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Record<R: Resource> {
     /// Coordinator, presumed commit only: written before the first message, with the participants

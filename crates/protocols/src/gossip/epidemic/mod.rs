@@ -8,8 +8,8 @@
 //! # The rules
 //!
 //! Demers et al. 1987, section 1.5. A write becomes a hot [rumor](super::rumor) at its site. Every
-//! site that hears it for the first time spreads it in turn, until it loses interest. From time to
-//! time each site [compares](super::anti_entropy) its [replica](super::replica) with that of a
+//! site that receives it for the first time spreads it in turn, until it loses interest. From time
+//! to time each site [compares](super::anti_entropy) its [replica](super::replica) with that of a
 //! random partner, which finds updates that the rumors missed. With [`Config::redistribute`] these
 //! become rumors again. That is right if rumors often fail, because then many sites lack the
 //! update.
@@ -24,9 +24,10 @@
 //! # What is guaranteed
 //!
 //! With anti-entropy, every write reaches all sites that are reachable from time to time, unless
-//! its own site is lost before it has told another. When writes stop, all replicas become equal
-//! (eventual consistency; the last writer wins). A deleted key stays deleted for the lifetime of
-//! its certificate. Without anti-entropy some sites may never receive an update: the residue.
+//! its own site is lost before it has sent the write to another. When writes stop, all replicas
+//! become equal (eventual consistency; the last writer wins). A deleted key stays deleted for the
+//! lifetime of its certificate. Without anti-entropy some sites may never receive an update: the
+//! residue.
 //!
 //! # What is assumed
 //!
@@ -157,8 +158,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         let mut sites = self.config.peers.clone();
         let mut drawn = BTreeSet::new();
         while drawn.len() < self.config.retention_sites && !sites.is_empty() {
-            let place = fx.choose("retention site", sites.len() as u32);
-            drawn.insert(sites.swap_remove(place as usize));
+            let index = fx.choose("retention site", sites.len() as u32);
+            drawn.insert(sites.swap_remove(index as usize));
         }
         drawn
     }
@@ -224,9 +225,9 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         // A rumor ends when its version was replaced or became dormant.
         let Self { hot, replica, .. } = self;
         hot.retain(|key, hot| replica.entry(key).is_some_and(|entry| entry.version() == hot.version));
-        let told = self.hot.keys().take(ITEMS_MAX);
+        let keys = self.hot.keys().take(ITEMS_MAX);
         let entries: Vec<(K, Entry<V>)> =
-            told.filter_map(|key| Some((key.clone(), self.replica.entry(key)?.clone()))).collect();
+            keys.filter_map(|key| Some((key.clone(), self.replica.entry(key)?.clone()))).collect();
         let versions: Vec<(K, EntryVersion)> =
             entries.iter().map(|(key, entry)| (key.clone(), entry.version())).collect();
         fx.note("gossip.rumors", entries.len() as u64);

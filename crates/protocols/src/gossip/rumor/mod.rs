@@ -1,4 +1,4 @@
-//! Rumor mongering: a site that hears an update passes it on until most others know it.
+//! Rumor mongering: a site that receives an update passes it on until most others know it.
 //!
 //! # The problem
 //!
@@ -8,7 +8,7 @@
 //!
 //! # The rules
 //!
-//! Demers et al. 1987, section 1.4. A site is *susceptible* until it hears a rumor, *infective*
+//! Demers et al. 1987, section 1.4. A site is *susceptible* until it receives a rumor, *infective*
 //! while the rumor is *hot*, and *removed* when it has lost interest. In each cycle an infective
 //! site contacts a random other one. There are several variants ([`Policy`]):
 //!
@@ -28,7 +28,7 @@
 //!
 //! Every site loses interest with probability 1, so an idle system sends nothing. Few sites are
 //! missed: with feedback and counter, the residue is about e^-m for push with m messages per site,
-//! and much smaller for pull (section 1.4). But it may always be that some sites never hear a
+//! and much smaller for pull (section 1.4). But it may always be that some sites never receive a
 //! rumor. Therefore rumors are backed by [anti-entropy](super::anti_entropy).
 //!
 //! # What is assumed
@@ -149,7 +149,7 @@ impl Interest {
     }
 }
 
-/// The share of sites that never hear a rumor, with push, feedback and coin, for a very large
+/// The share of sites that never receive a rumor, with push, feedback and coin, for a very large
 /// number of sites: s = e^-(k+1)(1-s) (section 1.4).
 pub fn residue_of_push(k: u32) -> f64 {
     let mut residue = 0.0;

@@ -1,4 +1,4 @@
-//! What an entry costs.
+//! The costs of an entry.
 
 use core::time::Duration;
 

@@ -8,7 +8,7 @@
 //! # The rules (Tanenbaum and van Steen, "Distributed Systems", section "A centralized algorithm")
 //!
 //! 1. To enter, a process sends the coordinator a request.
-//! 2. The coordinator grants it at once if nobody is inside, and queues it otherwise.
+//! 2. The coordinator grants it at once if the critical section is free, and queues it otherwise.
 //! 3. To leave, a process sends a release. The coordinator grants the first request in its queue.
 //!
 //! The coordinator itself enters through the same queue, without messages.
@@ -21,8 +21,8 @@
 //! # What it assumes
 //!
 //! Messages arrive, in any order, and the coordinator does not lose its state. It is a single point
-//! of failure: while it is down nobody can enter, and if it restarts without its state it admits a
-//! second process. A process that crashes inside never releases.
+//! of failure: while it is down no process can enter, and if it restarts without its state it
+//! admits a second process. A process that crashes inside never releases.
 //!
 //! # What it costs
 //!

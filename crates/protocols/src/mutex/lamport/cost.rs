@@ -1,4 +1,4 @@
-//! What an entry costs, as the paper counts it.
+//! The costs of an entry, as the paper counts them.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What must hold for all processes at every moment.
+//! The invariants of all processes together.
 
 use alloc::format;
 use alloc::string::String;

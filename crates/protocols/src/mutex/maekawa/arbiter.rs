@@ -16,7 +16,7 @@ pub(super) struct Arbiter {
     lock: Option<Lock>,
     /// The requests that wait, in the order of precedence.
     queue: BTreeSet<Request>,
-    /// Those in the queue whose process was sent FAILED.
+    /// The requests in the queue whose process was sent FAILED.
     sent_failed: BTreeSet<Request>,
 }
 

@@ -1,4 +1,4 @@
-//! What an entry costs, as formulas. `set` is K, the size of a request set including the process
+//! The costs of an entry, as formulas. `set` is K, the size of a request set including the process
 //! itself.
 
 use core::time::Duration;

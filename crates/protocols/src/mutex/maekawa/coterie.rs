@@ -122,8 +122,8 @@ impl Coterie {
 
     /// The request set of a process; empty if the process does not exist.
     pub fn set(&self, node: NodeId) -> BTreeSet<NodeId> {
-        let place = usize::try_from(node.0).ok().and_then(|number| number.checked_sub(1));
-        place.and_then(|place| self.sets.get(place)).cloned().unwrap_or_default()
+        let index = usize::try_from(node.0).ok().and_then(|number| number.checked_sub(1));
+        index.and_then(|index| self.sets.get(index)).cloned().unwrap_or_default()
     }
 
     /// The processes and their sets.
@@ -152,8 +152,8 @@ impl Coterie {
     }
 }
 
-fn process(place: u32) -> NodeId {
-    NodeId(u64::from(place) + 1)
+fn process(index: u32) -> NodeId {
+    NodeId(u64::from(index) + 1)
 }
 
 /// Why request sets are invalid.
@@ -194,7 +194,7 @@ impl fmt::Display for CoterieError {
             }
             CoterieError::Empty => f.write_str("at least one process, found none"),
             CoterieError::Unknown { set, stranger } => {
-                write!(f, "the set of {set} names {stranger}, which is not there")
+                write!(f, "the set of {set} names {stranger}, which does not exist")
             }
             CoterieError::NotInOwn(node) => write!(f, "{node} is not in its own set"),
             CoterieError::Disjoint(one, other) => {

@@ -1,4 +1,4 @@
-//! What must hold for all processes at a moment, or for what was observed so far.
+//! The invariants of all processes together, in one state or over a run.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -60,12 +60,14 @@ pub fn no_deadlock(processes: &BTreeMap<NodeId, &Maekawa>) -> Result<(), String>
                 .iter()
                 .map(|(waiter, arbiter, holder)| format!("{waiter} for {arbiter}, which {holder} holds"))
                 .collect();
-            return Err(format!("expected someone to enter, found a circular wait: {}", circle.join("; ")));
+            return Err(format!("expected a process to enter, found a circular wait: {}", circle.join("; ")));
         }
         path.push((node, arbiter, holder));
         node = holder;
     }
-    Err(format!("expected someone to enter, found {node} waiting with nobody inside and nothing under way"))
+    Err(format!(
+        "expected a process to enter, but {node} waits although the critical section is free and no message is in flight"
+    ))
 }
 
 /// Of the requests that wait at an arbiter, all but the first were sent FAILED (rule 6; Sanders
@@ -73,7 +75,7 @@ pub fn no_deadlock(processes: &BTreeMap<NodeId, &Maekawa>) -> Result<(), String>
 ///
 /// # Errors
 ///
-/// The arbiter, and the request that was not told.
+/// The arbiter, and the request that was not sent FAILED.
 pub fn waiting_were_sent_failed<'a>(
     processes: impl IntoIterator<Item = (NodeId, &'a Maekawa)>,
 ) -> Result<(), String> {
@@ -84,7 +86,7 @@ pub fn waiting_were_sent_failed<'a>(
         }
         if let Some(request) = arbiter.queue().skip(1).find(|request| !arbiter.was_sent_failed(*request)) {
             return Err(format!(
-                "expected {node} to have told {request} that another precedes it; it has not"
+                "expected that {node} has sent FAILED for {request}, which another request precedes"
             ));
         }
     }

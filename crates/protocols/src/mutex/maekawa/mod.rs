@@ -151,7 +151,7 @@ pub enum DeadlockHandling {
     Full,
     /// With FAILED, INQUIRE and YIELD as published in 1985, without rule 6.
     AsPublished,
-    /// Not at all: a locked arbiter only queues requests.
+    /// They are not prevented: a locked arbiter only queues requests.
     None,
 }
 
@@ -281,7 +281,8 @@ impl Maekawa {
     }
 
     fn send_to_request_set(&mut self, body: Body, fx: &mut Effects<'_, Self>) {
-        // Itself last, so that its own arbiter answers after all have been asked.
+        // The process sends to itself last, so that its own arbiter answers after all have been
+        // asked.
         let (me, set) = (self.me, self.config.request_set.clone());
         for member in set.iter().filter(|member| **member != me) {
             self.send(*member, body, fx);

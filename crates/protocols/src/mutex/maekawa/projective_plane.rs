@@ -79,8 +79,8 @@ impl Field {
         // s + x: increments the second digit, without carry.
         let digit = s / self.prime % self.prime;
         let sum = s - digit * self.prime + (digit + 1) % self.prime * self.prime;
-        let place = self.powers.iter().position(|power| *power == sum);
-        u32::try_from(place.expect("every element but zero is a power of x")).expect("fields are small")
+        let index = self.powers.iter().position(|power| *power == sum);
+        u32::try_from(index.expect("every element but zero is a power of x")).expect("fields are small")
     }
 }
 

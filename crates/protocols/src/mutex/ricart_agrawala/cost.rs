@@ -1,4 +1,4 @@
-//! What an entry costs, as the papers count it.
+//! The costs of an entry, as the papers count them.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What must hold for all processes at every moment.
+//! The invariants of all processes together.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -12,7 +12,7 @@ use super::Process;
 ///
 /// # Errors
 ///
-/// The two that are.
+/// The two processes that are inside.
 pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>) -> Result<(), String> {
     let mut inside = processes.into_iter().filter_map(|(id, process)| Some((id, process.inside()?)));
     match (inside.next(), inside.next()) {
@@ -23,12 +23,12 @@ pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>)
     }
 }
 
-/// Of any two processes, at most one has the other's permission. With a permission from everybody
-/// as the condition to enter, this gives mutual exclusion (Carvalho and Roucairol 1983).
+/// Of any two processes, at most one has the other's permission. A process needs all permissions to
+/// enter, so this gives mutual exclusion (Carvalho and Roucairol 1983).
 ///
 /// # Errors
 ///
-/// The two that have each other's permission.
+/// The two processes that have each other's permission.
 pub fn one_permission_a_pair<'a>(
     processes: impl IntoIterator<Item = (NodeId, &'a Process)>,
 ) -> Result<(), String> {

@@ -1,11 +1,11 @@
-//! Ricart and Agrawala's mutual exclusion: to enter, a process asks all others, and who is before
-//! it answers late.
+//! Ricart and Agrawala's mutual exclusion: to enter, a process requests the permission of all
+//! others, and those with earlier requests defer their replies.
 //!
 //! # The problem
 //!
 //! N equal processes share one resource that only one may hold at a time. Lamport's algorithm
 //! (1978) takes 3 (N - 1) messages per entry: request, acknowledgement and release. But an
-//! acknowledgement can wait until its sender has left, and then nobody needs the release.
+//! acknowledgement can wait until its sender has left, and then the release is unnecessary.
 //!
 //! # The rules
 //!
@@ -26,11 +26,11 @@
 //!   Networks", CACM 26(2), 1983): a REPLY is a permission that lasts until its receiver gives it
 //!   back by a REPLY of its own. A process asks only those whose permission it lacks. One that
 //!   waits and has to give a permission back asks for it again at once.
-//! - [`Options::detector`]: a process does not wait for those that it takes for crashed. Each sends
-//!   ALIVE at intervals, and is suspected when nothing has come from it for the timeout. A process
-//!   that starts is silent until everybody must have noticed that it was gone, because it has
-//!   forgotten whom it gave permission. Then it sends JOIN, and who still waits asks it after all.
-//!   A REPLY names its request, because such a process can be asked twice.
+//! - [`Options::detector`]: a process does not wait for processes that it suspects to have crashed.
+//!   Each sends ALIVE at intervals, and is suspected when nothing has come from it for the timeout.
+//!   A process that starts is silent until all others suspect it, because it has forgotten which
+//!   permissions it gave. Then it sends JOIN, and the processes that still wait send it their
+//!   requests. A REPLY names its request, because such a process can be asked twice.
 //!
 //! # What it guarantees
 //!
@@ -41,12 +41,12 @@
 //!
 //! # What it assumes
 //!
-//! Messages arrive, in any order. Without a detector, processes do not crash: one that is gone
-//! never replies, and everybody waits for it for ever.
+//! Messages arrive, in any order. Without a detector, processes do not crash: a crashed process
+//! never replies, and all others wait for it for ever.
 //!
-//! With a detector, mutual exclusion depends on its accuracy: nobody who is alive may be suspected,
-//! as with a perfect failure detector (Chandra and Toueg, "Unreliable Failure Detectors for
-//! Reliable Distributed Systems", 1996). That needs a bound on the delay of messages and on the
+//! With a detector, mutual exclusion depends on its accuracy: a running process must never be
+//! suspected, as with a perfect failure detector (Chandra and Toueg, "Unreliable Failure Detectors
+//! for Reliable Distributed Systems", 1996). That needs a bound on the delay of messages and on the
 //! drift of clocks ([`Detector::for_delay`]). If a process is only slow, or the network is
 //! partitioned, others enter although it is inside.
 //!
@@ -59,8 +59,8 @@
 //!
 //! # What is left out
 //!
-//! Processes that are added or removed. Fencing: a process that crashes inside is taken for gone
-//! from the resource too.
+//! Processes that are added or removed. Fencing: a process that crashes inside is assumed to have
+//! stopped using the resource.
 //!
 //! # Example
 //!
@@ -122,7 +122,7 @@ pub enum Message {
 /// The timers of the failure detector.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Everybody has noticed that this process was gone: it takes part again.
+    /// All others suspect this process by now, so it can take part again.
     Join,
     /// Send ALIVE.
     Heartbeat,
@@ -151,14 +151,15 @@ impl fmt::Debug for Timer {
     }
 }
 
-/// What goes beyond the algorithm of 1981; the default is nothing.
+/// Extensions of the algorithm of 1981. All are off by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Options {
     /// Keep permissions until the other process asks for its own (Carvalho and Roucairol 1983).
     pub keeps_permissions: bool,
     /// Do not wait for crashed processes.
     pub detector: Option<Detector>,
-    /// A mistake, to show what comes of it: the process with the *later* request defers its REPLY.
+    /// A widespread mistake, for demonstrations: the process with the *later* request defers its
+    /// REPLY.
     pub later_defers: bool,
 }
 
@@ -167,12 +168,12 @@ pub struct Options {
 pub struct Detector {
     /// The time between two ALIVE messages of a process.
     pub interval: Duration,
-    /// A process is suspected when nothing has come from it for so long.
+    /// A process is suspected when nothing has come from it for this long.
     pub timeout: Duration,
 }
 
 impl Detector {
-    /// A detector that suspects nobody who is alive, if messages take at most `delay_max` and
+    /// A detector that never suspects a running process, if messages take at most `delay_max` and
     /// clocks differ by less than a tenth.
     pub fn for_delay(delay_max: Duration) -> Self {
         Detector { interval: delay_max, timeout: 4 * delay_max }
@@ -202,9 +203,9 @@ pub struct Process {
     /// The highest stamp seen.
     clock: u64,
     attempt: Option<Attempt>,
-    /// Who has given this process permission.
+    /// The processes that have given their permission.
     permissions: BTreeSet<NodeId>,
-    /// Who waits for a REPLY, and to which request.
+    /// The processes that wait for a REPLY, with the stamps of their requests.
     deferred: BTreeMap<NodeId, u64>,
     suspected: BTreeSet<NodeId>,
     /// Whether it is silent after its start.
@@ -260,7 +261,7 @@ impl Process {
         &self.deferred
     }
 
-    /// The processes that it takes for crashed.
+    /// The processes that it suspects to have crashed.
     pub fn suspected(&self) -> &BTreeSet<NodeId> {
         &self.suspected
     }
@@ -277,7 +278,7 @@ impl Process {
         }
     }
 
-    /// Asks all whose permission it needs (rule 1).
+    /// Sends a request to each process whose permission it needs (rule 1).
     fn request(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(stamp) = self.waiting().filter(|_| !self.is_silent) else { return };
         for peer in self.peers.iter().filter(|peer| self.lacks(**peer)) {
@@ -290,7 +291,7 @@ impl Process {
         !self.permissions.contains(&peer) && !self.suspected.contains(&peer)
     }
 
-    /// Enters if nobody's permission is missing (rule 3).
+    /// Enters if it has all permissions (rule 3).
     fn enter_if_permitted(&mut self, fx: &mut Effects<'_, Self>) {
         if self.is_silent || self.peers.iter().any(|peer| self.lacks(*peer)) {
             return;
@@ -354,7 +355,8 @@ impl Process {
         }
     }
 
-    /// Notes a sign of life. A process that joins has not got, or has forgotten, what it was asked.
+    /// Notes a sign of life. A process that joins has missed or forgotten earlier requests, so they
+    /// are sent again.
     fn hear(&mut self, from: NodeId, joins: bool, fx: &mut Effects<'_, Self>) {
         let Some(detector) = self.options.detector else { return };
         fx.arm(Timer::Suspect(from), detector.timeout..=detector.timeout);

@@ -10,9 +10,9 @@ use synod_machine::NodeId;
 pub struct Config {
     /// The processes in the order of the ring.
     pub ring: Vec<NodeId>,
-    /// The longest time that a message is under way.
+    /// The longest delay of a message.
     pub delay_max: Duration,
-    /// How often a process is asked before it is taken for crashed.
+    /// The number of unanswered inquiries after which a process counts as crashed.
     pub attempts: u32,
     /// The longest round of the token, with all processes entering.
     pub round_max: Duration,
@@ -25,12 +25,13 @@ pub struct Config {
 /// How a lost token is replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Regeneration {
-    /// With the consent of all processes that are alive.
+    /// A new token needs the consent of all running processes.
     #[default]
     Asked,
-    /// Whoever misses the token makes one. So there can be several: numbers alone are not enough.
+    /// A process that misses the token makes one. Then several can be in use, in spite of their
+    /// numbers.
     Unasked,
-    /// Not at all: there is only the first token.
+    /// A lost token is never replaced.
     Never,
 }
 
@@ -57,13 +58,13 @@ impl Config {
         self.round_trip() * self.attempts
     }
 
-    /// How long a process is silent after its start. By then every inquiry is over to which it
-    /// consented before a crash, and older tokens have arrived.
+    /// How long a process is silent after its start. By then all inquiries that it answered before
+    /// a crash are over, and older tokens have arrived.
     pub fn silence(&self) -> Duration {
         self.inquiry_max() + self.round_trip()
     }
 
-    /// How long a process at least waits for the token: an inquiry of another, and a round.
+    /// The shortest time that a process waits for the token: one inquiry and one round.
     pub fn patience(&self) -> Duration {
         self.inquiry_max() + self.round_max
     }

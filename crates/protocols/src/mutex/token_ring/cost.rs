@@ -1,4 +1,4 @@
-//! What an entry costs, if `asking` neighbours of a ring of `processes` always want to enter, and
+//! The costs of an entry, if `asking` neighbours of a ring of `processes` always want to enter, and
 //! the others never do.
 
 use core::time::Duration;
@@ -9,7 +9,7 @@ pub fn messages_per_entry(processes: u64, asking: u64) -> f64 {
     processes as f64 / asking as f64
 }
 
-/// Messages for a new token if nobody has crashed: an inquiry to and a consent from each of the
+/// Messages for a new token if no process has crashed: an inquiry to and a consent from each of the
 /// others.
 pub const fn messages_per_regeneration(processes: u64) -> u64 {
     2 * processes.saturating_sub(1)

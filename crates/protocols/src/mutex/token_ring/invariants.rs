@@ -1,4 +1,4 @@
-//! What must hold for all processes at every moment.
+//! The invariants of all processes together.
 
 use alloc::format;
 use alloc::string::String;
@@ -11,7 +11,7 @@ use super::Process;
 ///
 /// # Errors
 ///
-/// The two that are.
+/// The two processes that are inside.
 pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>) -> Result<(), String> {
     let mut inside = processes.into_iter().filter(|(_, process)| process.is_inside());
     match (inside.next(), inside.next()) {
@@ -23,11 +23,11 @@ pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>)
 }
 
 /// Never two tokens in use (Le Lann 1977): at most one process has a token. An outdated one may
-/// still be under way, and is refused wherever it arrives.
+/// still be in flight, and is refused wherever it arrives.
 ///
 /// # Errors
 ///
-/// The two tokens, and who has them.
+/// The two tokens, and their holders.
 pub fn one_token<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>) -> Result<(), String> {
     let mut tokens = processes.into_iter().filter_map(|(id, process)| Some((id, process.token()?)));
     match (tokens.next(), tokens.next()) {

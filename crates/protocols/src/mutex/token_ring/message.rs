@@ -7,10 +7,10 @@ use synod_machine::NodeId;
 
 use crate::words::few;
 
-/// The number of a token. Each token has another one, because it names who made it.
+/// The number of a token. It is unique, because it names the process that made the token.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Number {
-    /// Higher than all numbers that its maker knew.
+    /// A count above all those that the token's maker knew.
     pub count: u64,
     /// The process that made the token, or wants to.
     pub by: NodeId,

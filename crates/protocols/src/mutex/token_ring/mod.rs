@@ -1,55 +1,56 @@
-//! Token ring: a token goes round, and who has it may enter. A lost token is replaced, with the
-//! consent of all who are left.
+//! Token ring: a token circulates, and its holder may enter. A lost token is replaced with the
+//! consent of all running processes.
 //!
 //! # The problem
 //!
 //! N processes share one resource that only one may hold at a time. If there is exactly one token,
-//! whoever has it needs nobody's permission. But a token can be lost, with a message or with the
+//! its holder needs no other permission. But a token can be lost, with a message or with the
 //! process that has it, and a second one must never come into use beside the first.
 //!
 //! # The rules
 //!
 //! Le Lann, "Distributed Systems - Towards a Formal Approach", IFIP Congress 1977:
 //!
-//! 1. The processes form a ring. Who gets the token enters if its client waits, and passes the
-//!    token on when the client has left. Otherwise it passes it on at once.
+//! 1. The processes form a ring. A process that receives the token enters if its client waits, and
+//!    passes the token on when the client has left. Otherwise it passes it on at once.
 //! 2. A process that has not seen the token for longer than a round can take suspects that it is
-//!    lost. An election decides who makes the next one.
+//!    lost. An election decides which process makes the next one.
 //!
-//! The election here does three things in one exchange: it finds out whether the token is lost
-//! indeed, makes sure that the old one is of no use, and repairs the ring. As in the election of
-//! Chang and Roberts ("An Improved Algorithm for Decentralized Extrema-Finding in Circular
-//! Configurations of Processes", CACM 22(5), 1979), a candidate gives up when it meets a higher
-//! one. But candidates ask all others directly, because a ring with a gap carries no messages.
+//! The election here does three things in one exchange: it finds out whether the token is really
+//! lost, invalidates the old one, and repairs the ring. As in the election of Chang and Roberts
+//! ("An Improved Algorithm for Decentralized Extrema-Finding in Circular Configurations of
+//! Processes", CACM 22(5), 1979), a candidate gives up when it meets a higher one. But candidates
+//! ask all others directly, because a ring with a gap carries no messages.
 //!
 //! 3. Tokens have numbers, and a process refuses a token with a lower number than it knows. It also
 //!    refuses a copy of a token, by the count of its hops.
-//! 4. Who misses the token sends INQUIRY to all others, with a number higher than any it knows.
+//! 4. A process that misses the token sends INQUIRY to all others, with a number higher than any it
+//!    knows.
 //! 5. A process answers CONSENT if it is not inside and knows no higher number. From then on it
 //!    refuses all tokens with lower numbers, and gives up one that it has. Otherwise it answers
 //!    REFUSAL, and the candidate gives up.
-//! 6. The candidate asks again those that do not answer, several times. Who has not answered then
-//!    has crashed. The candidate makes a token with its number, which says who is left out of the
-//!    ring, and passes it on. So a process that is often asked while it is inside cannot keep the
-//!    others out.
+//! 6. The candidate repeats its inquiry several times. A process that has not answered by then
+//!    counts as crashed. The candidate makes a token with its number and the list of crashed
+//!    processes, and passes it on. So a process that receives many inquiries while it is inside
+//!    cannot keep the others out.
 //! 7. A process that starts is silent for a little longer than an inquiry can take. It has
 //!    forgotten what it consented to, so it accepts no token and answers nothing, but takes note of
 //!    numbers. Then it misses the token like any other (rule 4), and the next token goes round with
 //!    it.
 //!
-//! The first token is made by the same rules: at the beginning everybody misses it.
+//! The first token is made by the same rules: at the beginning all processes miss it.
 //!
 //! # What it guarantees
 //!
 //! Mutual exclusion: at most one process has a token that it can use. No starvation: each process
 //! has its turn in each round, as long as no token is lost.
 //!
-//! The reason: when a token is made, every process alive has consented while it was not inside, and
-//! refuses all older tokens. So an older one that is still under way is of no use to anybody.
+//! The reason: when a token is made, every running process has consented while it was outside, and
+//! refuses all older tokens. So an older token that is still in flight cannot be used.
 //!
 //! # What it assumes
 //!
-//! Exactly one thing makes it true that two tokens are never in use: *who does not answer an
+//! The uniqueness of the token depends on one assumption: *a process that does not answer an
 //! inquiry has crashed*. That needs a bound on the delay of messages ([`Config::delay_max`]) and on
 //! the drift of clocks, and that of several attempts ([`Config::attempts`]) one gets through in
 //! both directions. Then any single message may be lost, repeated or overtaken. If a process is
@@ -60,18 +61,18 @@
 //!
 //! # What it costs
 //!
-//! One message per entry if all processes always want to enter, N if only one does, and messages
-//! without end if nobody does. The synchronization delay, from one process leaving to the next one
-//! entering, is 1 to N - 1 message delays. A new token takes 2 (N - 1) messages if nobody has
-//! crashed. Nothing is written to disk.
+//! One message per entry if all processes always want to enter, N if only one does, and an
+//! unbounded number if none does. The synchronization delay, from one process leaving to the next
+//! one entering, is 1 to N - 1 message delays. A new token takes 2 (N - 1) messages if no process
+//! has crashed. Nothing is written to disk.
 //!
 //! # What is left out
 //!
 //! Detecting the loss without a timeout, by a second token (Misra, "Detecting Termination of
 //! Distributed Computations Using Markers", 1983): that works while at least one of the two is
 //! left, and the ring has no gaps. Processes that are added for good. Fencing: a process that
-//! crashes inside is taken for gone from the resource too, and the resource could refuse lower
-//! numbers.
+//! crashes inside is assumed to have stopped using the resource, and the resource could refuse
+//! lower numbers.
 //!
 //! # Example
 //!
@@ -137,7 +138,7 @@ pub enum Timer {
     Join,
     /// The token has not been here for too long (rule 4).
     Missing,
-    /// Ask again those that have not answered (rule 6).
+    /// The inquiry is repeated to the processes that have not answered (rule 6).
     Retry,
     /// The token has rested here long enough.
     Pass,
@@ -264,11 +265,11 @@ impl Process {
     fn pass(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(token) = self.token.as_ref().filter(|_| !self.is_inside) else { return };
         if token.number < self.known.0 {
-            // Somebody inquired while this process was inside, and the others refuse this token.
+            // An inquiry came while this process was inside, so the others refuse this token.
             return self.inquire(fx);
         }
-        let place = self.config.ring.iter().position(|node| *node == self.me).unwrap_or(0);
-        let (before, after) = self.config.ring.split_at(place);
+        let index = self.config.ring.iter().position(|node| *node == self.me).unwrap_or(0);
+        let (before, after) = self.config.ring.split_at(index);
         let is_next = |node: &&NodeId| **node != self.me && !token.absent.contains(*node);
         let Some(next) = after.iter().chain(before).find(is_next).copied() else { return };
         if let Some(mut token) = self.token.take() {
@@ -294,7 +295,7 @@ impl Process {
         self.ask(fx);
     }
 
-    /// Asks those that have not answered, or makes the token without them (rule 6).
+    /// Repeats the inquiry to the silent processes, or makes the token without them (rule 6).
     fn ask(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(inquiry) = &self.inquiry else { return };
         let missing: BTreeSet<NodeId> =

@@ -12,7 +12,7 @@ use super::{Binding, Command, Event, Failure, Incarnation, Interface, Message, R
 /// The highest number of interfaces at a binder. Further ones are ignored.
 pub const INTERFACES_MAX: usize = 1_024;
 
-/// Records durably which server serves which interface, and tells clients.
+/// Records durably which server serves which interface, and answers the imports of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Binder {
     bindings: BTreeMap<Interface, (Binding, Ticket)>,

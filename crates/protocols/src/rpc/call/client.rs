@@ -317,7 +317,7 @@ impl Client {
     }
 
     fn on_imported(&mut self, binding: Option<Binding>, fx: &mut Effects<'_, Self>) {
-        // Without a server, the timer asks the binder again.
+        // Without a server, the timer repeats the import.
         let Some(binding) = binding else { return };
         let known = self.binding.filter(|known| known.server == binding.server);
         if known.is_none_or(|known| known.incarnation < binding.incarnation) {

@@ -1,4 +1,4 @@
-//! What a call costs, as formulas. Each message is lost with probability `loss`, independently of
+//! The costs of a call, as formulas. Each message is lost with probability `loss`, independently of
 //! the others, and a client repeats its request until it is answered.
 
 /// Messages of a call if nothing is lost: a request and a response.

@@ -33,7 +33,7 @@ pub(super) struct Kept {
     pub ticket: Ticket,
 }
 
-/// What the table knows of a call.
+/// The state of a call in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Known {
     Nothing,

@@ -64,8 +64,10 @@ impl Executions {
         match newest {
             Some(newest) if *newest > call.activity.incarnation && semantics != Semantics::ExactlyOnce => {
                 let client = call.activity.client;
-                let sentence =
-                    format!("{server} has heard {client} in life {}, and yet executes {call}", newest.0);
+                let sentence = format!(
+                    "{server} executes {call}, although it has seen incarnation {} of {client}",
+                    newest.0
+                );
                 Err(("no orphans", sentence))
             }
             _ => Ok(()),

@@ -59,11 +59,11 @@ impl Service for Ledger {
             .flat_map(|(number, count)| [*number, i64::try_from(*count).unwrap_or(i64::MAX)])
             .map(Value::Integer)
             .collect();
-        marshal(&values).expect("a ledger is kept small enough")
+        marshal(&values).expect("the size of a ledger is limited")
     }
 
     fn restore(&mut self, saved: &Bytes) {
-        let values = unmarshal(saved).expect("what a ledger has saved");
+        let values = unmarshal(saved).expect("a ledger restores only its own output");
         self.postings = values
             .chunks_exact(2)
             .filter_map(|pair| match pair {

@@ -59,7 +59,7 @@ pub fn marshal(values: &[Value]) -> Result<Bytes, MarshalError> {
 ///
 /// # Errors
 ///
-/// What is wrong with the bytes, and where.
+/// The defect of the bytes, and its position.
 pub fn unmarshal(bytes: &[u8]) -> Result<Vec<Value>, MarshalError> {
     if bytes.len() > MARSHALED_BYTES_MAX {
         return Err(MarshalError::TooLong);

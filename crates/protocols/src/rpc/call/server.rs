@@ -57,7 +57,7 @@ pub struct ServerConfig {
     /// Whether the duplicate table of exactly-once calls is restored from the log. Otherwise only
     /// their effects survive.
     pub recovers_table: bool,
-    /// What happens to calls of a client's earlier incarnations.
+    /// The treatment of calls of a client's earlier incarnations.
     pub orphans: Orphans,
 }
 
@@ -84,7 +84,7 @@ impl ServerConfig {
     }
 }
 
-/// What happens to calls of a client's earlier incarnations (Nelson 1981, chapter 5).
+/// The treatment of calls of a client's earlier incarnations (Nelson 1981, chapter 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Orphans {
     /// They continue, and may interfere with the new incarnation.

@@ -263,7 +263,7 @@ pub struct Remembered {
     pub results: Vec<(u64, Bytes)>,
 }
 
-/// What must survive a crash.
+/// A record of the log, which survives crashes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Write {
     /// The current incarnation.

@@ -1,4 +1,4 @@
-//! What must hold for every snapshot, checked against all messages that were sent and received.
+//! The invariants of every snapshot, checked against all messages that were sent and received.
 //!
 //! - *Consistent cut* (Chandy and Lamport 1985, section 2.1; theorem 1): if a message was received
 //!   before its receiver recorded its state, it was sent before its sender did. Checked by the
@@ -87,7 +87,7 @@ impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
         if *sent == 1 {
             return Ok(());
         }
-        Err(format!("one marker a channel: {from} sent {to} the {sent}th of snapshot {id}"))
+        Err(format!("one marker a channel: {from} sent {sent} markers of snapshot {id} to {to}"))
     }
 
     /// Number of messages so far.
@@ -109,7 +109,7 @@ impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
     /// Checks that a complete snapshot is a consistent cut with the right channel states.
     ///
     /// # Errors
-    /// What was expected and what was found.
+    /// A sentence with the expected and the found state.
     pub fn completed<S>(&self, state: &GlobalState<S, T>) -> Result<(), String> {
         let id = state.id;
         let empty = BTreeMap::new();
@@ -131,7 +131,7 @@ impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
             };
             if !is_right {
                 return Err(format!(
-                    "channel state: in snapshot {id} expected {expected:?} under way from {from} to {to}, found {found:?}"
+                    "channel state: in snapshot {id} expected {expected:?} in transit from {from} to {to}, found {found:?}"
                 ));
             }
         }
@@ -143,8 +143,8 @@ impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
 fn are_same<T: PartialEq>(expected: &[&T], found: &[T]) -> bool {
     let mut left: Vec<&T> = expected.to_vec();
     let is_expected = |message: &T| {
-        let place = left.iter().position(|other| *other == message);
-        place.map(|place| left.swap_remove(place)).is_some()
+        let index = left.iter().position(|other| *other == message);
+        index.map(|index| left.swap_remove(index)).is_some()
     };
     found.iter().all(is_expected) && left.is_empty()
 }

@@ -2,8 +2,8 @@
 //!
 //! # The problem
 //!
-//! Nobody can see all processes at the same moment. If each records its state at an arbitrary time,
-//! money in transit is counted twice or not at all.
+//! No observer can see all processes at the same moment. If each records its state at an arbitrary
+//! time, money in transit is counted twice or not at all.
 //!
 //! # The rules
 //!
@@ -109,7 +109,7 @@ pub struct ChandyLamport<M: Recordable> {
     sequence: u64,
     /// The newest snapshot of each collector that this node has recorded.
     recorded: BTreeMap<NodeId, u64>,
-    /// For each peer the last write that a message to it waits for.
+    /// The last write, for each peer, that a message to it waits for.
     held: BTreeMap<NodeId, Ticket>,
     /// The last write that a marker waits for.
     marker_held: Option<Ticket>,
@@ -125,7 +125,7 @@ struct Recording<M: Recordable> {
 #[derive(Clone, Debug, Hash)]
 struct Collection<M: Recordable> {
     parts: BTreeMap<NodeId, Part<M::State, M::Message>>,
-    asked: Option<RequestId>,
+    client: Option<RequestId>,
 }
 
 impl<M: Recordable> ChandyLamport<M> {
@@ -159,13 +159,13 @@ impl<M: Recordable> ChandyLamport<M> {
         self.start(None, fx)
     }
 
-    fn start(&mut self, asked: Option<RequestId>, fx: &mut Effects<'_, Self>) -> Option<SnapshotId> {
+    fn start(&mut self, client: Option<RequestId>, fx: &mut Effects<'_, Self>) -> Option<SnapshotId> {
         if self.collections.len() >= COLLECTIONS_MAX {
             return None;
         }
         self.sequence += 1;
         let id = SnapshotId { collector: self.me, sequence: self.sequence };
-        self.collections.insert(id, Collection { parts: BTreeMap::new(), asked });
+        self.collections.insert(id, Collection { parts: BTreeMap::new(), client });
         self.record(id, fx);
         self.finish(id, fx);
         Some(id)
@@ -230,16 +230,16 @@ impl<M: Recordable> ChandyLamport<M> {
             return;
         }
         // If other nodes began this snapshot, it has no collection yet.
-        let empty = || Collection { parts: BTreeMap::new(), asked: None };
+        let empty = || Collection { parts: BTreeMap::new(), client: None };
         let collection = self.collections.entry(id).or_insert_with(empty);
         collection.parts.insert(from, part);
         if collection.parts.len() < self.topology.members.len() {
             return;
         }
-        let Some(Collection { parts, asked }) = self.collections.remove(&id) else { return };
+        let Some(Collection { parts, client }) = self.collections.remove(&id) else { return };
         let state = GlobalState { id, parts };
-        if let Some(asked) = asked {
-            fx.reply(asked, Reply::Snapshot(state.clone()));
+        if let Some(client) = client {
+            fx.reply(client, Reply::Snapshot(state.clone()));
         }
         fx.emit(Event::Completed(state));
     }

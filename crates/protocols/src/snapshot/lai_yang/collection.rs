@@ -8,14 +8,14 @@ use synod_machine::NodeId;
 use super::types::Report;
 use crate::snapshot::chandy_lamport::{GlobalState, Part, SnapshotId};
 
-/// Reports that are waiting, and what was under way in the last complete snapshot.
+/// The reports that wait, and the messages in transit in the last complete snapshot.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Collection<S, T> {
     /// The number of the last complete snapshot.
     complete: u64,
-    /// By sender and by the last snapshot that they are for.
+    /// The reports, by sender and by the last snapshot that they cover.
     reports: BTreeMap<NodeId, BTreeMap<u64, Report<S, T>>>,
-    /// By sender and receiver, then by number.
+    /// The messages in transit, by sender and receiver, then by number.
     in_transit: BTreeMap<(NodeId, NodeId), BTreeMap<u64, T>>,
 }
 
@@ -38,7 +38,7 @@ impl<S: Clone, T: Clone> Collection<S, T> {
         is_needed
     }
 
-    /// The next global state for which everybody has reported.
+    /// The next global state for which all processes have reported.
     pub(super) fn next(&mut self, me: NodeId, members: &BTreeSet<NodeId>) -> Option<GlobalState<S, T>> {
         let wanted = self.complete + 1;
         // Reports can overtake each other.

@@ -4,7 +4,7 @@
 //!
 //! [Chandy and Lamport's](super::chandy_lamport) marker separates the messages before a snapshot
 //! from those after it. That works only if no message overtakes it. On channels that reorder, each
-//! message must say itself on which side it belongs.
+//! message must carry a mark that shows on which side it belongs.
 //!
 //! # The rules
 //!
@@ -21,9 +21,9 @@
 //!
 //! Colours are numbers here, so that one snapshot can follow another: a message with a higher
 //! number than the receiver's is red for it. A history goes back to the process's last report,
-//! because the collector keeps what was in transit then. Who begins sends everybody an empty red
-//! message. Otherwise a process that nobody writes to would stay white, and the snapshot would
-//! never be complete.
+//! because the collector keeps what was in transit then. An initiator sends an empty red message to
+//! all others. Otherwise a process that receives no messages would stay white, and the snapshot
+//! would never be complete.
 //!
 //! # What is guaranteed
 //!
@@ -84,16 +84,16 @@ pub const fn messages(nodes: u64) -> u64 {
 pub struct LaiYang<M: Recordable> {
     me: NodeId,
     topology: Topology,
-    /// Who gets all reports.
+    /// The process that receives all reports.
     collector: NodeId,
     application: M,
     /// The number of the last snapshot for which this process has recorded its state.
     colour: u64,
     history: History<M::Message>,
-    /// Empty at all but the collector.
+    /// The collector's state, which is empty at other processes.
     collection: Collection<M::State, M::Message>,
     /// The clients that wait for a snapshot, by its number.
-    asked: Vec<(u64, RequestId)>,
+    clients: Vec<(u64, RequestId)>,
 }
 
 /// The messages since the last report.
@@ -109,8 +109,8 @@ impl<M: Recordable> LaiYang<M> {
     /// Wraps an application. All processes name the same collector.
     pub fn new(me: NodeId, topology: Topology, collector: NodeId, application: M) -> Self {
         let history = History { counts: BTreeMap::new(), sent: BTreeMap::new(), received: BTreeMap::new() };
-        let (collection, asked) = (Collection::new(), Vec::new());
-        LaiYang { me, topology, collector, application, colour: 0, history, collection, asked }
+        let (collection, clients) = (Collection::new(), Vec::new());
+        LaiYang { me, topology, collector, application, colour: 0, history, collection, clients }
     }
 
     /// The application.
@@ -150,9 +150,9 @@ impl<M: Recordable> LaiYang<M> {
             received: core::mem::take(&mut self.history.received),
         };
         self.colour = colour;
-        // Few at a time, unless somebody lies.
-        let told = report.first.max(colour.saturating_sub(COLLECTIONS_MAX as u64))..=colour;
-        told.for_each(|sequence| fx.emit(Event::Recorded(self.id(sequence))));
+        // The limit matters only if a peer sends a false colour.
+        let sequences = report.first.max(colour.saturating_sub(COLLECTIONS_MAX as u64))..=colour;
+        sequences.for_each(|sequence| fx.emit(Event::Recorded(self.id(sequence))));
         fx.note("snapshot.history entries", report.entries() as u64);
         if self.collector == self.me {
             self.on_report(self.me, colour, report, fx);
@@ -174,8 +174,8 @@ impl<M: Recordable> LaiYang<M> {
         }
         while let Some(state) = self.collection.next(self.me, &self.topology.members) {
             let complete = self.collection.complete();
-            for (_, asked) in self.asked.extract_if(.., |(number, _)| *number <= complete) {
-                fx.reply(asked, Reply::Snapshot(state.clone()));
+            for (_, client) in self.clients.extract_if(.., |(number, _)| *number <= complete) {
+                fx.reply(client, Reply::Snapshot(state.clone()));
             }
             fx.emit(Event::Completed(state));
         }
@@ -189,9 +189,9 @@ impl<M: Recordable> LaiYang<M> {
         fx: &mut Effects<'_, Self>,
     ) {
         match command {
-            Command::Snapshot if self.asked.len() >= COLLECTIONS_MAX => fx.reply(id, Reply::Busy),
+            Command::Snapshot if self.clients.len() >= COLLECTIONS_MAX => fx.reply(id, Reply::Busy),
             Command::Snapshot if self.collector == self.me => {
-                self.asked.push((self.colour + 1, id));
+                self.clients.push((self.colour + 1, id));
                 self.begin(fx);
             }
             Command::Snapshot => {

@@ -27,18 +27,18 @@ pub enum Body<T, S> {
         /// The message.
         message: T,
     },
-    /// Nothing: it only brings the colour to a process that nobody else writes to.
+    /// An empty message, which brings the colour to a process that receives no others.
     Announcement,
-    /// What the sender has recorded, for the collector.
+    /// The sender's report to the collector.
     Report(Report<S, T>),
 }
 
-/// What a process records when it turns red: its state, and the history of its channels since it
-/// recorded before.
+/// The record of a process that turns red: its state, and the history of its channels since its
+/// last report.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Report<S, T> {
     /// The first snapshot that it is for. The last is the sender's colour. They differ if the
-    /// process heard of several snapshots at once.
+    /// process learned of several snapshots at once.
     pub first: u64,
     /// The process's state.
     pub state: S,

@@ -3,9 +3,9 @@
 //! # The problem
 //!
 //! Has a distributed computation ended? Each process knows whether it is passive, but a message in
-//! transit can make it active again. While one looks at the last process, the first may have become
-//! active. Deadlocks, lost tokens and garbage are similar: once such a property holds it always
-//! holds, but no single process can see it.
+//! transit can make it active again. While an observer inspects the last process, the first may
+//! have become active. Deadlocks, lost tokens and garbage are similar: once such a property holds
+//! it always holds, but no single process can see it.
 //!
 //! # The rules
 //!

@@ -31,7 +31,7 @@
 //!
 //! # What is left out
 //!
-//! Everything else that makes a bank. The database has transactions.
+//! All other functions of a bank. The database has transactions.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -153,11 +153,11 @@ impl Transfers {
 
     fn make_transfer(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(task) = self.tasks.pop() else { return };
-        let place = fx.choose("receiver", self.config.peers.len() as u32);
+        let index = fx.choose("receiver", self.config.peers.len() as u32);
         let share = u64::from(fx.choose("percent", 101));
         let amount = (u128::from(self.balance) * u128::from(share) / 100) as u64;
         let logged = self.config.logged_one_in > 0 && fx.choose("logged", self.config.logged_one_in) == 0;
-        self.pay(self.config.peers[place as usize], amount, task.checked_sub(1), logged, fx);
+        self.pay(self.config.peers[index as usize], amount, task.checked_sub(1), logged, fx);
         self.arm_next_transfer(fx);
     }
 
