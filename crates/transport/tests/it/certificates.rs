@@ -18,7 +18,6 @@ use synod_transport::{Authorities, client_identity, explain_tls, provider};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 
-#[path = "certificates/chains.rs"]
 mod chains;
 
 const HOST: &str = "127.0.0.1";

@@ -1,8 +1,8 @@
 //! Random operations on a log, compared with a model. Power cuts keep any subset of the unsynced
 //! sectors.
 
-use crate::disk::{Faults, MemoryDirectory};
-use crate::{open, read};
+use super::disk::{Faults, MemoryDirectory};
+use super::{open, read};
 use proptest::prelude::*;
 use std::sync::Arc;
 use synod_storage::wal::{Log, RecordNumber};

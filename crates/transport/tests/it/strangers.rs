@@ -1,13 +1,11 @@
 //! Connections of strangers and faulty peers, with raw sockets.
 
-mod common;
-
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use crate::common::{self, CLUSTER, Node, PATIENCE, config, peer, runtime, until};
 use bytes::Bytes;
-use common::{CLUSTER, Node, PATIENCE, config, peer, runtime, until};
 use synod_transport::frame::{Kind, encode_header};
 use synod_transport::{ANSWER_BYTES, Answer, Config, HELLO_BYTES, Hello, Homes, Refusal, Versions};
 

@@ -1,7 +1,5 @@
 //! A node for tests: a transport on a loopback port, with a record of its deliveries.
 
-#![allow(dead_code, reason = "each test file uses its own part of it")]
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Condvar, Mutex};

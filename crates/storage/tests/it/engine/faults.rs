@@ -31,7 +31,7 @@ fn count(kv: &FjallKv) -> u64 {
 
 #[test]
 fn a_disk_that_is_full_for_a_moment_ends_nothing() {
-    if !is_own_process("faults::a_disk_that_is_full_for_a_moment_ends_nothing") {
+    if !is_own_process("engine::faults::a_disk_that_is_full_for_a_moment_ends_nothing") {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
@@ -67,7 +67,7 @@ fn a_disk_that_is_full_for_a_moment_ends_nothing() {
 
 #[test]
 fn a_writer_waits_for_a_full_disk_only_so_long_and_learns_why() {
-    if !is_own_process("faults::a_writer_waits_for_a_full_disk_only_so_long_and_learns_why") {
+    if !is_own_process("engine::faults::a_writer_waits_for_a_full_disk_only_so_long_and_learns_why") {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
@@ -91,7 +91,7 @@ fn a_writer_waits_for_a_full_disk_only_so_long_and_learns_why() {
 
 #[test]
 fn nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close() {
-    if !is_own_process("faults::nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close") {
+    if !is_own_process("engine::faults::nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close") {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
@@ -112,7 +112,7 @@ fn nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close() {
 /// The same with background threads, when the failure ends in time.
 #[test]
 fn threads_go_on_after_a_failure_and_end_during_one() {
-    if !is_own_process("faults::threads_go_on_after_a_failure_and_end_during_one") {
+    if !is_own_process("engine::faults::threads_go_on_after_a_failure_and_end_during_one") {
         return;
     }
     let directory = tempfile::tempdir().unwrap();

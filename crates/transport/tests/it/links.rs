@@ -1,12 +1,10 @@
 //! Transports over loopback: order, limits, failures and reconnection.
 
-mod common;
-
 use std::io::Read;
 use std::time::Duration;
 
+use crate::common::{Node, cluster, config, loopback, peer, runtime, until};
 use bytes::Bytes;
-use common::{Node, cluster, config, loopback, peer, runtime, until};
 use synod_transport::{Credit, Introduction, NotSent, Payload, Timeouts, ask_introduction};
 
 /// Sends a frame, and waits for room if necessary.

@@ -1,11 +1,9 @@
 //! Greeters judge each other before any frame passes, and work with peers that have none.
 
-mod common;
-
 use std::sync::{Arc, Mutex};
 
+use crate::common::{Node, config, peer, runtime, until};
 use bytes::Bytes;
-use common::{Node, config, peer, runtime, until};
 use synod_transport::Greeter;
 
 /// Admits only peers with the same word, and records the greetings.

@@ -1,8 +1,8 @@
 //! Logs that are truncated, damaged, renamed and mixed up after they were written. They must be
 //! recovered exactly, or refused with file and offset, and never return other bytes.
 
-use crate::disk::MemoryDirectory;
-use crate::{open, payload, read, reopen};
+use super::disk::MemoryDirectory;
+use super::{open, payload, read, reopen};
 use std::sync::Arc;
 use synod_storage::wal::format::{
     DATA_OFFSET, FRAME_HEADER_BYTES, MARK_FRAME_BYTES, SECTOR_BYTES, frame_bytes,

@@ -170,8 +170,8 @@ fn a_certificate_of_version_1_may_have_an_intermediate_issuer_and_names_no_host(
 /// `openssl` made the files. Authorities of the curves P-384 and P-256 have signed with SHA-512.
 #[test]
 fn an_rsa_key_of_8192_bits_and_ecdsa_with_sha512_are_accepted() {
-    let file = include_bytes!("../openssl/rsa8192.pem");
-    let root = CertificateDer::from_pem_slice(include_bytes!("../openssl/authority.pem")).unwrap();
+    let file = include_bytes!("../../openssl/rsa8192.pem");
+    let root = CertificateDer::from_pem_slice(include_bytes!("../../openssl/authority.pem")).unwrap();
     let chain = CertificateDer::pem_slice_iter(file).map(Result::unwrap).collect();
     let identity = client_identity(chain, PrivateKeyDer::from_pem_slice(file).unwrap(), &provider()).unwrap();
     assert_eq!(meet_client(&Authorities::new(vec![root], provider()).unwrap(), identity), Ok(()));
@@ -182,14 +182,14 @@ fn keys_are_read_with_a_wrong_label_or_no_public_key_and_weak_ones_are_refused()
     let keys = provider().key_provider;
     let mislabelled = PrivateSec1KeyDer::from(KeyPair::generate().unwrap().serialize_der());
     assert!(keys.load_private_key(mislabelled.into()).is_ok());
-    let bare = PrivateKeyDer::from_pem_slice(include_bytes!("../openssl/no_public_key.pem")).unwrap();
+    let bare = PrivateKeyDer::from_pem_slice(include_bytes!("../../openssl/no_public_key.pem")).unwrap();
     assert!(
         keys.load_private_key(bare)
             .unwrap()
             .choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256])
             .is_some()
     );
-    let weak = PrivateKeyDer::from_pem_slice(include_bytes!("../openssl/rsa1024.pem")).unwrap();
+    let weak = PrivateKeyDer::from_pem_slice(include_bytes!("../../openssl/rsa1024.pem")).unwrap();
     let refusal = keys.load_private_key(weak).unwrap_err().to_string();
     assert!(refusal.contains("expected an RSA key of 2048 to 8192 bits"), "{refusal}");
 }

@@ -1,6 +1,6 @@
 //! The log on a real file system, with its background thread.
 
-use crate::{payload, read};
+use super::{payload, read};
 use std::path::Path;
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 

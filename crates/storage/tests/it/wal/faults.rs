@@ -1,7 +1,7 @@
 //! Failing writes, failing syncs, short writes and full disks.
 
-use crate::disk::{Faults, MemoryDirectory};
-use crate::{open, options, payload, reopen};
+use super::disk::{Faults, MemoryDirectory};
+use super::{open, options, payload, reopen};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
@@ -214,7 +214,7 @@ fn nothing_is_removed_while_it_is_being_read() {
     let (mut log, recovered) = open(&disk).unwrap();
     assert!(recovered.clean());
     log.forget(log.next_number()).unwrap();
-    assert_eq!(crate::read(recovered).unwrap().len(), 100);
+    assert_eq!(super::read(recovered).unwrap().len(), 100);
     log.forget(log.next_number()).unwrap();
     assert_eq!(log.first(), log.next_number());
 }

@@ -1,12 +1,10 @@
 //! Mutual TLS: who is admitted, and the errors of those who are not.
 
-mod common;
-
 use std::fs;
 use std::path::PathBuf;
 
+use crate::common::{self, Node, config, peer, runtime, until};
 use bytes::Bytes;
-use common::{Node, config, peer, runtime, until};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod,
     KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber, date_time_ymd,

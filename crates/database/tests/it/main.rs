@@ -1,0 +1,10 @@
+//! The node and its parts, through their public interfaces.
+
+mod auth;
+mod bytes;
+mod full_disk;
+mod lessor;
+mod members;
+mod node;
+mod replica;
+mod watch;

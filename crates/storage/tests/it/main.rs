@@ -1,0 +1,7 @@
+//! The log, the engine and the store, through their public interfaces.
+
+mod engine;
+mod etcd_semantics;
+mod fjall_power_loss;
+mod store_model;
+mod wal;
