@@ -1,4 +1,4 @@
-//! [`Buffer`]: the [`Sink`] of most drivers, which collects the effects of a step in a vector.
+//! [`Buffer`]: a [`Sink`] that collects the effects of a step in a vector, for tests of one step.
 
 use alloc::vec::Vec;
 

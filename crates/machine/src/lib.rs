@@ -8,16 +8,15 @@
 //!
 //! **The driver's contract:** take one input, call [`Machine::step`], record it, carry out the
 //! effects in order, and release a held effect only after its ticket is durable. A crash drops
-//! everything else.
+//! everything else. [`Runner`] implements it; a driver adds a network, a disk and a clock.
 //!
-//! A driver must not step a machine from two threads at once, reorder the effects of a step, fire a
-//! timer that was disarmed or armed again, report a ticket durable before a smaller one, or give
-//! one machine two `Start`s.
+//! A mechanism that also implements [`Describe`] can be simulated, explored and scripted without
+//! further code for its configuration or invariants.
 //!
 //! # A worked example
 //!
 //! A counter on two nodes. An increment is logged, sent to the other node once it is durable, and
-//! acknowledged when both nodes have it. The driver is written out by hand.
+//! acknowledged when both nodes have it.
 //!
 //! ```
 //! use synod_machine::*;
@@ -65,53 +64,62 @@
 //!     fn inspect(&self, view: &mut View) { view.show("total", self.total); }
 //! }
 //!
-//! let (n1, n2) = (NodeId(1), NodeId(2));
-//! let mut a = Counter { peer: n2, total: 0, asked: None };
-//! let mut b = Counter { peer: n1, total: 0, asked: None };
-//! let mut a_out = Buffer::new(FirstChoice, Ticket(1));
-//! let mut b_out = Buffer::new(FirstChoice, Ticket(1));
+//! let mut counter = Counter { peer: NodeId(2), total: 0, asked: None };
+//! let mut runner: Runner<Counter> = Runner::new(Ticket(0));
+//! let cx = Context::at(NodeId(1), Mono::ZERO);
 //!
-//! // A client asks n1 to add 5. The step has two effects: a write, and a send that waits for it.
-//! let ask = Input::Command { id: RequestId(7), command: 5 };
-//! a.step(&Context::at(n1, Mono::ZERO), ask, &mut a_out.effects());
-//! let [Effect::Write { ticket, write: 5 }, Effect::Send { message, after, .. }] = &a_out.effects[..] else { panic!() };
-//! assert_eq!(*after, Some(*ticket));
+//! let mut step = |runner: &mut Runner<Counter>, input| -> Vec<Action<Counter>> {
+//!     let mut effects = Vec::new();
+//!     runner.step(&mut counter, &cx, input, &mut FirstChoice, &mut effects);
+//!     effects.into_iter().filter_map(|effect| runner.admit(effect)).collect()
+//! };
 //!
-//! // Once the driver has made the ticket durable, for example by fdatasync, it sends the message.
-//! let add = Input::Receive { from: n1, message: message.clone() };
-//! b.step(&Context::at(n2, Mono::ZERO), add, &mut b_out.effects());
-//! let Effect::Send { message, .. } = &b_out.effects[1] else { panic!() };
+//! // A client adds 5. The driver gets the write, and the runner holds back the message.
+//! let actions = step(&mut runner, Input::Command { id: RequestId(7), command: 5 });
+//! let [Action::Write(ticket, 5)] = actions[..] else { panic!() };
 //!
-//! // n1 gets the acknowledgement, and replies to its client.
-//! a_out.effects.clear();
-//! let added = Input::Receive { from: n2, message: message.clone() };
-//! a.step(&Context::at(n1, Mono::ZERO), added, &mut a_out.effects());
-//! assert!(matches!(a_out.effects[..], [Effect::Reply { id: RequestId(7), reply: 5, after: None }]));
+//! // When the driver has made the write durable, for example by fdatasync, the message may leave.
+//! assert!(matches!(runner.synced(ticket)[..], [Action::Send { to: NodeId(2), .. }]));
+//! step(&mut runner, Input::Durable(ticket));
+//!
+//! // The other node acknowledges, and the client gets its reply.
+//! let actions = step(&mut runner, Input::Receive { from: NodeId(2), message: Message::Added });
+//! assert!(matches!(actions[..], [Action::Reply(RequestId(7), 5)]));
 //! ```
 #![no_std]
 
 extern crate alloc;
 
+mod broken_invariant;
 mod buffer;
 mod contract;
+mod describe;
 mod effects;
 mod ids;
 mod observer;
+mod parse;
 mod record;
 mod rename;
+mod runner;
 mod time;
 mod trace;
+mod words;
 mod worker;
 
+pub use broken_invariant::BrokenInvariant;
 #[doc(hidden)]
 pub use buffer::FirstChoice as First;
 pub use buffer::{Buffer, Choices, FirstChoice};
 pub use contract::{Context, Credit, Data, Input, Machine, Needs, Never, Unlimited, View};
+pub use describe::{Describe, Group, Observed, StateInvariant};
 pub use effects::{Effect, Effects, Scope, Sink};
 pub use ids::{NodeId, RequestId, SendId, Ticket};
 pub use observer::{Observer, Stamp};
+pub use parse::{Arguments, FromText, TextError, parse, parse_decimal};
 pub use record::{Fate, Fingerprint, Loss, Record};
 pub use rename::Rename;
+pub use runner::{Action, Runner};
 pub use time::{Mono, Wall};
 pub use trace::{TRACE_VERSION, TraceWriter, loss_name};
+pub use words::{Kinds, macro_support};
 pub use worker::{NoWorker, Output, Worker};

@@ -7,7 +7,6 @@
 
 extern crate alloc;
 
-mod broken_invariant;
 #[cfg(feature = "all")]
 pub mod clocks;
 #[cfg(feature = "all")]
@@ -17,6 +16,8 @@ pub mod consensus;
 pub mod credible;
 #[cfg(feature = "all")]
 pub mod failure;
+#[cfg(feature = "all")]
+pub mod fields;
 #[cfg(feature = "all")]
 pub mod gossip;
 #[cfg(feature = "all")]
@@ -45,7 +46,7 @@ pub mod time_sync;
 #[doc(hidden)]
 pub mod words;
 
-pub use broken_invariant::BrokenInvariant;
+pub use synod_machine::BrokenInvariant;
 
 /// The former name of [`BrokenInvariant`].
 #[deprecated(note = "renamed to BrokenInvariant")]

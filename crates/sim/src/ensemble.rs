@@ -21,10 +21,13 @@ pub trait Ensemble: Sized + 'static {
     type Machine: Machine<Job = Never>;
 
     /// Checked after every step.
-    const INVARIANTS: &'static [Invariant<Self>];
+    const INVARIANTS: &'static [Invariant<Self>] = &[];
 
     /// The names of the letters of [`Ensemble::role`], for diagrams: `('L', "leader")`.
     const ROLES: RoleNames = &[];
+
+    /// Every kind of message; empty if they are not known.
+    const MESSAGE_KINDS: &'static [&'static str] = &[];
 
     /// Returns the machine of a node that starts. It gets its log as `Input::Start`.
     fn boot(&mut self, boot: &Boot<()>) -> Self::Machine;
@@ -51,6 +54,25 @@ pub trait Ensemble: Sized + 'static {
     /// Called after every step, before the invariants: records what they need, and checks what only
     /// the effects of the step show.
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Self::Machine>) -> Result<(), Violation> {
+        Ok(())
+    }
+
+    /// Checks a step against the machine's description; [`described!`](crate::described!)
+    /// implements it.
+    fn check_step(
+        &mut self,
+        nodes: &Nodes<'_, Self>,
+        step: &Step<'_, Self::Machine>,
+    ) -> Result<(), Violation> {
+        Ok(())
+    }
+
+    /// Checks a reply against the machine's description, as [`Ensemble::check_step`] does a step.
+    fn check_reply(
+        &mut self,
+        from: NodeId,
+        reply: &<Self::Machine as Machine>::Reply,
+    ) -> Result<(), Violation> {
         Ok(())
     }
 
@@ -149,6 +171,7 @@ impl<E: Ensemble> Subject for EnsembleSubject<E> {
     type Persisted = ();
 
     const ROLES: RoleNames = E::ROLES;
+    const MESSAGE_KINDS: &'static [&'static str] = E::MESSAGE_KINDS;
 
     fn boot(&mut self, boot: Boot<()>) -> (E::Machine, NoWorker) {
         (self.ensemble.boot(&boot), NoWorker)
@@ -177,6 +200,7 @@ impl<E: Ensemble> Subject for EnsembleSubject<E> {
         reply: <E::Machine as Machine>::Reply,
         clients: &mut Clients<E::Machine>,
     ) -> Result<(), Violation> {
+        self.ensemble.check_reply(from, &reply)?;
         self.ensemble.on_reply(from, id, reply, clients)
     }
 
@@ -187,6 +211,7 @@ impl<E: Ensemble> Subject for EnsembleSubject<E> {
     fn check(&mut self, nodes: &Nodes<'_, E>, step: &Step<'_, E::Machine>) -> Result<(), Violation> {
         self.ensemble.observe(nodes, step)?;
         self.checks += 1;
+        self.ensemble.check_step(nodes, step)?;
         E::INVARIANTS.iter().try_for_each(|invariant| (invariant.holds)(&self.ensemble, nodes))
     }
 

@@ -34,6 +34,7 @@
 mod clock;
 mod coverage;
 mod delay;
+pub mod described;
 mod diagram;
 mod disk;
 mod display;
@@ -57,7 +58,6 @@ mod stream;
 mod subject;
 mod swarm;
 mod timeline;
-mod timers;
 mod trace;
 mod typed_writes;
 mod world;
@@ -83,6 +83,8 @@ pub use subject::{
     Violation,
 };
 pub use swarm::Swarm;
+#[doc(hidden)]
+pub use synod_machine as machine;
 pub use timeline::{Sent, Shown, Timeline, TimelineEvent};
 pub use trace::{TextWriter, TraceEvent};
 pub use world::{ALL_STARTED, World};

@@ -1,6 +1,6 @@
 //! Machines of a few nodes, stepped by hand: for tests that say themselves what happens, and when.
 //!
-//! A [`Cluster`] carries out the effects of its machines as the contract of `synod_machine` demands.
+//! A [`Cluster`] drives each of its machines with a [`Runner`], as the server does.
 //! It has the messages in flight, a disk, timers and clocks for each node, and choices that are
 //! scripted or follow from a seed. But nothing happens by itself: the test delivers a message or
 //! drops it, syncs a disk, fires a timer, crashes a node. So a test can play one particular order of
@@ -99,8 +99,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use synod_machine::{
-    Buffer, Choices, Context, Credit, Effect, Effects, Input, Machine, Mono, NodeId, Output, RequestId,
-    SendId, Ticket, Worker,
+    Action, Choices, Context, Credit, Effect, Effects, Input, Machine, Mono, NodeId, Output, RequestId,
+    Runner, SendId, Ticket, Worker,
 };
 
 use crate::clock::Clock;
@@ -193,18 +193,8 @@ pub struct Node<M: Machine> {
     pub wall_error: Duration,
     /// The timers in the order in which they are due. One that is not armed any more may be left.
     timer_queue: BTreeSet<(Mono, M::Timer)>,
-    next_ticket: Ticket,
-    /// What waits for the next sync.
-    held: Vec<Departure<M>>,
-    /// Writes before this ticket go at the next sync.
-    forget_before: Ticket,
+    runner: Runner<M>,
     entropy: u64,
-}
-
-#[derive(Clone, Debug)]
-enum Departure<M: Machine> {
-    Message(InFlight<M::Message>),
-    Reply(RequestId, M::Reply),
 }
 
 /// What is due next in a [`Cluster`].
@@ -314,9 +304,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
             drift_ppm: 0,
             wall_offset_nanos: 0,
             wall_error: Duration::ZERO,
-            next_ticket: Ticket(1),
-            held: Vec::new(),
-            forget_before: Ticket(0),
+            runner: Runner::new(Ticket(0)),
             // Different for each node, and short enough to read.
             entropy: id.0.wrapping_mul(100),
         })
@@ -339,7 +327,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         }
         let node = self.node(id);
         node.machine = Some(machine);
-        node.next_ticket = Ticket(node.durable.0 + 1);
+        node.runner = Runner::new(node.durable);
         let saved = node.log.iter().map(|(_, write)| write.clone()).collect();
         self.step(id, Input::Start { saved });
     }
@@ -351,8 +339,6 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         node.timers.clear();
         node.timer_queue.clear();
         node.jobs.clear();
-        node.held.clear();
-        node.forget_before = Ticket(0);
         let durable = node.log.partition_point(|(ticket, _)| *ticket <= node.durable);
         node.log.truncate(durable + keep);
         node.durable = node.log.last().map_or(node.durable, |(ticket, _)| node.durable.max(*ticket));
@@ -420,14 +406,13 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
     /// was a write.
     pub fn sync(&mut self, id: NodeId) -> bool {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.machine.is_some()) else { return false };
-        let last = Ticket(node.next_ticket.0 - 1);
+        let last = node.runner.written();
         if last == node.durable {
             return false;
         }
         node.durable = last;
-        node.forget();
-        for departure in std::mem::take(&mut node.held) {
-            self.depart(id, departure);
+        for action in node.runner.synced(last) {
+            self.carry_out(id, action);
         }
         self.step(id, Input::Durable(last));
         true
@@ -439,7 +424,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         let mut out = Output::default();
         self.environment.work(id, self.now, job, &mut out);
         for (request, reply) in out.replies {
-            self.depart(id, Departure::Reply(request, reply));
+            self.carry_out(id, Action::Reply(request, reply));
         }
         for done in out.done {
             self.step(id, Input::Done(done));
@@ -518,17 +503,20 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         let (clock, now) = (node.clock(), SimTime::of(self.now.since_start()));
         let Some(machine) = &mut node.machine else { return };
         let cx = Context { me: id, now: clock.mono(now), wall: clock.wall(now), credit: &credit };
-        let choices =
+        let mut choices =
             Chooser { scripted: &mut self.choices, stream: self.stream.as_mut(), entropy: &mut node.entropy };
-        let mut buffer = Buffer::new(choices, node.next_ticket);
-        method(machine, &cx, &mut buffer.effects());
-        node.next_ticket = buffer.next_ticket();
-        for effect in std::mem::take(&mut buffer.effects) {
+        node.runner.number_sends_from(SendId(self.sent));
+        let mut effects = Vec::new();
+        node.runner.call(&mut choices, &mut effects, |fx| method(machine, &cx, fx));
+        for effect in effects {
             let machine = self.nodes[&id].machine.as_ref().expect("it has just made a step");
             let verdict = self.environment.effect(&cx, machine, &effect);
             self.judge(verdict);
-            self.carry_out(id, effect);
+            if let Some(action) = self.node(id).runner.admit(effect) {
+                self.carry_out(id, action);
+            }
         }
+        self.sent = self.nodes[&id].runner.next_send().0;
         let verdict = self.environment.check(&self.nodes);
         self.judge(verdict);
         if self.sync_at_once {
@@ -543,20 +531,21 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, effect: Effect<M>) {
+    fn carry_out(&mut self, id: NodeId, action: Action<M>) {
         let node = self.nodes.get_mut(&id).expect("it has just made a step");
-        match effect {
-            Effect::Send { to, message, after } => {
-                let number = SendId(self.sent);
-                self.sent += 1;
-                let message = InFlight { id: number, from: id, to, message, arrives: self.now };
-                self.hold(id, after, Departure::Message(message));
+        match action {
+            Action::Send { id: number, to, message } => {
+                let delay = self.delays.get(&(id, to)).unwrap_or(&self.delay);
+                let arrives = self.now + delay.draw(self.stream.as_mut().map_or(0, Stream::bits));
+                self.network.push(InFlight { id: number, from: id, to, message, arrives });
             }
-            Effect::Reply { id: request, reply, after } => {
-                self.hold(id, after, Departure::Reply(request, reply));
+            Action::Reply(request, reply) => {
+                let verdict = self.environment.reply(id, request, &reply);
+                self.judge(verdict);
+                self.replies.push((self.now, id, request, reply));
             }
-            Effect::Emit(event) => self.events.push((self.now, id, event)),
-            Effect::Arm { timer, least, most } => {
+            Action::Emit(event) => self.events.push((self.now, id, event)),
+            Action::Arm(timer, least, most) => {
                 let (clock, now) = (node.clock(), SimTime::of(self.now.since_start()));
                 let at = |delay| clock.time_of(clock.read(now).saturating_add(nanos(delay))).mono();
                 let drawn = self.stream.as_mut().map_or(most, |stream| stream.duration(least, most));
@@ -565,40 +554,11 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
                 node.timer_queue.insert((deadline.due, timer.clone()));
                 node.timers.insert(timer, deadline);
             }
-            Effect::Disarm(timer) => drop(node.disarm(&timer)),
-            Effect::Write { ticket, write } => node.log.push((ticket, write)),
-            Effect::Forget { before } => {
-                node.forget_before = node.forget_before.max(before);
-                if node.log.last().is_none_or(|(last, _)| *last <= node.durable) {
-                    node.forget();
-                }
-            }
-            Effect::Work(job) => node.jobs.push_back(job),
-            Effect::Note { name, value } => *self.notes.entry(name).or_default() += value,
-        }
-    }
-
-    fn hold(&mut self, id: NodeId, after: Option<Ticket>, departure: Departure<M>) {
-        let node = self.node(id);
-        if after.is_some_and(|ticket| ticket > node.durable) {
-            node.held.push(departure);
-        } else {
-            self.depart(id, departure);
-        }
-    }
-
-    fn depart(&mut self, id: NodeId, departure: Departure<M>) {
-        match departure {
-            Departure::Message(mut message) => {
-                let delay = self.delays.get(&(message.from, message.to)).unwrap_or(&self.delay);
-                message.arrives = self.now + delay.draw(self.stream.as_mut().map_or(0, Stream::bits));
-                self.network.push(message);
-            }
-            Departure::Reply(request, reply) => {
-                let verdict = self.environment.reply(id, request, &reply);
-                self.judge(verdict);
-                self.replies.push((self.now, id, request, reply));
-            }
+            Action::Disarmed(timer) => drop(node.disarm(&timer)),
+            Action::Write(ticket, write) => node.log.push((ticket, write)),
+            Action::Forget(before) => node.log.retain(|(ticket, _)| *ticket >= before),
+            Action::Work(job) => node.jobs.push_back(job),
+            Action::Note(name, value) => *self.notes.entry(name).or_default() += value,
         }
     }
 }
@@ -620,11 +580,6 @@ impl<M: Machine> Node<M> {
 
     fn clock(&self) -> Clock {
         Clock::new(self.drift_ppm, self.wall_offset_nanos, self.wall_error)
-    }
-
-    fn forget(&mut self) {
-        let before = std::mem::take(&mut self.forget_before);
-        self.log.retain(|(ticket, _)| *ticket >= before);
     }
 }
 

@@ -23,6 +23,9 @@ pub trait Subject: Sized {
     /// The names of the letters of [`Subject::role`], for diagrams.
     const ROLES: RoleNames = &[];
 
+    /// Every kind of message; empty if they are not known.
+    const MESSAGE_KINDS: &'static [&'static str] = &[];
+
     /// Returns the machine and the worker of a node that starts. The machine gets its log as
     /// `Input::Start`.
     fn boot(&mut self, boot: Boot<Self::Persisted>) -> (Self::Machine, Self::Worker);

@@ -43,7 +43,7 @@ pub trait Mechanism: Sync + 'static {
 
     /// Every kind of message, as [`Subject::message_kind`] names it. Faults that drop others are
     /// refused.
-    const MESSAGE_KINDS: &'static [&'static str] = &[];
+    const MESSAGE_KINDS: &'static [&'static str] = <Self::Subject as Subject>::MESSAGE_KINDS;
 
     /// The history of the subject's clients, for `synod check`.
     ///

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_machine::{Describe, NodeId, TextError};
 use synod_sim::{Swarm, parse_duration};
 use thiserror::Error;
 
@@ -191,6 +192,31 @@ impl Settings {
     /// The cluster sizes of a hunt: the parameter `nodes` if it was set, otherwise `usual`.
     pub fn sizes(&self, usual: &[u64]) -> Vec<u64> {
         if self.is_given("nodes") { vec![self.integer("nodes")] } else { usual.to_vec() }
+    }
+
+    /// The configuration of the nodes `1..=nodes`; see [`Settings::apply`].
+    pub fn config<M: Describe>(&self, nodes: u64) -> M::Config {
+        let mut config = M::default_config(&(1..=nodes).map(NodeId).collect::<Vec<_>>());
+        self.apply::<M>(&mut config);
+        config
+    }
+
+    /// Passes the parameters that were set to the description of `M`, as options. It skips those
+    /// that the description does not know, which belong to the workload. The other options keep
+    /// the value that they have in `config`, so the defaults of parameters must agree with it.
+    ///
+    /// # Panics
+    /// When the description refuses a value that the parameter allows.
+    pub fn apply<M: Describe>(&self, config: &mut M::Config) {
+        self.each_given(&mut |name, value| M::set_option(config, name, value));
+    }
+
+    fn each_given(&self, set: &mut dyn FnMut(&str, &str) -> Result<(), TextError>) {
+        for (name, value) in self.iter().filter(|(name, _)| self.is_given(name)) {
+            if let Err(TextError::Invalid(error)) = set(name, &value) {
+                panic!("expected that the description accepts {name}={value}: {error}");
+            }
+        }
     }
 
     fn parsed<T>(&self, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> T {

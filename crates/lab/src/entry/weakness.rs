@@ -40,6 +40,21 @@ pub enum Origin {
 /// Changes nothing: the default of [`Weakness::space`] and [`Weakness::plan`].
 pub fn nothing_more<T>(_: &mut T) {}
 
+/// The weakness of a known bug from a struct of [`flaws!`](synod_machine::flaws). It sets the
+/// parameter `bug` and any further ones: `planted!(Flaws, "reuse-ballot", SAFETY, roles = "apart")`.
+#[macro_export]
+macro_rules! planted {
+    ($flaws:ty, $name:literal, $violates:expr $(, $parameter:ident = $value:literal)*) => {
+        $crate::entry::Weakness {
+            name: $name,
+            sentence: <$flaws>::sentence($name),
+            violates: $violates,
+            settings: &[("bug", $name), $((stringify!($parameter), $value)),*],
+            ..$crate::entry::Weakness::EMPTY
+        }
+    };
+}
+
 impl Weakness {
     /// An empty weakness, for `..Weakness::EMPTY`.
     pub const EMPTY: Weakness = Weakness {

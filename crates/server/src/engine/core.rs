@@ -1,6 +1,6 @@
 //! Runs the node's state machine: feeds it inputs and carries out its effects.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use synod_database::raft::EntryId;
 use synod_database::{Command, Done, Event, Job, Message, Node, Timer, wire};
 use synod_machine::{
-    Buffer, Choices, Context, Credit, Effect, Input, Machine, Mono, NodeId, RequestId, Ticket, Wall,
+    Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
 use synod_transport::{Permit, Transport};
 
@@ -19,7 +19,6 @@ use super::disk::{self, Disk, DiskWork};
 use super::identity::random;
 use super::outbox::Outbox;
 use super::shared::Shared;
-use super::timers::Timers;
 
 /// Commands in one step.
 const BATCH_COMMANDS_MAX: usize = 1_024;
@@ -57,13 +56,10 @@ pub struct Core {
     me: NodeId,
     shared: Arc<Shared>,
     transport: Arc<Transport>,
-    buffer: Buffer<Node, RandomChoices>,
-    timers: Timers<Timer>,
-    /// Effects that wait until a write is durable.
-    held: BTreeMap<Ticket, Vec<Effect<Node>>>,
+    runner: Runner<Node, Mono>,
+    choices: RandomChoices,
     began: Instant,
     next_request: u64,
-    durable: Ticket,
     /// Writes that the disk does not have yet, and the ticket of the first.
     writes: Vec<Bytes>,
     first_write: Option<Ticket>,
@@ -71,6 +67,7 @@ pub struct Core {
     is_only_voter: bool,
     /// Empty between calls; kept for its allocation.
     batch: Vec<ClientCommand>,
+    effects: Vec<Effect<Node>>,
     jobs: Vec<Job>,
     responses: Vec<(RequestId, ClientResponse)>,
     scratch: BytesMut,
@@ -84,18 +81,17 @@ impl Core {
             node,
             shared,
             transport,
-            buffer: Buffer::new(RandomChoices::new(), next),
-            timers: Timers::default(),
-            held: BTreeMap::new(),
+            runner: Runner::new(Ticket(next.0.saturating_sub(1))),
+            choices: RandomChoices::new(),
             began: Instant::now(),
             // A life on an older copy of the directory must not repeat the names of proposals.
             next_request: (random() >> 3) + 1,
-            durable: Ticket(next.0.saturating_sub(1)),
             writes: Vec::new(),
             first_write: None,
             outbox: Outbox::default(),
             is_only_voter: false,
             batch: Vec::new(),
+            effects: Vec::new(),
             jobs: Vec::new(),
             responses: Vec::new(),
             scratch: BytesMut::new(),
@@ -118,10 +114,8 @@ impl Core {
             }
             CoreInput::Link { peer, up } => self.step(Input::Link { peer, up }),
             CoreInput::Durable(ticket) => {
-                self.durable = ticket;
-                let later = self.held.split_off(&Ticket(ticket.0 + 1));
-                for effect in std::mem::replace(&mut self.held, later).into_values().flatten() {
-                    self.execute(effect);
+                for action in self.runner.synced(ticket) {
+                    self.execute(action);
                 }
                 self.step(Input::Durable(ticket));
             }
@@ -150,47 +144,41 @@ impl Core {
     fn step(&mut self, input: Input<Node>) {
         let credit = TransportCredit(&self.transport);
         let context = Context { me: self.me, now: self.now(), wall: wall(), credit: &credit };
-        self.node.step(&context, input, &mut self.buffer.effects());
-        let mut effects = std::mem::take(&mut self.buffer.effects);
+        let mut effects = std::mem::take(&mut self.effects);
+        self.runner.step(&mut self.node, &context, input, &mut self.choices, &mut effects);
         for effect in effects.drain(..) {
-            match &effect {
-                Effect::Send { after: Some(ticket), .. } | Effect::Reply { after: Some(ticket), .. } => {
-                    self.held.entry(*ticket).or_default().push(effect);
-                }
-                _ => self.execute(effect),
+            if let Some(action) = self.runner.admit(effect) {
+                self.execute(action);
             }
         }
-        self.buffer.effects = effects;
+        self.effects = effects;
     }
 
-    fn execute(&mut self, effect: Effect<Node>) {
-        match effect {
-            Effect::Send { to, message, .. } => {
+    fn execute(&mut self, action: Action<Node>) {
+        match action {
+            Action::Send { to, message, .. } => {
                 self.outbox.send(&*self.transport, Instant::now(), to, &message);
             }
-            Effect::Reply { id, reply, .. } => self.responses.push((id, ClientResponse::Reply(reply))),
-            Effect::Emit(event) => self.handle_event(event),
-            Effect::Arm { timer, least, most } => {
-                let spread = most.saturating_sub(least);
-                let drawn = spread.mul_f64(self.buffer.choices.fraction());
-                let deadline = self.now() + least + drawn;
-                self.timers.arm(timer, deadline);
+            Action::Reply(id, reply) => self.responses.push((id, ClientResponse::Reply(reply))),
+            Action::Emit(event) => self.handle_event(event),
+            Action::Arm(timer, least, most) => {
+                let drawn = most.saturating_sub(least).mul_f64(self.choices.fraction());
+                self.runner.arm(timer, self.now() + least + drawn);
             }
-            Effect::Disarm(timer) => self.timers.disarm(&timer),
-            Effect::Write { ticket, write } => {
+            Action::Disarmed(_) => {}
+            Action::Write(ticket, write) => {
                 self.first_write.get_or_insert(ticket);
                 self.scratch.clear();
                 wire::encode_write(&write, &mut self.scratch);
                 self.writes.push(self.scratch.split().freeze());
             }
-            Effect::Forget { before } => {
-                self.flush_writes(Combiner::enqueue);
+            Action::Forget(before) => {
                 self.shared.disk.enqueue([DiskWork::Forget { before }]);
             }
             // The client reads the published view itself, which is fresh enough by now.
-            Effect::Work(Job::Read { id, .. }) => self.responses.push((id, ClientResponse::ReadAllowed)),
-            Effect::Work(job) => self.jobs.push(job),
-            Effect::Note { name, value } => self.shared.metrics.note(name, value),
+            Action::Work(Job::Read { id, .. }) => self.responses.push((id, ClientResponse::ReadAllowed)),
+            Action::Work(job) => self.jobs.push(job),
+            Action::Note(name, value) => self.shared.metrics.note(name, value),
         }
     }
 
@@ -266,7 +254,7 @@ impl Core {
                     raft.committed
                 );
                 (raft.committed, raft.applied) = (index.0, shard.applied().0);
-                (raft.last_committed, raft.durable_records) = (last_committed, self.durable.0);
+                (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
             });
         }
     }
@@ -296,12 +284,11 @@ impl QueueWorker for Core {
     fn run_timers(&mut self) {
         self.outbox.flush_delayed(&*self.transport, Instant::now());
         let now = self.now();
-        if self.timers.next().is_none_or(|deadline| deadline > now) {
+        if self.runner.next_timer().is_none_or(|(_, due)| *due > now) {
             return;
         }
-        while let Some(due) = self.timers.next()
-            && let Some(timer) = self.timers.pop_due(now)
-        {
+        while let Some((timer, due)) = self.runner.next_timer().filter(|(_, due)| *due <= now).cloned() {
+            self.runner.disarm(&timer);
             if let Timer::Raft(group, synod_database::raft::Timer::Heartbeat) = timer
                 && let Some(shard) = self.node.shard(group)
             {
@@ -314,7 +301,7 @@ impl QueueWorker for Core {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let timer = self.timers.next().map(|at| self.began + at.since_start());
+        let timer = self.runner.next_timer().map(|(_, at)| self.began + at.since_start());
         [timer, self.outbox.deadline()].into_iter().flatten().min()
     }
 }

@@ -65,7 +65,6 @@ mod placeholder;
 mod requests;
 mod shared;
 mod timed_kv;
-mod timers;
 mod watchdog;
 mod watches;
 

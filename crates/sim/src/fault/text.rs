@@ -282,27 +282,13 @@ impl<'a> Words<'a> {
 
 /// Parses a duration such as `1h`, `30m`, `1.25s`, `50ms`, `20us` or `5ns`, without rounding.
 pub fn parse_duration(word: &str) -> Option<Duration> {
-    let units = [("ms", 6, 1), ("us", 3, 1), ("ns", 0, 1), ("s", 9, 1), ("m", 9, 60), ("h", 9, 3_600)];
-    let (number, digits, times) =
-        units.iter().find_map(|(unit, digits, times)| Some((word.strip_suffix(unit)?, *digits, *times)))?;
-    decimal(number, digits)?.checked_mul(times).map(Duration::from_nanos)
+    synod_machine::FromText::from_text(word)
 }
 
 /// Parses odds such as `12.5%`, without rounding.
 pub fn parse_odds(word: &str) -> Option<Odds> {
-    let parts = decimal(word.strip_suffix('%')?, 4)?;
+    let parts = synod_machine::parse_decimal(word.strip_suffix('%')?, 4)?;
     (parts <= 1_000_000).then(|| Odds::per_million(parts as u32))
-}
-
-/// Parses a decimal number with at most `digits` decimal places, as a count of the last place's
-/// units.
-fn decimal(number: &str, digits: usize) -> Option<u64> {
-    let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-    let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    if whole.is_empty() || part.len() > digits || !plain(whole) || !plain(part) {
-        return None;
-    }
-    format!("{whole}{part:0<digits$}").parse().ok()
 }
 
 fn error(expected: &'static str, found: &str) -> FaultError {

@@ -1,12 +1,10 @@
 //! The simulated world: nodes, links, disks, clocks and clients in virtual time, driven by one
 //! event queue.
 //!
-//! The world is a driver of machines, and keeps the contract of `synod_machine`: it takes one
-//! input, calls `step`, records it, carries out the effects in order, and releases a held effect
-//! only after its ticket is durable. A crash drops everything else. A run has two phases. In the
-//! first, faults happen as planned, and every invariant is checked after every step. Then the world
-//! *heals*: faults end, a majority of the nodes is restarted, and the system must make progress
-//! within a stated bound.
+//! Each process has a [`Runner`](synod_machine::Runner), as in the server. A run has two phases.
+//! In the first, faults happen as planned, and every invariant is checked after every step. Then
+//! the world *heals*: faults end, a majority of the nodes is restarted, and the system must make
+//! progress within a stated bound.
 //!
 //! The same plan always gives the same records. The world reads no real clock, has no common random
 //! generator, and does not depend on memory addresses. Only the subject's code can still break
@@ -23,9 +21,11 @@ mod step;
 
 use std::time::Duration;
 
-use synod_machine::{Fate, Fingerprint, Loss, Machine, NodeId, Observer, RequestId, SendId, TraceWriter};
+use synod_machine::{
+    Effect, Fate, Fingerprint, Loss, Machine, NodeId, Observer, RequestId, SendId, TraceWriter,
+};
 
-pub(crate) use node::{Held, Node, Process};
+pub(crate) use node::{Deadline, Node, Process};
 
 use crate::clock::Clock;
 use crate::coverage::Counters;
@@ -49,7 +49,7 @@ pub(crate) enum Event {
     Timer {
         node: u32,
         life: u32,
-        slot: u32,
+        number: u32,
     },
     Synced {
         node: u32,
@@ -108,6 +108,8 @@ pub struct World<S: Subject> {
     wipes: u64,
     records: u64,
     sends: u64,
+    /// Empty between steps; kept for its allocation.
+    effects: Vec<Effect<S::Machine>>,
     fingerprint: Fingerprint,
     counters: Counters,
     notes: Counters,
@@ -161,6 +163,7 @@ impl<S: Subject> World<S> {
             wipes: 0,
             records: 0,
             sends: 0,
+            effects: Vec::new(),
             fingerprint: Fingerprint::default(),
             counters: Counters::default(),
             notes: Counters::default(),

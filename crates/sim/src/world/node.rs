@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use synod_machine::{Buffer, Machine, NodeId, Output, RequestId, SendId};
+use synod_machine::{Machine, NodeId, Output, RequestId, Runner, SendId};
 
 use super::Event;
 use crate::clock::Clock;
@@ -10,24 +10,28 @@ use crate::disk::Disk;
 use crate::event_queue::SimTime;
 use crate::stream::NodeChoices;
 use crate::subject::CONNECTIONS_MAX;
-use crate::timers::Timers;
 use crate::{Stream, Subject};
 
-/// An effect that leaves the node only when its ticket is durable.
-#[derive(Debug)]
-pub(crate) enum Held<M: Machine> {
-    Send { id: SendId, to: NodeId, message: M::Message },
-    Reply { id: RequestId, reply: M::Reply },
+/// The deadline of a timer.
+///
+/// Machines move a deadline forward far more often than it passes (an election timer at every
+/// heartbeat). So a queued event stays in the queue, and is queued again if it comes too early.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    /// The reading of the node's own clock at which the timer fires.
+    pub reading: u64,
+    /// The time and the number of the timer's event. Events with other numbers are ignored.
+    pub queued: (SimTime, u32),
 }
 
 /// A running process. A crash drops it completely.
 pub(crate) struct Process<S: Subject> {
     pub machine: S::Machine,
     pub worker: S::Worker,
-    pub buffer: Buffer<S::Machine, NodeChoices>,
-    pub timers: Timers<<S::Machine as Machine>::Timer>,
-    /// Held effects with their tickets, in order.
-    pub held: VecDeque<(u64, Held<S::Machine>)>,
+    pub runner: Runner<S::Machine, Deadline>,
+    pub choices: NodeChoices,
+    /// The number of timer events that were queued.
+    pub timer_events: u32,
     /// Commands that the subject keeps from the machine, in order.
     pub held_commands: Vec<(RequestId, <S::Machine as Machine>::Command)>,
     pub jobs: VecDeque<<S::Machine as Machine>::Job>,
@@ -63,8 +67,6 @@ pub(crate) struct Node<S: Subject> {
     pub crash_at_sync: bool,
     /// When to restart after a failed sync.
     pub back_after: Option<std::time::Duration>,
-    /// Pairs of tickets: when the first is durable, writes before the second can be deleted.
-    pub forgetting: VecDeque<(u64, u64)>,
     pub paused_until: Option<SimTime>,
     /// Events that arrived while it was paused.
     pub backlog: VecDeque<Event>,
@@ -95,7 +97,6 @@ impl<S: Subject> Node<S> {
             rotten: false,
             crash_at_sync: false,
             back_after: None,
-            forgetting: VecDeque::new(),
             paused_until: None,
             backlog: VecDeque::new(),
             timer_draw: draw("timers"),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::{Fate, Mono};
 
-use super::{Event, Held, World};
+use super::{Event, World};
 use crate::event_queue::SimTime;
 use crate::run::{Found, Phase};
 use crate::stream::nanos;
@@ -60,7 +60,7 @@ impl<S: Subject> World<S> {
         }
         match event {
             Event::Arrive(slot) => self.arrive(slot),
-            Event::Timer { node, slot, .. } => self.timer(node as usize, slot),
+            Event::Timer { node, number, .. } => self.timer(node as usize, number),
             Event::Synced { node, .. } => self.synced(node as usize),
             Event::Work { node, .. } => self.work(node as usize),
             Event::Worked { node, .. } => self.worked(node as usize),
@@ -188,14 +188,10 @@ impl<S: Subject> World<S> {
             self.settle(id, from, to, &fate);
         }
         for index in 0..self.nodes.len() {
-            let Some(process) = &mut self.nodes[index].process else { continue };
-            let held = std::mem::take(&mut process.held);
-            let from = self.nodes[index].id;
-            for (_, held) in held {
-                if let Held::Send { id, to, .. } = held {
-                    self.settle(id, from, to, &Fate::InFlight);
-                }
-            }
+            let node = &self.nodes[index];
+            let held: Vec<_> = node.process.iter().flat_map(|process| process.runner.held_sends()).collect();
+            let from = node.id;
+            held.into_iter().for_each(|(id, to)| self.settle(id, from, to, &Fate::InFlight));
         }
         if let Some(Found { violation, time, .. }) = &self.found {
             let (time, sentence): (Mono, String) = (*time, violation.to_string());

@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use synod_machine::{Buffer, Input, NodeId, Output, Ticket};
+use synod_machine::{Input, Machine, NodeId, Output, Runner, Ticket};
 
-use super::{Event, Held, Process, World, world_violation};
+use super::{Deadline, Event, Process, World, world_violation};
 use crate::disk::{Disk, Recovered, RecoveryError};
+use crate::event_queue::SimTime;
 use crate::stream::{NodeChoices, nanos};
 use crate::subject::{Boot, BootKind};
-use crate::timers::{Expiry, Timers};
 use crate::{Crash, SavedLog, Stream, Subject, Violation};
 
 impl<S: Subject> World<S> {
@@ -83,12 +83,16 @@ impl<S: Subject> World<S> {
         }
         node.disk.sync_at_once(&self.plan.disk, &*self.format);
         let choices = NodeChoices::new(self.plan.seed, id.0, life);
+        let mut runner = Runner::new(Ticket(records));
+        if self.plan.sabotage.leak_held_effects {
+            runner.ignore_holds();
+        }
         node.process = Some(Process {
             machine,
             worker,
-            buffer: Buffer::new(choices, Ticket(records + 1)),
-            timers: Timers::new(),
-            held: VecDeque::new(),
+            runner,
+            choices,
+            timer_events: 0,
             held_commands: Vec::new(),
             jobs: VecDeque::new(),
             output: Output::default(),
@@ -122,7 +126,6 @@ impl<S: Subject> World<S> {
         self.tracer.world(self.now.mono(), "crash", Some(id), || why.to_owned());
         node.life += 1;
         node.paused_until = None;
-        node.forgetting.clear();
         let lost_sectors = match crash {
             Crash::Kill => {
                 node.disk.kill();
@@ -134,11 +137,13 @@ impl<S: Subject> World<S> {
         node.persisted = Some(persisted);
         let backlog = std::mem::take(&mut node.backlog);
         self.counters.add("disk.sectors lost", lost_sectors);
-        for (_, held) in process.held {
-            match held {
-                Held::Send { id: send, to, .. } => self.never_left(send, id, to),
-                Held::Reply { .. } => self.counters.add("client.replies never left", 1),
-            }
+        let mut replies = process.runner.held_count() as u64;
+        for (send, to) in process.runner.held_sends() {
+            replies -= 1;
+            self.never_left(send, id, to);
+        }
+        if replies > 0 {
+            self.counters.add("client.replies never left", replies);
         }
         for peer in 0..self.nodes.len() {
             if peer != index {
@@ -181,27 +186,50 @@ impl<S: Subject> World<S> {
         backlog.into_iter().try_for_each(|event| self.dispatch(event))
     }
 
-    pub(super) fn timer(&mut self, index: usize, slot: u32) -> Result<(), Violation> {
+    /// Arms a timer for a reading of its node's clock. It queues an event, unless the one that is
+    /// `queued` comes in time.
+    pub(super) fn arm(
+        &mut self,
+        index: usize,
+        timer: <S::Machine as Machine>::Timer,
+        reading: u64,
+        queued: Option<(SimTime, u32)>,
+    ) {
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else { return };
+        // A slow clock shows one reading for several nanoseconds, and the first may have passed.
+        let at = node.clock.time_of(reading).max(self.now);
+        let queued = queued.filter(|(queued, _)| *queued <= at).unwrap_or_else(|| {
+            process.timer_events = process.timer_events.wrapping_add(1);
+            let number = process.timer_events;
+            self.events.push(at, Event::Timer { node: index as u32, life: node.life, number });
+            (at, number)
+        });
+        process.runner.arm(timer, Deadline { reading, queued });
+    }
+
+    /// Handles a timer's event: fires the timer, or queues the event again if the deadline moved.
+    pub(super) fn timer(&mut self, index: usize, number: u32) -> Result<(), Violation> {
         let node = &mut self.nodes[index];
         let Some(process) = &mut node.process else { return Ok(()) };
-        match process.timers.expire(slot, self.now, &node.clock) {
-            Expiry::Fire(timer) => self.step(index, Input::Fire(timer), None),
-            Expiry::Later(at) => {
-                let event = Event::Timer { node: index as u32, life: node.life, slot };
-                self.events.push(at, event);
-                Ok(())
-            }
-            Expiry::Stale => Ok(()),
+        let armed = process.runner.timers().iter().find(|(_, deadline)| deadline.queued.1 == number);
+        let Some((timer, deadline)) = armed.cloned() else { return Ok(()) };
+        if node.clock.read(self.now) < deadline.reading {
+            self.arm(index, timer, deadline.reading, None);
+            return Ok(());
         }
+        process.runner.disarm(&timer);
+        self.step(index, Input::Fire(timer), None)
     }
 
     /// Changes the rate of a node's clock.
     pub(super) fn drift(&mut self, index: usize, ppm: i32) {
         let node = &mut self.nodes[index];
         node.clock.set_drift(self.now, ppm);
-        let Some(process) = &mut node.process else { return };
-        for (slot, at) in process.timers.reschedule(&node.clock) {
-            self.events.push(at, Event::Timer { node: index as u32, life: node.life, slot });
+        let Some(process) = &node.process else { return };
+        let timers = process.runner.timers().to_vec();
+        for (timer, Deadline { reading, queued }) in timers {
+            self.arm(index, timer, reading, Some(queued));
         }
     }
 

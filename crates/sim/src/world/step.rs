@@ -1,11 +1,12 @@
 //! Steps of machines, and carrying out their effects.
 
-use std::collections::VecDeque;
 use std::hash::Hash;
 
-use synod_machine::{Context, Effect, Fate, Input, Loss, Machine, NodeId, Record, SendId, Ticket, Worker};
+use synod_machine::{
+    Action, Context, Effect, Fate, Input, Loss, Machine, NodeId, Record, SendId, Ticket, Worker,
+};
 
-use super::{Event, Held, World, world_violation};
+use super::{Event, Process, World, world_violation};
 use crate::disk::SyncStart;
 use crate::network::Departure;
 use crate::panics::catch_panic;
@@ -14,7 +15,6 @@ use crate::subject::InputKind;
 use crate::{ClusterView, Crash, Step, Subject, Violation};
 
 type MessageOf<S> = <<S as Subject>::Machine as Machine>::Message;
-type EffectOf<S> = Effect<<S as Subject>::Machine>;
 
 impl<S: Subject> World<S> {
     /// Steps a node, if it is up. Each step is one record.
@@ -37,94 +37,67 @@ impl<S: Subject> World<S> {
         let credit = self.network.credit(index);
         let (now, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
         let cx = Context { me, now, wall, credit: &credit };
-        let machine = &mut process.machine;
-        let mut sink = process.buffer.effects();
-        catch_panic(|| machine.step(&cx, input, &mut sink)).map_err(|message| {
+        let Process { machine, runner, choices, .. } = process;
+        let mut effects = std::mem::take(&mut self.effects);
+        runner.number_sends_from(first_send);
+        catch_panic(|| runner.step(machine, &cx, input, choices, &mut effects)).map_err(|message| {
             world_violation("no panic", me, format!("{me} panicked, given {given:?}: {message}"))
         })?;
-        let mut effects = std::mem::take(&mut process.buffer.effects);
-        effects[..].hash(&mut self.fingerprint);
-        self.sends += effects.iter().filter(|effect| matches!(effect, Effect::Send { .. })).count() as u64;
+        effects.hash(&mut self.fingerprint);
         if let Some(input) = kept {
-            let record = Record { number, node: me, time, cause, input, effects, first_send };
-            effects = self.trace(index, record);
+            let record =
+                Record { number, node: me, time, cause, input, effects: effects.clone(), first_send };
+            let kinds = record.sends().map(|(_, _, message)| self.subject.message_kind(message)).collect();
+            let mut state = synod_machine::View::default();
+            if self.tracer.states {
+                machine.inspect(&mut state);
+            }
+            self.tracer.record(record, self.subject.role(machine), kinds, state);
         }
         let step = Step { number, node: me, time, cause, given, effects: &effects };
         self.subject.check(&ClusterView { nodes: &self.nodes, now: time }, &step)?;
-        self.carry_out(index, first_send, &mut effects);
-        if let Some(process) = &mut self.nodes[index].process {
-            process.buffer.effects = effects;
+        for effect in effects.drain(..) {
+            let Some(Process { runner, .. }) = &mut self.nodes[index].process else { break };
+            let is_forget = matches!(effect, Effect::Forget { .. });
+            let action = runner.admit(effect);
+            self.sends = runner.next_send().0;
+            match action {
+                Some(action) => self.carry_out(index, action),
+                None if is_forget => {}
+                None => self.counters.add("disk.held effects", 1),
+            }
         }
+        self.effects = effects;
         self.start_sync(index)
     }
 
-    /// Traces a record, and returns its effects.
-    fn trace(&mut self, index: usize, record: Record<S::Machine>) -> Vec<EffectOf<S>> {
-        let effects = record.effects.clone();
-        let process = self.nodes[index].process.as_ref().expect("a node that takes a step is up");
-        let role = self.subject.role(&process.machine);
-        let kinds = record.sends().map(|(_, _, message)| self.subject.message_kind(message)).collect();
-        let mut state = synod_machine::View::default();
-        if self.tracer.states {
-            process.machine.inspect(&mut state);
-        }
-        self.tracer.record(record, role, kinds, state);
-        effects
-    }
-
-    fn carry_out(&mut self, index: usize, first_send: SendId, effects: &mut Vec<EffectOf<S>>) {
-        let mut send = first_send;
-        for effect in effects.drain(..) {
-            let node = &mut self.nodes[index];
-            let Some(process) = &mut node.process else { return };
-            let durable = node.disk.durable();
-            let leak = self.plan.sabotage.leak_held_effects;
-            let holds = |after: Option<Ticket>| after.filter(|ticket| ticket.0 > durable && !leak);
-            match effect {
-                Effect::Send { to, message, after } => {
-                    let id = send;
-                    send = SendId(send.0 + 1);
-                    match holds(after) {
-                        Some(ticket) => {
-                            process.held.push_back((ticket.0, Held::Send { id, to, message }));
-                            self.counters.add("disk.held effects", 1);
-                        }
-                        None => self.send(index, id, to, message),
-                    }
-                }
-                Effect::Reply { id, reply, after } => match holds(after) {
-                    Some(ticket) => {
-                        process.held.push_back((ticket.0, Held::Reply { id, reply }));
-                        self.counters.add("disk.held effects", 1);
-                    }
-                    None => self.answer(index, id, reply),
-                },
-                Effect::Emit(_) => {}
-                Effect::Arm { timer, least, most } => {
-                    let delay = nanos(node.timer_draw.duration(least, most));
-                    let reading = node.clock.read(self.now).saturating_add(delay);
-                    let (slot, event) = process.timers.arm(timer, reading, self.now, &node.clock);
-                    if let Some(at) = event {
-                        let event = Event::Timer { node: index as u32, life: node.life, slot };
-                        self.events.push(at, event);
-                    }
-                }
-                Effect::Disarm(timer) => process.timers.disarm(&timer),
-                Effect::Write { ticket, write } => {
-                    node.disk.append(ticket.0, |out| self.subject.encode(&write, out));
-                }
-                Effect::Forget { before } => self.forget(index, before.0),
-                Effect::Work(job) => {
-                    process.jobs.push_back(job);
-                    if !process.working {
-                        process.working = true;
-                        let delay = self.plan.work.draw_nanos(node.work_draw.bits());
-                        let event = Event::Work { node: index as u32, life: node.life };
-                        self.events.push(self.now.plus(delay), event);
-                    }
-                }
-                Effect::Note { name, value } => self.notes.add(name, value.max(1)),
+    fn carry_out(&mut self, index: usize, action: Action<S::Machine>) {
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else { return };
+        match action {
+            Action::Send { id, to, message } => self.send(index, id, to, message),
+            Action::Reply(id, reply) => self.answer(index, id, reply),
+            Action::Emit(_) | Action::Disarmed(_) => {}
+            Action::Arm(timer, least, most) => {
+                let delay = nanos(node.timer_draw.duration(least, most));
+                let reading = node.clock.read(self.now).saturating_add(delay);
+                let queued = process.runner.deadline(&timer).map(|deadline| deadline.queued);
+                self.arm(index, timer, reading, queued);
             }
+            Action::Write(ticket, write) => {
+                node.disk.append(ticket.0, |out| self.subject.encode(&write, out))
+            }
+            Action::Forget(before) => node.disk.forget(before.0),
+            Action::Work(job) => {
+                process.jobs.push_back(job);
+                if !process.working {
+                    process.working = true;
+                    let delay = self.plan.work.draw_nanos(node.work_draw.bits());
+                    let event = Event::Work { node: index as u32, life: node.life };
+                    self.events.push(self.now.plus(delay), event);
+                }
+            }
+            Action::Note(name, value) => self.notes.add(name, value.max(1)),
         }
     }
 
@@ -167,25 +140,10 @@ impl<S: Subject> World<S> {
         if let Some(fate) = self.network.settle(&packet, fate) {
             self.settle(packet.id, from, to, &fate);
         }
-        match received {
-            true => {
-                let input = Input::Receive { from, message: packet.message };
-                self.step(index, input, Some(packet.id))
-            }
-            false => Ok(()),
+        if !received {
+            return Ok(());
         }
-    }
-
-    /// Deletes old writes once every write so far is durable, because those that replace them may
-    /// be among the latest.
-    fn forget(&mut self, index: usize, before: u64) {
-        let node = &mut self.nodes[index];
-        let after = node.disk.last_appended();
-        if node.disk.durable() >= after {
-            node.disk.forget(before);
-        } else {
-            node.forgetting.push_back((after, before));
-        }
+        self.step(index, Input::Receive { from, message: packet.message }, Some(packet.id))
     }
 
     /// Starts a sync if there are writes that wait for one.
@@ -226,30 +184,13 @@ impl<S: Subject> World<S> {
             self.boot_after(index, back);
             return Ok(());
         }
-        let durable = node.disk.end_sync();
+        let durable = Ticket(node.disk.end_sync());
         self.counters.add("disk.syncs", 1);
-        while let Some((after, before)) = node.forgetting.front().copied()
-            && after <= durable
-        {
-            node.forgetting.pop_front();
-            node.disk.forget(before);
+        let Some(process) = &mut node.process else { return Ok(()) };
+        for action in process.runner.synced(durable) {
+            self.carry_out(index, action);
         }
-        self.release(index, durable);
-        self.step(index, Input::Durable(Ticket(durable)), None)
-    }
-
-    /// Releases the effects held for tickets up to `durable`, in order.
-    fn release(&mut self, index: usize, durable: u64) {
-        let Some(process) = &mut self.nodes[index].process else { return };
-        let (ready, waiting): (VecDeque<_>, VecDeque<_>) =
-            std::mem::take(&mut process.held).into_iter().partition(|(ticket, _)| *ticket <= durable);
-        process.held = waiting;
-        for (_, effect) in ready {
-            match effect {
-                Held::Send { id, to, message } => self.send(index, id, to, message),
-                Held::Reply { id, reply } => self.answer(index, id, reply),
-            }
-        }
+        self.step(index, Input::Durable(durable), None)
     }
 
     /// Lets the worker do some of its jobs. Its output follows after a delay.

@@ -50,22 +50,21 @@ pub enum Announce {
     ByAcceptors,
 }
 
-/// Deliberate bugs, to test that the checkers find them. Each is switched in the code that it
-/// breaks.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// Answers are sent before the state that they report is durable.
-    pub answer_before_durable: bool,
-    /// An acceptor accepts a ballot below its promise.
-    pub accept_below_promise: bool,
-    /// A proposer proposes its own value whatever the promises report.
-    pub ignore_accepted: bool,
-    /// A proposer proposes the value of the lowest-numbered proposal reported instead of the
-    /// highest.
-    pub adopt_lowest: bool,
-    /// A proposer does not write its ballots to disk.
-    pub reuse_ballot: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// An acceptor answers before its write is durable, and a crash loses the write.
+        answer_before_durable,
+        /// An acceptor accepts a ballot below the one that it has promised.
+        accept_below_promise,
+        /// A proposer proposes its own value although a promise reported another.
+        ignore_accepted,
+        /// A proposer adopts the lowest-numbered reported proposal instead of the highest.
+        adopt_lowest,
+        /// A proposer does not store its ballots, and after a restart uses one with another value.
+        reuse_ballot,
+    }
 }
 
 impl Config {

@@ -112,7 +112,7 @@
 mod acceptor;
 mod config;
 pub mod cost;
-mod debug;
+mod describe;
 pub mod invariants;
 mod learner;
 mod proposer;

@@ -155,14 +155,6 @@ pub enum Timer {
 impl<V> Message<V> {
     /// The name of its kind in diagrams and fault lines.
     pub fn name(&self) -> &'static str {
-        match self {
-            Message::Prepare { .. } => "prepare",
-            Message::Promise { .. } => "promise",
-            Message::Accept(_) => "accept",
-            Message::Accepted(_) => "accepted",
-            Message::Rejected { .. } => "rejected",
-            Message::Chosen(_) => "chosen",
-            Message::Inquire => "inquire",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }

@@ -55,8 +55,9 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         }
         if state.left.timeouts > 0 && (!self.timers_wait || self.quiet(state)) {
             for (node, of) in state.nodes.iter().enumerate() {
-                actions
-                    .extend((0..of.timers.len()).map(|place| Action { node, what: ActionKind::Fire(place) }));
+                actions.extend(
+                    (0..of.runner.timers().len()).map(|place| Action { node, what: ActionKind::Fire(place) }),
+                );
             }
         }
     }
@@ -77,7 +78,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         }
         // If only the budget for timeouts is used up, an armed timer would still fire in a longer
         // run.
-        let armed = state.nodes.iter().any(|node| !node.timers.is_empty());
+        let armed = state.nodes.iter().any(|node| !node.runner.timers().is_empty());
         if armed && self.budgets.timeouts > 0 && state.left.timeouts == 0 { End::Cut } else { End::Over }
     }
 
@@ -137,7 +138,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         let left = &state.left;
         let budget = |left: u32, bit: u32| if left == Budgets::UNLIMITED { 0 } else { 1 << bit };
         let message = |place: usize| state.network[place].hash;
-        let timer = |place: usize| fingerprint(&state.nodes[node].timers[place]);
+        let timer = |place: usize| fingerprint(&state.nodes[node].runner.timers()[place].0);
         let (kind, key, uses) = match what {
             ActionKind::Deliver(place) => (0u8, message(place), 0),
             ActionKind::Drop(place) => (1, message(place), budget(left.losses, LOSSES)),

@@ -149,7 +149,9 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
             ActionKind::Deliver(place) => format!("{} is LOST: {id} is down", message(place)),
             ActionKind::Drop(place) => format!("{} is LOST", message(place)),
             ActionKind::Duplicate(place) => format!("{} arrives, and is still under way", message(place)),
-            ActionKind::Fire(place) => format!("{id} {}", display::named("timer", &node.timers[place])),
+            ActionKind::Fire(place) => {
+                format!("{id} {}", display::named("timer", &node.runner.timers()[place].0))
+            }
             ActionKind::Sync(count) if count == node.unsynced.len() => {
                 format!("{id} everything written is durable")
             }

@@ -13,7 +13,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_machine::{Machine, NodeId, RequestId};
+use synod_machine::{Describe, Machine, NodeId, RequestId, StateInvariant};
 
 use super::{End, Explore, Footprint, Model, Orbit, Path, Property, Report};
 use crate::RoleNames;
@@ -179,6 +179,26 @@ impl<M: Explorable> SmallWorld<M> {
     /// When `count` is not in 1 to 16.
     pub fn new(count: usize, boot: impl Fn(NodeId) -> M + Send + Sync + 'static) -> Self {
         SmallWorld::with_history(count, boot, (), |(), _| {})
+    }
+}
+
+impl<M: Explorable + Describe> SmallWorld<M> {
+    /// A world of the nodes `1..=count` of a described mechanism, with its roles and invariants.
+    ///
+    /// # Panics
+    /// As [`SmallWorld::new`].
+    pub fn described(count: usize, config: M::Config) -> Self {
+        SmallWorld::new(count, move |node| M::boot(&config, node)).with_description()
+    }
+}
+
+impl<M: Explorable + Describe, H: History> SmallWorld<M, H> {
+    /// Adds the roles and the invariants of the machine's description.
+    pub fn with_description(self) -> Self {
+        let world = self.role(M::role_letter).role_names(M::ROLES);
+        M::INVARIANTS.iter().fold(world, |world, &StateInvariant { property, holds }| {
+            world.always(property, move |view| holds(&view.machines().collect::<Vec<_>>()))
+        })
     }
 }
 

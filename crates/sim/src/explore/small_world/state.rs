@@ -8,11 +8,10 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use synod_machine::{Machine, Mono, NodeId, SendId, Ticket};
+use synod_machine::{Machine, Mono, NodeId, Runner, SendId, Ticket};
 
 use super::super::{FastHasher, fingerprint};
 use super::{Budgets, Explorable, History};
-use crate::world::Held;
 
 /// A state of a small world. Properties see it as a [`StateView`](super::StateView).
 pub struct State<M: Machine, H> {
@@ -100,16 +99,9 @@ impl<H: History> HistoryValue<H> {
 /// A node: its process, if it is up, and its disk.
 pub(super) struct Node<M: Machine> {
     pub(super) machine: Option<M>,
-    /// The armed timers, sorted.
-    pub(super) timers: Vec<M::Timer>,
+    pub(super) runner: Runner<M>,
     pub(super) durable: Vec<(Ticket, M::Write)>,
     pub(super) unsynced: Vec<(Ticket, M::Write)>,
-    /// Held effects with their tickets, in order.
-    pub(super) held: Vec<(Ticket, Held<M>)>,
-    /// Pairs of tickets: when the first is durable, writes before the second are deleted.
-    pub(super) forgetting: Vec<(Ticket, Ticket)>,
-    /// The ticket of the next write.
-    pub(super) next: Ticket,
     /// The number of client commands received.
     pub(super) asked: usize,
     /// Whether the last of them was answered.
@@ -123,35 +115,13 @@ pub(super) struct Node<M: Machine> {
     pub(super) renamed: Box<[u64]>,
 }
 
-impl<M: Machine> Clone for Held<M> {
-    fn clone(&self) -> Self {
-        match self {
-            Held::Send { id, to, message } => Held::Send { id: *id, to: *to, message: message.clone() },
-            Held::Reply { id, reply } => Held::Reply { id: *id, reply: reply.clone() },
-        }
-    }
-}
-
-impl<M: Machine> Hash for Held<M> {
-    fn hash<S: Hasher>(&self, state: &mut S) {
-        match self {
-            // The number of the send is only for diagrams.
-            Held::Send { to, message, .. } => (0u8, to, message).hash(state),
-            Held::Reply { id, reply } => (1u8, id, reply).hash(state),
-        }
-    }
-}
-
 impl<M: Machine + Clone> Clone for Node<M> {
     fn clone(&self) -> Self {
         Node {
             machine: self.machine.clone(),
-            timers: self.timers.clone(),
+            runner: self.runner.clone(),
             durable: self.durable.clone(),
             unsynced: self.unsynced.clone(),
-            held: self.held.clone(),
-            forgetting: self.forgetting.clone(),
-            next: self.next,
             asked: self.asked,
             answered: self.answered,
             drawn: self.drawn,
@@ -167,12 +137,9 @@ impl<M: Explorable> Node<M> {
     pub(super) fn new() -> Self {
         Node {
             machine: None,
-            timers: Vec::new(),
+            runner: Runner::new(Ticket(0)),
             durable: Vec::new(),
             unsynced: Vec::new(),
-            held: Vec::new(),
-            forgetting: Vec::new(),
-            next: Ticket(1),
             asked: 0,
             answered: true,
             drawn: 0,
@@ -190,68 +157,25 @@ impl<M: Explorable> Node<M> {
     pub(super) fn update_hash(&mut self) {
         let mut hasher = FastHasher::default();
         self.machine.hash(&mut hasher);
-        self.timers.hash(&mut hasher);
+        self.runner.hash(&mut hasher);
         self.durable.hash(&mut hasher);
         self.unsynced.hash(&mut hasher);
-        self.held.hash(&mut hasher);
-        self.forgetting.hash(&mut hasher);
-        (self.next, self.asked, self.answered, self.drawn, self.now).hash(&mut hasher);
+        (self.asked, self.answered, self.drawn, self.now).hash(&mut hasher);
         self.hash = hasher.finish();
-    }
-
-    pub(super) fn arm(&mut self, timer: M::Timer) {
-        if let Err(place) = self.timers.binary_search(&timer) {
-            self.timers.insert(place, timer);
-        }
-    }
-
-    pub(super) fn disarm(&mut self, timer: &M::Timer) {
-        if let Ok(place) = self.timers.binary_search(timer) {
-            self.timers.remove(place);
-        }
-    }
-
-    /// The last durable ticket.
-    pub(super) fn durable_to(&self) -> Ticket {
-        self.unsynced.first().map_or(Ticket(self.next.0 - 1), |(ticket, _)| Ticket(ticket.0 - 1))
-    }
-
-    /// Makes the oldest `count` writes durable, and deletes what is not needed any more. Returns
-    /// the last durable ticket.
-    pub(super) fn sync(&mut self, count: usize) -> Ticket {
-        self.durable.extend(self.unsynced.drain(..count));
-        let durable = self.durable_to();
-        let (ready, waiting): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.forgetting).into_iter().partition(|(after, _)| *after <= durable);
-        self.forgetting = waiting;
-        ready.into_iter().for_each(|(_, before)| self.forget(before));
-        durable
-    }
-
-    pub(super) fn forget(&mut self, before: Ticket) {
-        self.durable.retain(|(ticket, _)| *ticket >= before);
     }
 
     /// Ends the process. Of the writes that were not durable, the oldest `kept` survive.
     pub(super) fn crash(&mut self, kept: usize) {
-        self.next = Ticket(self.durable_to().0 + 1 + kept as u64);
         self.unsynced.truncate(kept);
         self.durable.append(&mut self.unsynced);
-        self.end();
+        self.machine = None;
+        self.runner = Runner::new(Ticket(self.runner.durable().0 + kept as u64));
     }
 
     /// Ends the process, and deletes the disk.
     pub(super) fn wipe(&mut self) {
+        self.crash(0);
         self.durable.clear();
-        self.unsynced.clear();
-        self.next = Ticket(1);
-        self.end();
-    }
-
-    fn end(&mut self) {
-        self.machine = None;
-        self.timers.clear();
-        self.held.clear();
-        self.forgetting.clear();
+        self.runner = Runner::new(Ticket(0));
     }
 }

@@ -32,7 +32,6 @@ use super::super::{FastHasher, Model, Orbit, fingerprint};
 use super::state::{Envelope, HistoryValue, Node, State};
 use super::{Explorable, History, SmallWorld};
 use crate::stream::mix;
-use crate::world::Held;
 
 /// With more permutations than this, hashing would cost more than it saves.
 const PERMUTATIONS_MAX: usize = 120;
@@ -350,22 +349,6 @@ fn renamed<T: Clone + Rename>(value: &T, names: &dyn Fn(NodeId) -> NodeId) -> T 
     value
 }
 
-impl<M: Machine> Rename for Held<M>
-where
-    M::Message: Rename,
-    M::Reply: Rename,
-{
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        match self {
-            Held::Send { id: _, to, message } => {
-                to.rename(names);
-                message.rename(names);
-            }
-            Held::Reply { id: _, reply } => reply.rename(names),
-        }
-    }
-}
-
 impl<M: Explorable + Rename> Node<M>
 where
     M::Message: Rename,
@@ -377,16 +360,9 @@ where
     fn renamed(&self, names: &dyn Fn(NodeId) -> NodeId) -> Self {
         let mut node = self.clone();
         node.machine.rename(names);
-        node.timers.rename(names);
-        node.timers.sort_unstable();
+        node.runner.rename(names);
         node.durable.rename(names);
         node.unsynced.rename(names);
-        node.held.rename(names);
-        // The order of sends that leave together on different links does not matter.
-        node.held.sort_by_key(|(ticket, held)| match held {
-            Held::Send { to, .. } => (*ticket, Some(*to)),
-            Held::Reply { .. } => (*ticket, None),
-        });
         node.update_hash();
         node
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use synod_machine::{
-    Buffer, Context, Effect, Fate, Input, Loss, Machine, NodeId, Record, RequestId, SendId, Ticket,
+    self as machine, Context, Fate, Input, Loss, Machine, NodeId, Record, RequestId, SendId,
 };
 
 use super::budgets::spend;
@@ -11,7 +11,6 @@ use super::choices::{ChoiceSequence, Entropy};
 use super::state::{Envelope, Node, State};
 use super::{Action, ActionKind, ClientCommand, Explorable, History, Observation, SmallWorld};
 use crate::panics::catch_panic;
-use crate::world::Held;
 
 /// Records what happens during an action, for diagrams. Searches use [`NoRecorder`].
 pub(super) trait Recorder<M: Machine> {
@@ -118,7 +117,8 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
             }
             ActionKind::Fire(timer) => {
                 spend(&mut self.state.left.timeouts);
-                let timer = node.timers.remove(timer);
+                let (timer, ()) = node.runner.timers()[timer].clone();
+                node.runner.disarm(&timer);
                 node.now = node.now + self.world.clock_step;
                 self.step(place, &mut node, Input::Fire(timer), None);
             }
@@ -201,10 +201,8 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
     fn crash(&mut self, place: usize, node: &mut Node<M>, what: ActionKind) {
         let id = self.world.nodes[place];
         let unsynced = node.unsynced.len();
-        for (_, held) in &node.held {
-            if let Held::Send { id: send, to, .. } = held {
-                self.recorder.fate(*send, id, *to, Fate::Dropped(Loss::NeverLeft));
-            }
+        for (send, to) in node.runner.held_sends() {
+            self.recorder.fate(send, id, to, Fate::Dropped(Loss::NeverLeft));
         }
         let text = match what {
             ActionKind::Crash(kept) => {
@@ -227,17 +225,12 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
         self.observe(Observation::Crash { node: id });
     }
 
-    /// Makes the oldest writes durable, releases the effects held for them, and tells the machine.
+    /// Makes the oldest `count` writes durable.
     fn sync(&mut self, place: usize, node: &mut Node<M>, count: usize) {
-        let durable = node.sync(count);
-        let (ready, waiting): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut node.held).into_iter().partition(|(ticket, _)| *ticket <= durable);
-        node.held = waiting;
-        for (_, held) in ready {
-            match held {
-                Held::Send { id, to, message } => self.depart(place, id, to, message),
-                Held::Reply { id, reply } => self.answer(place, node, id, &reply),
-            }
+        let durable = node.unsynced[count - 1].0;
+        node.durable.extend(node.unsynced.drain(..count));
+        for action in node.runner.synced(durable) {
+            self.act(place, node, action);
         }
         self.step(place, node, Input::Durable(durable), None);
     }
@@ -247,15 +240,13 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
         let Some(machine) = &mut node.machine else { return };
         let kept = W::RECORDS.then(|| input.clone());
         self.choices.entropy = Entropy { node: id.0, drawn: node.drawn };
-        let mut buffer = Buffer::new(&mut *self.choices, node.next);
-        let cx = Context::at(id, node.now);
-        let outcome = catch_panic(|| machine.step(&cx, input, &mut buffer.effects()));
-        node.next = buffer.next_ticket();
-        let effects = std::mem::take(&mut buffer.effects);
+        let (cx, first_send) = (Context::at(id, node.now), SendId(self.state.sends));
+        node.runner.number_sends_from(first_send);
+        let mut effects = Vec::new();
+        let outcome = catch_panic(|| node.runner.step(machine, &cx, input, &mut self.choices, &mut effects));
         node.drawn = self.choices.entropy.drawn;
         if let Some(input) = kept {
-            let (number, first_send) = (self.recorder.next_record(), SendId(self.state.sends));
-            let effects = effects.clone();
+            let (number, effects) = (self.recorder.next_record(), effects.clone());
             let record = Record { number, node: id, time: node.now, cause, input, effects, first_send };
             self.recorder.record(record, machine);
         }
@@ -263,40 +254,29 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
             self.state.panic = Some(format!("{id} panicked: {message}").into());
             return;
         }
-        effects.into_iter().for_each(|effect| self.effect(place, node, effect));
+        for effect in effects {
+            if let Some(action) = node.runner.admit(effect) {
+                self.act(place, node, action);
+            }
+        }
+        self.state.sends = node.runner.next_send().0;
         if self.world.synchronous_disk && !node.unsynced.is_empty() {
             self.sync(place, node, node.unsynced.len());
         }
     }
 
-    fn effect(&mut self, place: usize, node: &mut Node<M>, effect: Effect<M>) {
-        let durable = node.durable_to();
-        let holds = |after: Option<Ticket>| after.filter(|ticket| *ticket > durable);
-        match effect {
-            Effect::Send { to, message, after } => {
-                let id = SendId(self.state.sends);
-                self.state.sends += 1;
-                match holds(after) {
-                    Some(ticket) => node.held.push((ticket, Held::Send { id, to, message })),
-                    None => self.depart(place, id, to, message),
-                }
-            }
-            Effect::Reply { id, reply, after } => match holds(after) {
-                Some(ticket) => node.held.push((ticket, Held::Reply { id, reply })),
-                None => self.answer(place, node, id, &reply),
-            },
-            Effect::Emit(event) => {
+    fn act(&mut self, place: usize, node: &mut Node<M>, action: machine::Action<M>) {
+        match action {
+            machine::Action::Send { id, to, message } => self.depart(place, id, to, message),
+            machine::Action::Reply(id, reply) => self.answer(place, node, id, &reply),
+            machine::Action::Emit(event) => {
                 self.observe(Observation::Event { node: self.world.nodes[place], event: &event });
             }
-            Effect::Arm { timer, .. } => node.arm(timer),
-            Effect::Disarm(timer) => node.disarm(&timer),
-            Effect::Write { ticket, write } => node.unsynced.push((ticket, write)),
-            Effect::Forget { before } => match node.unsynced.last() {
-                None => node.forget(before),
-                Some((last, _)) => node.forgetting.push((*last, before)),
-            },
+            machine::Action::Arm(timer, ..) => node.runner.arm(timer, ()),
+            machine::Action::Write(ticket, write) => node.unsynced.push((ticket, write)),
+            machine::Action::Forget(before) => node.durable.retain(|(ticket, _)| *ticket >= before),
             // A worker need not finish a job.
-            Effect::Work(_) | Effect::Note { .. } => {}
+            machine::Action::Work(_) | machine::Action::Note(..) | machine::Action::Disarmed(_) => {}
         }
     }
 

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::paxos::invariants::agreement;
-use synod_protocols::consensus::paxos::{Command, Config, Paxos, Phase};
+use synod_protocols::consensus::paxos::{Command, Config, Paxos};
 use synod_sim::explore::{Budgets, SmallWorld};
 
-use super::group::ROLES as ROLE_NAMES;
 use crate::entry::{Exploration, Parameter, Settings};
 
 /// The worlds.
@@ -85,25 +83,13 @@ fn dueling_proposers(settings: &Settings, change: impl Fn(&mut Config)) -> Small
 fn world(settings: &Settings, nodes: usize, config: Arc<Config>) -> SmallWorld<Paxos<char>> {
     let few = |name: &str| u32::try_from(settings.integer(name)).unwrap_or(u32::MAX);
     let crashes = few("crashes");
-    let world = SmallWorld::new(nodes, move |me| Paxos::new_unchecked(me, config.clone()));
-    world
+    SmallWorld::<Paxos<char>>::described(nodes, config)
         .command(NodeId(1), Command::Propose('X'))
         .command(NodeId(2), Command::Propose('Y'))
         .budgets(Budgets { crashes, restarts: crashes, timeouts: few("timeouts"), ..Budgets::NONE })
         // All messages wait for the writes before them, so a crash between a step and its sync adds
         // no behaviour.
         .synchronous_disk()
-        .role(|node| match (node.learned(), node.phase()) {
-            (Some(_), _) => '✓',
-            (None, Phase::Preparing { .. }) => '1',
-            (None, Phase::Accepting(_)) => '2',
-            (None, _) => '·',
-        })
-        .role_names(ROLE_NAMES)
-        .always("agreement", |view| {
-            let nodes: Vec<&Paxos<char>> = view.machines().map(|(_, node)| node).collect();
-            agreement(nodes.iter().copied()).map_err(|broken| broken.sentence)
-        })
         .sometimes("X is chosen", |view| view.machines().any(|(_, node)| node.learned() == Some(&'X')))
         .sometimes("Y is chosen", |view| view.machines().any(|(_, node)| node.learned() == Some(&'Y')))
 }

@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use synod_check::format::{Datum, Object};
 use synod_machine::{Effect, NodeId, RequestId, Ticket};
-use synod_protocols::BrokenInvariant;
-use synod_protocols::consensus::paxos::invariants::History;
-use synod_protocols::consensus::paxos::{Command, Config, Event, Message, Paxos, Phase, Reply, Write};
-use synod_sim::{ALL_STARTED, Boot, BootKind, Clients, RoleNames, Step, Violation};
+use synod_protocols::consensus::paxos::{Command, Config, Event, Paxos, Reply, Write};
+use synod_sim::{ALL_STARTED, Clients, Step, Violation};
 
 use crate::client_history::{Asked, ClientHistory};
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::{Ensemble, Nodes};
 
 /// A proposed value: the number of the request, so that no two clients propose the same.
 pub type Value = u64;
@@ -23,8 +21,7 @@ const ASKS_AGAIN: Duration = Duration::from_millis(300);
 /// All nodes of a run, with a client at each.
 #[derive(Debug)]
 pub struct Group {
-    config: Arc<Config>,
-    history: History<Value>,
+    group: synod_machine::Group<Paxos<Value>>,
     /// Clients send their first request within this time.
     within: Duration,
     /// Whether clients keep sending requests, so that the decision is read after crashes too.
@@ -49,8 +46,7 @@ impl Group {
     /// A group whose clients send their first requests within this time.
     pub fn new(config: Config, within: Duration) -> Self {
         Group {
-            config: Arc::new(config),
-            history: History::default(),
+            group: synod_machine::Group::new(Arc::new(config)),
             within,
             goes_on: true,
             asked: 0,
@@ -113,7 +109,7 @@ impl Group {
 
     fn ask(&mut self, node: NodeId, clients: &mut Clients<Paxos<Value>>) {
         self.asked += 1;
-        let proposed = self.config.proposers.contains(&node).then_some(self.asked);
+        let proposed = self.group.config.proposers.contains(&node).then_some(self.asked);
         let command = proposed.map_or(Command::Learn, Command::Propose);
         let id = clients.send(node.0, node, command);
         self.note_question(node, id, proposed, clients.now().since_start());
@@ -139,34 +135,14 @@ impl Group {
     }
 }
 
-fn violation(broken: BrokenInvariant, node: NodeId, number: u64) -> Violation {
-    Violation::new(broken.property, [node], format!("{} (e{number})", broken.sentence))
-}
-
-/// The names of the letters of its roles.
-pub(super) const ROLES: RoleNames =
-    &[('1', "in phase 1"), ('2', "in phase 2"), ('b', "backing off"), ('✓', "knows the value")];
-
 impl Ensemble for Group {
     type Machine = Paxos<Value>;
 
-    const ROLES: RoleNames = ROLES;
-
-    // `observe` checks the node of each step against the past.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> Paxos<Value> {
-        match boot.kind {
-            BootKind::First => {}
-            BootKind::Restart => self.history.restarted(boot.node),
-            BootKind::Wiped => self.history.wiped(boot.node),
-        }
-        Paxos::new_unchecked(boot.node, self.config.clone())
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Paxos<Value>>) {
         if !self.goes_on {
-            clients.after(ALL_STARTED, self.config.proposers.first().map_or(1, |proposer| proposer.0));
+            clients.after(ALL_STARTED, self.group.config.proposers.first().map_or(1, |proposer| proposer.0));
             return;
         }
         for node in clients.nodes().collect::<Vec<_>>() {
@@ -203,8 +179,7 @@ impl Ensemble for Group {
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Paxos<Value>>) -> Result<(), Violation> {
         self.note_times(nodes, step);
-        let Some(paxos) = nodes.machine(step.node) else { return Ok(()) };
-        self.history.observe(paxos).map_err(|broken| violation(broken, step.node, step.number))
+        Ok(())
     }
 
     fn heal(
@@ -226,31 +201,17 @@ impl Ensemble for Group {
         vec![
             ("client.asked", self.asked),
             ("client.answered", self.answered),
-            ("paxos.chosen", u64::from(self.history.chosen().is_some())),
+            ("paxos.chosen", u64::from(self.group.history.chosen().is_some())),
             ("paxos.decided after us", micros(self.decided)),
             ("paxos.learned after us", micros(self.all_learned)),
             ("paxos.forced writes", self.forced.len() as u64),
         ]
     }
 
-    fn message_kind(&self, message: &Message<Value>) -> &'static str {
-        message.name()
-    }
-
     fn write_bytes(&self, write: &Write<Value>) -> usize {
         match write {
             Write::Attempted(_) => 40,
             Write::Pledged(_) => 700,
-        }
-    }
-
-    fn role(&self, paxos: &Paxos<Value>) -> char {
-        match (paxos.learned(), paxos.phase()) {
-            (Some(_), _) => '✓',
-            (None, Phase::Idle) => '·',
-            (None, Phase::BackingOff) => 'b',
-            (None, Phase::Preparing { .. }) => '1',
-            (None, Phase::Accepting(_)) => '2',
         }
     }
 }

@@ -1,15 +1,17 @@
 //! Single-decree Paxos in the laboratory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_machine::{Machine, NodeId};
-use synod_protocols::consensus::paxos::{Announce, Config, Paxos, SOURCE, cost};
+use synod_protocols::consensus::paxos::{Announce, Config, Flaws, Paxos, SOURCE, cost};
 use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
 use crate::entry::{
     About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
 };
+use crate::planted;
 
 pub mod explore;
 mod group;
@@ -24,11 +26,12 @@ impl Mechanism for SingleDecree {
     type Subject = EnsembleSubject<Group>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["prepare", "promise", "accept", "accepted", "rejected", "chosen", "inquire"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Group> {
-        EnsembleSubject::new(Group::new(config(plan.nodes, settings), settings.duration("within")))
+        EnsembleSubject::new(Group::new(
+            Arc::unwrap_or_clone(config(plan.nodes, settings)),
+            settings.duration("within"),
+        ))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
@@ -62,28 +65,12 @@ impl Mechanism for SingleDecree {
 
 /// The roles of a group: every node has all of them, or the first two propose, the last one learns,
 /// and the others accept.
-fn config(nodes: u64, settings: &Settings) -> Config {
-    let mut config = if settings.word("roles") == "together" || nodes < 4 {
-        Config::colocated((1..=nodes).map(NodeId))
-    } else {
-        settings_config(1..=2, 3..=nodes - 1, [nodes])
-    };
-    config.announce = announce(settings);
-    config.retry = settings.duration("retry");
-    config.backoff_least = settings.duration("backoff");
-    if settings.is_given("prepare-quorum") {
-        config.prepare_quorum =
-            settings.integer("prepare-quorum").min(config.acceptors.len() as u64) as usize;
+fn config(nodes: u64, settings: &Settings) -> Arc<Config> {
+    if settings.word("roles") == "together" || nodes < 4 {
+        return settings.config::<Paxos<group::Value>>(nodes);
     }
-    let flaws = &mut config.flaws;
-    match settings.word("bug").as_str() {
-        "answer-before-durable" => flaws.answer_before_durable = true,
-        "accept-below-promise" => flaws.accept_below_promise = true,
-        "ignore-accepted" => flaws.ignore_accepted = true,
-        "adopt-lowest" => flaws.adopt_lowest = true,
-        "reuse-ballot" => flaws.reuse_ballot = true,
-        _ => {}
-    }
+    let mut config = Arc::new(settings_config(1..=2, 3..=nodes - 1, [nodes]));
+    settings.apply::<Paxos<group::Value>>(&mut config);
     config
 }
 
@@ -102,8 +89,6 @@ fn settings_config(
 fn announce(settings: &Settings) -> Announce {
     if settings.word("announce") == "acceptors" { Announce::ByAcceptors } else { Announce::ByProposer }
 }
-
-const PLANTED: Weakness = Weakness { origin: Origin::Planted, violates: SAFETY, ..Weakness::EMPTY };
 
 /// The properties of which a broken rule violates one.
 const SAFETY: &[&str] =
@@ -171,18 +156,7 @@ static ABOUT: About = About {
             1..=64,
             "Promises that end phase 1; a majority if it is not set.",
         ),
-        Parameter::word(
-            "bug",
-            &[
-                "none",
-                "answer-before-durable",
-                "accept-below-promise",
-                "ignore-accepted",
-                "adopt-lowest",
-                "reuse-ballot",
-            ],
-            "A known bug to be put back.",
-        ),
+        Parameter::word("bug", Flaws::NAMES, "A known bug to switch on."),
     ],
     properties: &[
         Property::new("agreement", "No two nodes ever learn different values.", "Lamport 2001, section 2.1"),
@@ -288,39 +262,14 @@ static ABOUT: About = About {
             name: "quorums-that-do-not-meet",
             sentence: "One promise is taken for enough: a proposer does not hear of what was chosen.",
             settings: &[("prepare-quorum", "1")],
-            ..PLANTED
+            violates: SAFETY,
+            ..Weakness::EMPTY
         },
-        Weakness {
-            name: "answer-before-durable",
-            sentence: "An acceptor answers before its disk has the answer, and a crash takes it back.",
-            settings: &[("bug", "answer-before-durable")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "accept-below-promise",
-            sentence: "An acceptor accepts below its promise, behind the back of the proposer that it was given to.",
-            settings: &[("bug", "accept-below-promise")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "ignore-accepted",
-            sentence: "A proposer proposes its own value although a promise reported another.",
-            settings: &[("bug", "ignore-accepted")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "adopt-lowest",
-            sentence: "A proposer adopts the lowest-numbered proposal that was reported, not the highest.",
-            settings: &[("bug", "adopt-lowest")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "reuse-ballot",
-            sentence: "A restarted proposer uses a ballot again, with another value.",
-            settings: &[("bug", "reuse-ballot"), ("roles", "apart")],
-            plan: restless_proposers,
-            ..PLANTED
-        },
+        planted!(Flaws, "answer-before-durable", SAFETY),
+        planted!(Flaws, "accept-below-promise", SAFETY),
+        planted!(Flaws, "ignore-accepted", SAFETY),
+        planted!(Flaws, "adopt-lowest", SAFETY),
+        Weakness { plan: restless_proposers, ..planted!(Flaws, "reuse-ballot", SAFETY, roles = "apart") },
     ],
     explorations: &explore::EXPLORATIONS,
     experiments: &[measure::COST],

@@ -1,0 +1,171 @@
+//! The fields of messages, so that a test can replace each number, name and list in them.
+//!
+//! A mechanism names the fields of its messages once, with `fields!`. Patterns are whole, so a
+//! field that is added later and not named does not compile.
+
+mod agreement;
+mod consensus;
+mod gossip_and_clocks;
+mod heartbeats;
+mod requests;
+mod shared_memory;
+mod time_sync;
+mod view_service;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::NodeId;
+
+use crate::clocks::VersionVector;
+
+/// Sees every field of a value, and says what it becomes.
+pub trait Visitor {
+    /// A number of a type that ends at `most`.
+    fn number(&mut self, number: u64, most: u64) -> u64;
+    /// The name of a node.
+    fn name(&mut self, name: NodeId) -> NodeId;
+    /// The length of a list.
+    fn length(&mut self, length: usize) -> usize;
+}
+
+/// A value that is made of numbers and lists.
+pub trait Fields {
+    /// Shows each field to the visitor, in order, and takes over what it says.
+    fn visit(&mut self, to: &mut dyn Visitor);
+}
+
+/// Implements [`Fields`] from the names of the fields of a struct, or of each variant of an enum.
+#[macro_export]
+macro_rules! fields {
+    (@each $to:ident, { $($field:ident),* $(,)? }) => {{ let _ = &$to; $($crate::fields::Fields::visit($field, $to);)* }};
+    (@each $to:ident, ( $($field:ident),* $(,)? )) => { $crate::fields!(@each $to, { $($field),* }) };
+    // A struct: `EntryId { term, index }`, or `Term(number)`.
+    ($type:ty: $bound:tt) => {
+        impl $crate::fields::Fields for $type {
+            // Only a program that calls it compiles it.
+            #[inline]
+            fn visit(&mut self, to: &mut dyn $crate::fields::Visitor) {
+                let Self $bound = self;
+                $crate::fields!(@each to, $bound);
+            }
+        }
+    };
+    // An enum, by its variants.
+    ($type:ty { $($variant:ident $bound:tt)* }) => {
+        impl $crate::fields::Fields for $type {
+            // Only a program that calls it compiles it.
+            #[inline]
+            fn visit(&mut self, to: &mut dyn $crate::fields::Visitor) {
+                match self {
+                    $(Self::$variant $bound => $crate::fields!(@each to, $bound),)*
+                }
+            }
+        }
+    };
+}
+
+macro_rules! numbers {
+    ($($type:ty)*) => {
+        $(impl Fields for $type {
+            fn visit(&mut self, to: &mut dyn Visitor) {
+                // Negative ones as the bits that they are.
+                let most = u64::from_le_bytes((-1_i64).to_le_bytes()) >> (64 - <$type>::BITS);
+                *self = to.number(*self as u64 & most, most) as $type;
+            }
+        })*
+    };
+}
+
+numbers!(u8 u16 u32 u64 usize i8 i64);
+
+impl Fields for bool {
+    // Both values are plausible, so a receiver cannot detect a wrong one.
+    fn visit(&mut self, _: &mut dyn Visitor) {}
+}
+
+impl Fields for () {
+    fn visit(&mut self, _: &mut dyn Visitor) {}
+}
+
+impl Fields for char {
+    fn visit(&mut self, _: &mut dyn Visitor) {}
+}
+
+impl Fields for NodeId {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        *self = to.name(*self);
+    }
+}
+
+impl Fields for Duration {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let seconds = to.number(self.as_secs(), u64::MAX);
+        let nanos = if seconds == u64::MAX { 999_999_999 } else { self.subsec_nanos() };
+        *self = Duration::new(seconds, nanos);
+    }
+}
+
+impl Fields for Bytes {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let length = to.length(self.len());
+        if length != self.len() {
+            *self = self.iter().copied().chain(core::iter::repeat(b'x')).take(length).collect();
+        }
+    }
+}
+
+impl<T: Fields> Fields for Option<T> {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        self.iter_mut().for_each(|value| value.visit(to));
+    }
+}
+
+impl<A: Fields, B: Fields> Fields for (A, B) {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        self.0.visit(to);
+        self.1.visit(to);
+    }
+}
+
+impl<T: Fields + Clone> Fields for Vec<T> {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let length = to.length(self.len());
+        *self = self.iter().cycle().take(length).cloned().collect();
+        self.iter_mut().for_each(|value| value.visit(to));
+    }
+}
+
+impl Fields for BTreeSet<NodeId> {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let length = to.length(self.len());
+        let more = (1_000..).map(NodeId);
+        *self = self.iter().copied().chain(more).take(length).collect();
+        let members: Vec<NodeId> = self.iter().copied().collect();
+        *self = members
+            .into_iter()
+            .map(|mut node| {
+                node.visit(to);
+                node
+            })
+            .collect();
+    }
+}
+
+impl<K: Fields + Ord + Clone, V: Fields + Clone> Fields for BTreeMap<K, V> {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let mut entries: Vec<(K, V)> = core::mem::take(self).into_iter().collect();
+        entries.visit(to);
+        *self = entries.into_iter().collect();
+    }
+}
+
+impl Fields for VersionVector {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let mut counters: Vec<(NodeId, u64)> = self.iter().map(|(node, count)| (*node, count)).collect();
+        counters.visit(to);
+        *self = counters.into_iter().collect();
+    }
+}

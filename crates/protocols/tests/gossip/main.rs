@@ -1,9 +1,0 @@
-//! Epidemics, tested from outside.
-
-mod epidemic;
-mod exchange;
-mod merkle;
-mod replica;
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

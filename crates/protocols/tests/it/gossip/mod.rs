@@ -1,0 +1,7 @@
+//! Epidemics, tested from outside.
+
+mod epidemic;
+mod exchange;
+mod merkle;
+mod replica;
+mod scripts;

@@ -1,0 +1,29 @@
+//! The tests of the mechanisms. `UPDATE_GOLDENFILES=1` writes the output of scripts anew.
+
+mod chord;
+mod clocks;
+mod detectors;
+mod extremes;
+mod gossip;
+mod hash_ring;
+mod impossibilities;
+mod kerberos;
+mod maekawa;
+mod multi_paxos;
+mod ntp;
+mod paxos;
+mod paxos_commit;
+mod quorum;
+mod raft;
+mod replicated_log;
+mod ricart_agrawala;
+mod rpc;
+mod shared_memory;
+mod snapshot;
+mod steered;
+mod swim;
+mod three_phase;
+mod time_sync;
+mod token_ring;
+mod two_phase;
+mod view_service;

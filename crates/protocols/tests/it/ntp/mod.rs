@@ -1,0 +1,5 @@
+//! NTP, tested from outside: readable scripts over clocks that are wrong and drift.
+
+mod bound;
+mod scripts;
+mod world;

@@ -1,0 +1,61 @@
+//! Single-decree Paxos: scripts, cost formulas and the checks of its configuration.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_machine::*;
+use synod_protocols::consensus::paxos::*;
+
+use crate::steered::{Described, Script, run_all};
+
+fn n(numbers: impl IntoIterator<Item = u64>) -> Vec<NodeId> {
+    numbers.into_iter().map(NodeId).collect()
+}
+
+#[test]
+fn scripts_read_as_they_did() {
+    run_all::<Script<Described<Paxos<char>>>>("paxos/scripts", 9);
+}
+
+#[test]
+fn messages_and_writes_are_as_the_formulas_say() {
+    for acceptors in 1..=9 {
+        for announce in [Announce::ByProposer, Announce::ByAcceptors] {
+            let separate = |learners| Config::separate(n([1]), n(2..2 + acceptors), learners);
+            let together = Config::colocated(n(1..=acceptors));
+            for config in [separate(n([])), separate(n(20..23)), separate(n(2..2 + acceptors)), together] {
+                let config = Config { announce, ..config };
+                let mut world = Described::<Paxos<char>>::world(Arc::new(config.clone()), n(1..23));
+                world.command(NodeId(1), Command::Propose('X'));
+                while !world.network.is_empty() {
+                    world.deliver(0);
+                }
+                assert_eq!(world.machine(NodeId(1)).and_then(Paxos::learned), Some(&'X'), "{config:?}");
+                assert_eq!(world.sent, cost::messages(&config), "messages of {config:?}");
+                assert_eq!(world.environment.written, cost::forced_writes(&config), "writes of {config:?}");
+            }
+            let apart = Config { announce, ..separate(n([])) };
+            assert_eq!(cost::messages(&apart), 4 * acceptors, "4n with the proposer apart");
+        }
+    }
+}
+
+#[test]
+fn configurations_are_checked() {
+    let good = Config::colocated(n(1..=3));
+    assert_eq!(good.validate(), Ok(()));
+    let bad: [fn(&mut Config); 7] = [
+        |config| config.acceptors.clear(),
+        |config| config.prepare_quorum = 0,
+        |config| config.accept_quorum = 4,
+        |config| (config.prepare_quorum, config.accept_quorum) = (1, 2),
+        |config| config.retry = Duration::ZERO,
+        |config| config.backoff_most = Duration::ZERO,
+        |config| config.requests_max = 0,
+    ];
+    for (number, spoil) in bad.iter().enumerate() {
+        let mut config = good.clone();
+        spoil(&mut config);
+        assert!(config.validate().is_err(), "rule {number} is not checked");
+    }
+}

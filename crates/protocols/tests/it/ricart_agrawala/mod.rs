@@ -1,0 +1,4 @@
+//! Ricart and Agrawala's algorithm: golden scripts, and properties under random orders of delivery.
+
+mod properties;
+mod scripts;

@@ -1,0 +1,3 @@
+//! Call semantics: golden scripts.
+
+mod scripts;

@@ -1,0 +1,5 @@
+//! Snapshots, tested from outside.
+
+mod lai_yang;
+mod properties;
+mod scripts;

@@ -1,0 +1,3 @@
+//! Primary-backup and chain replication: the survey's figure and all failures as scripts.
+
+mod scripts;

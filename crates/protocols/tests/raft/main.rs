@@ -1,9 +1,0 @@
-//! Raft, tested from outside: readable scripts, random worlds.
-
-mod cluster;
-mod nonsense;
-mod properties;
-mod random;
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

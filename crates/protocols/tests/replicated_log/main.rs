@@ -1,8 +1,0 @@
-//! Multi-Paxos and Raft behind one interface: the same scripts with the same output, the same
-//! worlds left to chance, the same invariants.
-
-mod chance;
-mod group;
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

@@ -1,5 +1,0 @@
-//! Call semantics: golden scripts.
-
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

@@ -1,6 +1,0 @@
-//! Shared memory: golden scripts of what tells its levels apart, and the costs of each.
-
-mod costs;
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

@@ -1,7 +1,0 @@
-//! Snapshots, tested from outside.
-
-mod lai_yang;
-mod properties;
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

@@ -1,6 +1,0 @@
-//! SWIM and Lifeguard, tested from outside: readable scripts, random worlds.
-
-mod properties;
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;

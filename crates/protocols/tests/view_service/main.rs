@@ -1,5 +1,0 @@
-//! Primary-backup and chain replication: the survey's figure and all failures as scripts.
-
-mod scripts;
-#[path = "../steered/mod.rs"]
-mod steered;
