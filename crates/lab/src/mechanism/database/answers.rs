@@ -1,12 +1,12 @@
 //! Checks the answers that clients get.
 //!
-//! What can be checked when an answer arrives is checked at once, so that a violation is reported
-//! near its cause. An acknowledged change must be the one that the oracle applied. A linearizable
-//! read must include everything that any client knew when it was sent. The state of a node must not
-//! go back, even by a restart. All answers together are given to the checkers, which have a model
-//! of the store of their own, in windows while the run continues ([`synod_check::etcd::Windows`]).
-//! So a long run needs no more memory than a short one. This is exact, because the oracle reports
-//! when a change is decided whose client has given up.
+//! Each answer is checked as far as possible when it arrives, so that a violation is reported near
+//! its cause. An acknowledged change must be the one that the oracle applied. A linearizable read
+//! must include everything that any client knew when it was sent. The state of a node must not go
+//! back, even by a restart. All answers together are given to the checkers, which have a model of
+//! the store of their own, in windows while the run continues ([`synod_check::etcd::Windows`]). So
+//! a long run needs no more memory than a short one. This is exact, because the oracle reports when
+//! a change is decided whose client has given up.
 
 use std::time::Duration;
 
@@ -20,13 +20,11 @@ use synod_sim::Violation;
 use synod_storage::mvcc::{LeaseId, Operation, Outcome, Revision, StoreError};
 
 use super::clients::{AbandonedChange, ClientPool, Pending, asked};
-use super::guarded_reads::{self, AUTHORIZATION, UserRead};
+use super::guarded_reads::{self, UserRead};
 use super::leases::Leases;
 use super::model;
 use super::oracle::Oracle;
-
-/// The property that a node never shows older data than before.
-pub const PROGRESS: &str = "a node's state does not go back";
+use super::properties::{EQUAL_REPLICAS, FITTING_ANSWERS, LINEARIZABILITY, PROGRESS};
 
 /// The client of the changes that expired leases make.
 const EXPIRY: Client = Client(u64::MAX);
@@ -76,25 +74,26 @@ impl ClientPool {
                 if matches!(pending.command, Command::Propose(_)) && !unknown {
                     oracle.decline(from, id)?;
                 }
-                match unknown {
-                    true => self.give_up(id, pending, now, oracle)?,
-                    false => self.close(pending.recorded, now, None)?,
+                if unknown {
+                    self.give_up(id, pending, now, oracle)?;
+                } else {
+                    self.close(pending.recorded, now, None)?;
                 }
                 return Ok(false);
             }
             Reply::Completed | Reply::Membership(_) if matches!(pending.command, Command::Auth(..)) => {
-                judge_applied(from, id, reply, oracle)?;
+                oracle.check_answer(from, id, reply)?;
                 None
             }
             Reply::Completed | Reply::Membership(_) => None,
-            // That this was right was checked before.
+            // The denial was checked above, or against the oracle.
             Reply::Denied(_) => {
                 self.close(pending.recorded, now, None)?;
                 return Ok(false);
             }
             Reply::Watch(_) => {
                 let sentence = format!("request {} was answered with a watch's output", id.0);
-                return Err(Violation::new("answers fit their questions", [from], sentence));
+                return Err(Violation::new(FITTING_ANSWERS, [from], sentence));
             }
         };
         self.close(pending.recorded, now, answer)?;
@@ -213,14 +212,10 @@ impl ClientPool {
         }
         let linearizable = *consistency == Consistency::Linearizable;
         match (query, answer) {
-            (Query::Range(request), Ok(Answer::Range(response))) if request.revision == 0 && linearizable => {
-                let reply = model::range_reply(response);
-                return Ok(Some(ModelAnswer { revision: model::number(revision), reply }));
+            (Query::Range(request), Ok(answer)) if request.revision == 0 && linearizable => {
+                return Ok(model::read_answer(revision, answer));
             }
-            (Query::Txn(_), Ok(Answer::Txn(response))) => {
-                let reply = model::txn_reply(response);
-                return Ok(Some(ModelAnswer { revision: model::number(revision), reply }));
-            }
+            (Query::Txn(_), Ok(answer)) => return Ok(model::read_answer(revision, answer)),
             (Query::Range(request), Ok(Answer::Range(response))) => {
                 let at = if request.revision > 0 { request.revision } else { revision };
                 let pairs = response.kvs.iter().map(model::pair).collect();
@@ -232,10 +227,10 @@ impl ClientPool {
             }
             (_, Err(StoreError::FutureRevision { requested, current })) if linearizable => {
                 let sentence = format!(
-                    "{from} refused revision {requested} as lying ahead of {current}; a client had been told of {}",
+                    "{from} refused revision {requested} as later than {current}; a client already knew revision {}",
                     pending.floor
                 );
-                return Err(Violation::new("linearizability", [from], sentence));
+                return Err(Violation::new(LINEARIZABILITY, [from], sentence));
             }
             (Query::HashKv(_), Ok(Answer::HashKv { hash, revision, compacted })) => {
                 self.judge_hash(from, (*revision, *compacted), *hash)?;
@@ -288,19 +283,19 @@ impl ClientPool {
         self.windows.read_old(read).map_err(broken)
     }
 
-    fn judge_hash(&mut self, from: NodeId, place: (Revision, Revision), hash: u64) -> Result<(), Violation> {
-        let (first, known) = *self.hashes.entry(place).or_insert((from, hash));
+    fn judge_hash(&mut self, from: NodeId, at: (Revision, Revision), hash: u64) -> Result<(), Violation> {
+        let (first, known) = *self.hashes.entry(at).or_insert((from, hash));
         if known == hash {
             return Ok(());
         }
         let sentence = format!(
             "at revision {}, compacted {}, {first} hashes its keys to {known:016x} and {from} to {hash:016x}",
-            place.0, place.1
+            at.0, at.1
         );
-        Err(Violation::new("replicas are equal at equal applied index", [first, from], sentence))
+        Err(Violation::new(EQUAL_REPLICAS, [first, from], sentence))
     }
 
-    /// An expired lease deleted keys. No client asked for this change, and nobody could see it
+    /// An expired lease deleted keys. No client requested this change, and nobody could see it
     /// before it was committed.
     pub fn lease_expired(&mut self, lease: LeaseId, revision: u64, now: Duration) -> Result<(), Violation> {
         if !self.keeps_history {
@@ -334,39 +329,6 @@ fn broken(error: WindowError) -> Violation {
     Violation::new(&error.property, [], error.sentence)
 }
 
-/// Checks that an acknowledged change was committed, with the same answer.
-pub(super) fn judge_applied(
-    from: NodeId,
-    id: RequestId,
-    reply: &Reply,
-    oracle: &Oracle,
-) -> Result<(), Violation> {
-    let is_denied = |reply: Option<&Reply>| matches!(reply, Some(Reply::Denied(_)));
-    let property = match is_denied(Some(reply)) || is_denied(oracle.answer(id)) {
-        true => AUTHORIZATION,
-        false => "acknowledged writes are never lost",
-    };
-    match oracle.answer(id) {
-        Some(answer) if answer == reply => Ok(()),
-        // The oracle knows whether the caller may change the members, not whether that is wise.
-        Some(Reply::Completed) if matches!(reply, Reply::Membership(_)) => Ok(()),
-        Some(answer) => {
-            let sentence = format!(
-                "{from} answered request {} with {}; what was committed gives {}",
-                id.0,
-                in_full(reply),
-                in_full(answer)
-            );
-            Err(Violation::new(property, [from], sentence))
-        }
-        None => {
-            let sentence =
-                format!("{from} acknowledged request {} with {reply:?}, and it was never committed", id.0);
-            Err(Violation::new(property, [from], sentence))
-        }
-    }
-}
-
 /// Checks that a node's keys include the entries that it had `applied`, in whichever life.
 fn judge_memory(from: NodeId, applied: u64, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
     match (reply, oracle.view(applied)) {
@@ -381,14 +343,6 @@ fn judge_memory(from: NodeId, applied: u64, reply: &Reply, oracle: &Oracle) -> R
     }
 }
 
-/// A reply with all that the store said, since two that differ can have the same short text.
-fn in_full(reply: &Reply) -> String {
-    match reply {
-        Reply::Applied { revision, outcome } => format!("{outcome:?} at revision {revision}"),
-        other => format!("{other:?}"),
-    }
-}
-
 /// Checks that no lease is listed that had ended before the request was sent.
 fn judge_leases(
     from: NodeId,
@@ -400,19 +354,19 @@ fn judge_leases(
         None => Ok(()),
         Some(lease) => {
             let sentence = format!(
-                "{from} lists lease {lease}, which had ended before it was asked at {:?}",
+                "{from} lists lease {lease}, which had ended before the request was sent at {:?}",
                 pending.sent
             );
-            Err(Violation::new("linearizability", [from], sentence))
+            Err(Violation::new(LINEARIZABILITY, [from], sentence))
         }
     }
 }
 
 fn stale(from: NodeId, pending: &Pending, query: &Query, revision: Revision) -> Violation {
     let sentence = format!(
-        "{from} answered a linearizable read, asked at {:?}, from revision {revision}; revision {} was known to a client \
-         before it was asked ({query:?})",
+        "{from} answered a linearizable read, sent at {:?}, from revision {revision}; \
+         a client already knew revision {} ({query:?})",
         pending.sent, pending.floor
     );
-    Violation::new("linearizability", [from], sentence)
+    Violation::new(LINEARIZABILITY, [from], sentence)
 }

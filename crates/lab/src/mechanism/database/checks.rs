@@ -1,8 +1,8 @@
-//! The checks after each step, and their new beginning when another cluster replaces the first.
+//! The checks after each step, and their restart when another cluster replaces the first.
 //!
 //! A forced or restored cluster breaks with the history of its original on purpose. So the checks
 //! of the original end there. A new oracle is given the entries that the new cluster must have, and
-//! members of the original that run on are not observed any more.
+//! members of the original that keep running are not observed.
 
 use std::time::Duration;
 
@@ -11,12 +11,14 @@ use synod_check::etcd::LeaseEnd;
 use synod_database::raft::{self, invariants};
 use synod_database::{Job, Message, Node, Shard, wire};
 use synod_machine::{Effect, NodeId};
-use synod_sim::{Clients, ClusterView, InputKind, Step, Violation};
+use synod_sim::{Clients, InputKind, Step, Violation};
 
 use super::driver::Inheritance;
 use super::model;
+use super::nodes::Nodes;
 use super::oracle::{Fact, Horizon};
-use super::subject::{Database, GROUP};
+use super::properties::WIRE;
+use super::subject::Database;
 
 /// The operations that clients may add in a new cluster.
 const OPERATIONS_OF_NEW_CLUSTER: u64 = 1_000;
@@ -26,32 +28,23 @@ const OPERATIONS_REMEMBERED: u64 = 10_000;
 /// One in this many messages is encoded and decoded as a check.
 const MESSAGES_BETWEEN: u64 = 37;
 
-/// A point in the run that will become the [`Horizon`].
-#[derive(Clone, Copy, Default)]
-pub(super) struct NextHorizon {
-    at: Duration,
-    horizon: Horizon,
-}
-
 impl Database {
     /// Checks a step of a node of the present cluster.
-    pub(super) fn check_step(
-        &mut self,
-        view: &ClusterView<'_, Self>,
-        step: &Step<'_, Node>,
-    ) -> Result<(), Violation> {
+    pub(super) fn check_step(&mut self, view: &dyn Nodes, step: &Step<'_, Node>) -> Result<(), Violation> {
         let (node, now) = (step.node, step.time.since_start());
-        let shard = view.machine(node).and_then(|machine| machine.shard(GROUP)).expect("it has stepped");
+        let shard = view.shard(node).expect("a node that steps is up");
         match step.given {
             InputKind::Start => {
                 if let Some(inheritance) = self.driver.take_inheritance() {
                     self.inherit(node, now, inheritance)?;
                 }
                 self.consensus.restarted(node);
-                self.compare(view, node)?;
+                self.comparison.compare(&self.oracle, view, node)?;
             }
             InputKind::Command(id) => self.pool.request_received(node, id),
-            InputKind::Done if self.comparison.due(node) => self.compare(view, node)?,
+            InputKind::Done if self.comparison.due(node) => {
+                self.comparison.compare(&self.oracle, view, node)?
+            }
             _ => {}
         }
         self.check_consensus(shard, step)?;
@@ -59,7 +52,9 @@ impl Database {
             match effect {
                 Effect::Work(Job::Apply { entries, .. }) => self.committed(node, now, entries)?,
                 Effect::Send { message, .. } => self.check_wire(node, message)?,
-                Effect::Note { name: "raft.snapshot_installed", .. } => self.compare(view, node)?,
+                Effect::Note { name: "raft.snapshot_installed", .. } => {
+                    self.comparison.compare(&self.oracle, view, node)?
+                }
                 _ => {}
             }
         }
@@ -70,7 +65,7 @@ impl Database {
         let (node, raft) = (step.node, shard.raft());
         if self.driver.has_lost_data(node) {
             self.pool.applied.remove(&node);
-            // Its broken promises do no harm until a member talks to it.
+            // Its broken promises do no harm until a member sends it a message.
             if !matches!(step.given, InputKind::Receive(from) if self.operator.members.contains(&from)) {
                 return Ok(());
             }
@@ -87,7 +82,7 @@ impl Database {
         }
     }
 
-    /// Ends the checks of the first cluster, and turns the clients to the new one.
+    /// Ends the checks of the first cluster, and directs the clients to the new one.
     pub(super) fn begin_epoch(&mut self, clients: &mut Clients<Node>) -> Result<(), Violation> {
         self.leases.judge_all(&self.oracle)?;
         self.pool.judge_remaining(clients.now().since_start())?;
@@ -118,7 +113,7 @@ impl Database {
         Ok(())
     }
 
-    /// Passes committed entries to the oracle, and checks what follows from them.
+    /// Passes committed entries to the oracle, and checks their consequences.
     fn committed(&mut self, node: NodeId, now: Duration, entries: &[raft::Entry]) -> Result<(), Violation> {
         self.forget(now)?;
         if let Some(log) = &mut self.log {
@@ -144,16 +139,16 @@ impl Database {
         Ok(())
     }
 
-    /// Forgets what is so old that clients hardly ever ask for it.
+    /// Forgets history that is so old that clients rarely request it.
     fn forget(&mut self, now: Duration) -> Result<(), Violation> {
-        let asked = self.pool.known.operations;
-        if asked < self.marked_at + OPERATIONS_REMEMBERED {
+        let operations = self.pool.known.operations;
+        if operations < self.marked_at + OPERATIONS_REMEMBERED {
             return Ok(());
         }
-        self.marked_at = asked;
-        let request = self.pool.newest_request();
-        let newest = NextHorizon { at: now, horizon: Horizon { revision: self.oracle.revision(), request } };
-        let NextHorizon { at, horizon } = std::mem::replace(&mut self.next_horizon, newest);
+        self.marked_at = operations;
+        let request = self.pool.newest_request;
+        let newest = (now, Horizon { revision: self.oracle.revision(), request });
+        let (at, horizon) = std::mem::replace(&mut self.next_horizon, newest);
         self.leases.judge_all(&self.oracle)?;
         self.leases.forget(model::number(horizon.revision), at);
         self.oracle.forget(horizon);
@@ -174,16 +169,8 @@ impl Database {
             Some(decoded) if decoded == *message => Ok(()),
             decoded => {
                 let sentence = format!("{message:?} is read back as {decoded:?}");
-                Err(Violation::new("messages survive the wire", [node], sentence))
+                Err(Violation::new(WIRE, [node], sentence))
             }
-        }
-    }
-
-    /// Compares the replica of a node with the oracle, if it is up.
-    pub(super) fn compare(&mut self, view: &ClusterView<'_, Self>, node: NodeId) -> Result<(), Violation> {
-        match view.worker(node) {
-            Some(worker) => self.comparison.compare(&self.oracle, node, &worker.replicas),
-            None => Ok(()),
         }
     }
 }

@@ -12,14 +12,13 @@ use synod_check::format::Object;
 use synod_check::format::objects::{etcd_answer, etcd_request};
 use synod_check::history::{Client, OperationId};
 use synod_check::linearizability::Limits;
-use synod_check::specification::key_value::{Answer as ModelAnswer, Request};
+use synod_check::specification::key_value::Request;
 use synod_database::auth::Caller;
-use synod_database::{Answer, Command, Consistency, ListedMember, Node, Query, Refusal, Reply};
+use synod_database::{Command, Consistency, ListedMember, Node, Query, Refusal, Reply};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Violation};
 use synod_storage::mvcc::Revision;
 
-use super::answers::judge_applied;
 use super::leases::Leases;
 use super::logins::{Logins, on_behalf_of};
 use super::model;
@@ -41,7 +40,7 @@ const LIMITS: Limits = Limits { steps_max: 2_000_000, configurations_max: 20_000
 pub struct ClientPool {
     pub(super) judges_at_once: bool,
     clients: Vec<ClientState>,
-    /// The nodes that clients ask.
+    /// The nodes to which clients send requests.
     pub members: Vec<NodeId>,
     /// The members with which the cluster began.
     pub founders: BTreeMap<NodeId, ListedMember>,
@@ -51,12 +50,13 @@ pub struct ClientPool {
     /// has lost its data is missing.
     pub applied: BTreeMap<NodeId, u64>,
     owners: BTreeMap<RequestId, usize>,
-    newest_request: RequestId,
+    /// The least possible id of the next request.
+    pub newest_request: RequestId,
     /// Checks all answers together.
     pub(super) windows: Windows,
     /// Undecided changes whose clients have given up.
     pub(super) abandoned_changes: BTreeMap<RequestId, AbandonedChange>,
-    /// What all clients know together.
+    /// The knowledge that all clients share.
     pub known: Knowledge,
     pub(super) old_reads: u64,
     /// Hashes of all keys by revision and compaction, each with the node that first returned it.
@@ -68,7 +68,7 @@ pub struct ClientPool {
     up: BTreeSet<NodeId>,
     /// The number of the node's start in which it received each request.
     pub(super) received: BTreeMap<RequestId, u64>,
-    /// As whom the clients ask.
+    /// The users on whose behalf the clients send requests.
     pub logins: Logins,
     /// The number of checked answers.
     pub answers: u64,
@@ -107,7 +107,7 @@ pub(super) struct Pending {
     pub floor: Revision,
     /// The last entry that was known to be committed when it was sent.
     pub committed: u64,
-    /// The node's place in [`ClientPool::applied`] when it was sent.
+    /// The node's value in [`ClientPool::applied`] when it was sent.
     pub applied: u64,
     /// The number of the node's start when it was sent, and the newest revision that the node had
     /// shown since.
@@ -287,7 +287,7 @@ impl ClientPool {
                 let client = Client(id.0);
                 self.windows.invoke(client, now, request)
             });
-            self.logins.asks(id, &command, &caller);
+            self.logins.note_request(id, &command, &caller);
             let pending = Pending {
                 command,
                 caller: caller.clone(),
@@ -325,7 +325,7 @@ impl ClientPool {
             _ => false,
         };
         if is_of_change && id >= oracle.horizon().request {
-            judge_applied(from, id, reply, oracle)?;
+            oracle.check_answer(from, id, reply)?;
         }
         let Some(index) = self.owners.remove(&id) else { return Ok(None) };
         let Some(pending) = self.clients[index].waiting.remove(&id) else { return Ok(None) };
@@ -346,14 +346,7 @@ impl ClientPool {
         }
         let answer = match reply {
             Reply::Applied { revision, outcome: Ok(outcome) } => model::outcome(*revision, outcome),
-            Reply::Read { revision, answer: Ok(Answer::Range(response)) } => {
-                let reply = model::range_reply(response);
-                Some(ModelAnswer { revision: model::number(*revision), reply })
-            }
-            Reply::Read { revision, answer: Ok(Answer::Txn(response)) } => {
-                let reply = model::txn_reply(response);
-                Some(ModelAnswer { revision: model::number(*revision), reply })
-            }
+            Reply::Read { revision, answer: Ok(answer) } => model::read_answer(*revision, answer),
             // The operation ends when the change is decided.
             Reply::Refused(Refusal::TimedOut { .. }) => return,
             _ => None,
@@ -362,11 +355,6 @@ impl ClientPool {
             Some(answer) => self.client_history.answers(now, id.0, || etcd_answer(&answer)),
             None => self.client_history.fails(now, id.0),
         }
-    }
-
-    /// The least possible id of the next request.
-    pub fn newest_request(&self) -> RequestId {
-        self.newest_request
     }
 
     /// Forgets everything before the horizon, and changes that will never be decided.

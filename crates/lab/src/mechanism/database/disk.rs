@@ -42,24 +42,27 @@ impl LogFormat for WalFormat {
         put_frame(&framer, FrameKind::Record, index, payload, out);
     }
 
-    fn scan(&self, place: SegmentPlace, bytes: &[u8]) -> Result<Scan, Corruption> {
-        let corrupt = |offset: usize, reason: String| Corruption { sequence: place.sequence, offset, reason };
+    fn scan(&self, segment: SegmentPlace, bytes: &[u8]) -> Result<Scan, Corruption> {
+        let corrupt =
+            |offset: usize, reason: String| Corruption { sequence: segment.sequence, offset, reason };
         let header = match SegmentHeader::decode(bytes) {
             Ok(header) => header,
             // The header was lost together with the first write, so nothing in the segment was
             // durable.
-            Err(_) if place.last => return Ok(Scan::default()),
+            Err(_) if segment.last => return Ok(Scan::default()),
             Err(damage) => return Err(corrupt(0, format!("expected a header, found {damage:?}"))),
         };
-        if (header.sequence, header.first.0) != (place.sequence, place.first) {
-            let reason =
-                format!("expected segment {} from record {}, found {header:?}", place.sequence, place.first);
+        if (header.sequence, header.first.0) != (segment.sequence, segment.first) {
+            let reason = format!(
+                "expected segment {} from record {}, found {header:?}",
+                segment.sequence, segment.first
+            );
             return Err(corrupt(0, reason));
         }
         let found = scan(bytes, &header, None).map_err(|damage| {
             corrupt(damage.offset as usize, format!("record {}: {}", damage.record, damage.evidence))
         })?;
-        if found.torn && !place.last {
+        if found.torn && !segment.last {
             return Err(corrupt(
                 found.end,
                 "expected a whole segment, since a later one follows; found damage".to_owned(),

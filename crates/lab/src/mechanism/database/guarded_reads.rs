@@ -1,8 +1,8 @@
 //! Reads on behalf of users: [`GuardedReplicas`] makes them, and [`judge`] checks them.
 //!
-//! The database itself answers every query. Its driver checks whether the caller may read that, with
-//! the users and roles in the view that it reads (`MemberBackend::permit` in the server). The worker
-//! here does the same. What is judged are the users and roles in views, also after restarts and
+//! The database itself answers every query. Its driver checks whether the caller may read that,
+//! with the users and roles in the view that it reads (`MemberBackend::permit` in the server). The
+//! worker here does the same. So a run checks the users and roles in views, also after restarts and
 //! installed snapshots, and the product's rule for reads.
 
 use std::cell::RefCell;
@@ -15,18 +15,16 @@ use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
-use super::oracle::Oracle;
+use super::oracle::{IN_MEMORY, Oracle};
+use super::properties::AUTHORIZATION;
 
-/// The property that users do what they may, and nothing else.
-pub const AUTHORIZATION: &str = "users do only what they may";
-
-/// Who asked for each read. A server knows it by the connection, and does not tell the database. So
-/// the clients share this with the workers, and no command has it.
+/// The caller of each read. A server knows it from the connection, and does not pass it to the
+/// database. So the clients share this with the workers, and no command has it.
 #[derive(Clone, Default)]
 pub struct Readers(Rc<RefCell<BTreeMap<RequestId, Caller>>>);
 
 impl Readers {
-    /// Somebody asks for a read.
+    /// Records the caller of a read.
     pub fn add(&self, id: RequestId, caller: Caller) {
         self.0.borrow_mut().insert(id, caller);
     }
@@ -63,10 +61,10 @@ impl GuardedReplicas {
         let (Some(caller), Some(replica)) = (readers.get(id), self.replicas.get(*group)) else {
             return Ok(());
         };
-        let state = auth_of(&replica.view()).expect("an engine in memory can be read");
+        let state = auth_of(&replica.view()).expect(IN_MEMORY);
         match query {
             Query::Range(request) => state.rights(caller)?.read(&request.range),
-            // It attaches nothing to leases.
+            // A transaction that only reads attaches nothing to leases.
             Query::Txn(request) => state.rights(caller)?.txn(request, &|_| Vec::new()),
             _ => Ok(()),
         }
@@ -88,17 +86,17 @@ impl Worker<Node> for GuardedReplicas {
 
 /// A read by a user.
 pub struct UserRead<'r> {
-    /// Who asked.
+    /// The caller.
     pub caller: &'r Caller,
-    /// For what.
+    /// The query.
     pub query: &'r Query,
     /// The last entry that the answer must include.
     pub since: u64,
 }
 
-/// Checks that a read was answered, or denied, by permissions that held between question and
-/// answer. A serializable read may use older ones, back to those that its node has shown before,
-/// but they must be of the same view as the keys.
+/// Checks that a read was answered, or denied, by permissions that held between request and answer.
+/// A serializable read may use older ones, back to those that its node has shown before, but they
+/// must be of the same view as the keys.
 pub fn judge(from: NodeId, read: &UserRead<'_>, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
     let UserRead { caller, query, since } = *read;
     let (expected, revision) = match reply {
@@ -111,7 +109,7 @@ pub fn judge(from: NodeId, read: &UserRead<'_>, reply: &Reply, oracle: &Oracle) 
         return Ok(());
     }
     let sentence = format!(
-        "{from} answered {caller:?}, who asked for {query:?}, with {reply:?}; the permissions since entry {since} say something else"
+        "{from} answered {query:?} of {caller:?} with {reply:?}, which no permissions since entry {since} give"
     );
     Err(Violation::new(AUTHORIZATION, [from], sentence))
 }

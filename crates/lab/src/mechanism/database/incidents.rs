@@ -1,4 +1,4 @@
-//! [`Incidents`]: the mishaps of a [`Scenario`], and the operator's answers to them.
+//! [`Incidents`]: the mishaps of a [`Scenario`], and the operator's reactions to them.
 //!
 //! Unlike the faults of a plan, they wait for the state of the cluster. A member loses data only
 //! while the others make a settled majority, and only after each of them has seen it later than its
@@ -7,37 +7,34 @@
 use std::time::Duration;
 
 use synod_database::raft::Configuration;
-use synod_database::{MembershipAction, Node, Replica};
+use synod_database::{MembershipAction, Node, Replica, Shard};
 use synod_machine::NodeId;
-use synod_sim::{Clients, ClusterView, Plan, Stream};
-use synod_storage::kv::MemoryKv;
+use synod_sim::{Clients, Plan, Stream};
 
 use super::driver::{Backup, DirectoryCopy, Driver, Start};
+use super::nodes::Nodes;
 use super::operator::{Operator, VOTERS_MIN};
 use super::scenario::Scenario;
-use super::subject::{Database, GROUP};
-
-type View<'v> = ClusterView<'v, Database>;
 
 /// The incidents of a run.
 pub struct Incidents {
     scenario: Scenario,
     stage: Stage,
-    /// The next stage begins no earlier.
+    /// The earliest time of the next stage.
     next_at: Duration,
     /// The nodes that have not been members yet, the next one last.
     spares: Vec<NodeId>,
     draw: Stream,
 }
 
-/// How far an incident has come.
+/// The stage of an incident.
 enum Stage {
     Calm,
     /// The directory of this member was copied.
     Copied(NodeId, Box<DirectoryCopy>),
     /// This member runs without some of its data, until a peer refuses it.
     Impostor(NodeId),
-    /// This member is lost, and the operator asks for so many more removals.
+    /// This member is lost, and the operator requests this many further removals.
     Lost(NodeId, u64),
     BackedUp(Box<Backup>),
     Over,
@@ -56,15 +53,16 @@ impl Incidents {
         }
     }
 
-    /// Goes on if the cluster is ready for it. Returns whether a new cluster has taken its place.
+    /// Advances to the next stage if the cluster is ready. Returns whether a new cluster has
+    /// replaced it.
     pub fn act(
         &mut self,
-        view: &View<'_>,
+        view: &dyn Nodes,
         driver: &mut Driver,
         operator: &mut Operator,
         clients: &mut Clients<Node>,
     ) -> bool {
-        let now = view.now().since_start();
+        let now = view.time();
         if now < self.next_at {
             return false;
         }
@@ -86,10 +84,10 @@ impl Incidents {
     }
 
     /// Copies the directory of the oldest member, so that in the end no founder is left.
-    fn copy(&mut self, view: &View<'_>, driver: &mut Driver, operator: &Operator) -> Stage {
+    fn copy(&mut self, view: &dyn Nodes, driver: &mut Driver, operator: &Operator) -> Stage {
         let members = Configuration::of(operator.members.iter().copied());
         let is_settled = |node: &NodeId| {
-            let point = replica(view, *node).map(Replica::point);
+            let point = view.replica(*node).map(Replica::point);
             point.is_some_and(|point| point.index.0 > 0 && point.configuration == members)
         };
         let are_enough = operator.members.len() as u64 >= VOTERS_MIN;
@@ -97,7 +95,7 @@ impl Incidents {
             return Stage::Calm;
         }
         let node = operator.members[0];
-        let store = Backup(replica(view, node).expect("a settled member is up").view());
+        let store = Backup(view.replica(node).expect("a settled member is up").view());
         Stage::Copied(node, Box::new(driver.copy(view, node, &store)))
     }
 
@@ -124,7 +122,7 @@ impl Incidents {
                 driver.restart(node, Start::Damaged(*copy));
                 return self.replace(node, operator);
             }
-            // It is healthy, and may run on after its removal.
+            // The member is healthy, and may keep running after its removal.
             _ => return self.replace(node, operator),
         }
         Stage::Impostor(node)
@@ -147,10 +145,10 @@ impl Incidents {
         Stage::Lost(node, self.draw.between(2, 8))
     }
 
-    /// Asks for the removal of a healthy member, mostly while a new leader has to be elected.
+    /// Requests the removal of a healthy member, mostly while a new leader has to be elected.
     fn remove_healthy(
         &mut self,
-        view: &View<'_>,
+        view: &dyn Nodes,
         (lost, left): (NodeId, u64),
         driver: &mut Driver,
         operator: &mut Operator,
@@ -162,28 +160,26 @@ impl Incidents {
             operator.remove(lost);
             return Stage::Over;
         }
-        let leads = |node: &NodeId| {
-            view.machine(*node).and_then(|machine| machine.shard(GROUP)?.leader()) == Some(*node)
-        };
+        let leads = |node: &NodeId| view.shard(*node).and_then(Shard::leader) == Some(*node);
         if let Some(leader) = operator.members.iter().copied().find(leads)
             && self.draw.below(4) > 0
         {
             driver.restart(leader, Start::Ordinary);
         }
         let healthy = *self.draw.pick(&operator.members);
-        operator.ask_once(MembershipAction::Remove(healthy));
+        operator.attempt(MembershipAction::Remove(healthy));
         Stage::Lost(lost, left - 1)
     }
 
     fn force(
         &mut self,
-        view: &View<'_>,
+        view: &dyn Nodes,
         driver: &mut Driver,
         operator: &mut Operator,
         clients: &mut Clients<Node>,
     ) -> Stage {
         // The hardest case is rare by chance: a member whose roster is ahead of its log.
-        if driver.laggard.is_none() && view.now().since_start() < self.next_at * 3 / 2 {
+        if driver.laggard.is_none() && view.time() < self.next_at * 3 / 2 {
             return Stage::Calm;
         }
         let survivor = driver.laggard.unwrap_or_else(|| *self.draw.pick(&operator.members));
@@ -191,28 +187,28 @@ impl Incidents {
             return Stage::Calm;
         }
         if self.draw.below(3) == 0 {
-            let others = view.nodes().filter(|node| *node != survivor && driver.has_joined(*node));
+            let others = clients.nodes().filter(|node| *node != survivor && driver.has_joined(*node));
             others.collect::<Vec<_>>().into_iter().for_each(|node| driver.retire(node));
         }
         driver.begin_epoch(survivor, clients);
         driver.restart(survivor, Start::Forced);
         operator.begin_anew(vec![survivor], None);
-        // A node that the former cluster may have been told to add has a used id.
-        let is_unused = |node: &&NodeId| !operator.has_asked_to_add(**node);
+        // The id of a node is used if the former cluster may have added it.
+        let is_unused = |node: &&NodeId| !operator.has_requested_addition(**node);
         if let Some(spare) = self.spares.iter().find(is_unused) {
             operator.add(*spare, self.draw.below(2) == 0);
         }
         Stage::Over
     }
 
-    fn back_up(&mut self, view: &View<'_>, operator: &Operator) -> Stage {
-        let replica = replica(view, *self.draw.pick(&operator.members));
+    fn back_up(&mut self, view: &dyn Nodes, operator: &Operator) -> Stage {
+        let replica = view.replica(*self.draw.pick(&operator.members));
         let Some(replica) = replica.filter(|replica| replica.point().index.0 > 0) else { return Stage::Calm };
-        self.next_at = view.now().since_start() + self.draw.duration(Duration::ZERO, Duration::from_secs(2));
+        self.next_at = view.time() + self.draw.duration(Duration::ZERO, Duration::from_secs(2));
         Stage::BackedUp(Box::new(Backup(replica.view())))
     }
 
-    /// Restores a majority under the old names. The other members run on with their old data.
+    /// Restores a majority under the old names. The other members keep running with their old data.
     fn restore(
         &mut self,
         backup: &Backup,
@@ -232,9 +228,4 @@ impl Incidents {
         operator.begin_anew(members, Some(&configuration));
         Stage::Over
     }
-}
-
-/// The replica of a node that is up.
-fn replica<'v>(view: &View<'v>, node: NodeId) -> Option<&'v Replica<MemoryKv>> {
-    view.worker(node)?.replicas.get(GROUP)
 }

@@ -10,7 +10,7 @@ use synod_storage::mvcc::LeaseId;
 
 use super::oracle::Oracle;
 
-/// The longest time to live that clients ask for.
+/// The longest time to live that clients request.
 const TIME_TO_LIVE_MAX: Duration = Duration::from_secs(4);
 
 /// The most renewals of a lease that are kept.
@@ -68,13 +68,13 @@ impl Leases {
         self.judge(node, lease)
     }
 
-    /// A client was told that a lease does not exist. Then its end must be committed, or the client
-    /// could still find its keys.
+    /// A client received the answer that a lease does not exist. Then its end must be committed, or
+    /// the client could still find its keys.
     pub fn gone(&self, node: NodeId, lease: LeaseId) -> Result<(), Violation> {
         if self.runs.get(&lease).is_none_or(|run| run.end.is_some()) {
             return Ok(());
         }
-        let sentence = format!("{node} says that lease {lease} is gone, and its end is not committed");
+        let sentence = format!("{node} answers that lease {lease} is gone, and its end is not committed");
         Err(Violation::new("a lease that is gone has no keys", [node], sentence))
     }
 

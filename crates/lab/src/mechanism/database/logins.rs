@@ -1,9 +1,9 @@
-//! [`Logins`]: as whom clients ask.
+//! [`Logins`]: the users on whose behalf clients send requests.
 //!
-//! While users count, a client logs in as one of them, and then asks as that user until its login
-//! does not count any more. Sometimes it asks as nobody, or as a user that a certificate names.
-//! While users do not count, everybody is nobody. A request may be on its way when that changes.
-//! Every kind of caller sometimes asks for a change that needs the role root.
+//! While authentication is enabled, a client logs in, and acts as that user until its login becomes
+//! invalid. Sometimes it acts as no user, or as a user that a certificate names. While
+//! authentication is disabled, all clients act as no user. A request may be in flight when that
+//! changes. Every kind of caller sometimes requests a change that needs the role root.
 
 use std::collections::BTreeMap;
 
@@ -27,29 +27,30 @@ pub struct Logins {
     pub has_users: bool,
     /// The users that clients have logged in as, each with the revision of its login.
     tokens: BTreeMap<usize, (String, u64)>,
-    /// As whom clients ask at present. The others are nobody.
+    /// The present caller of each client. A missing client acts as no user.
     callers: BTreeMap<usize, Caller>,
-    /// Who asked for each read.
+    /// The caller of each read.
     pub readers: Readers,
     /// The number of requests that were not permitted.
     pub denied: u64,
 }
 
 impl Logins {
-    /// As whom a client asks.
+    /// The present caller of a client.
     pub fn caller(&self, client: usize) -> Caller {
         self.callers.get(&client).cloned().unwrap_or(Caller::Nobody)
     }
 
     /// Lets a client do everything.
     pub fn be_root(&mut self, client: usize, permissions: &Permissions) {
-        self.set(client, if permissions.enabled { Caller::certified(ROOT) } else { Caller::Nobody });
+        self.callers
+            .insert(client, if permissions.enabled { Caller::certified(ROOT) } else { Caller::Nobody });
     }
 
-    /// Decides as whom a client asks next. Returns a login if it needs one first.
+    /// Draws the caller of a client's next request. Returns a login if it needs one first.
     pub fn choose(&mut self, client: usize, permissions: &Permissions, draw: &mut Stream) -> Option<Command> {
         if !permissions.enabled {
-            self.set(client, Caller::Nobody);
+            self.callers.insert(client, Caller::Nobody);
             return None;
         }
         let user = *draw.pick(&USERS);
@@ -60,13 +61,13 @@ impl Logins {
             _ => match self.tokens.get(&client) {
                 Some((name, revision)) => Caller::User { name: name.clone(), revision: *revision },
                 None => {
-                    self.set(client, Caller::Nobody);
+                    self.callers.insert(client, Caller::Nobody);
                     let user = if draw.below(8) == 0 { ROOT } else { user };
                     return Some(log_in(client, user, permissions.revision));
                 }
             },
         };
-        self.set(client, caller);
+        self.callers.insert(client, caller);
         None
     }
 
@@ -97,12 +98,8 @@ impl Logins {
         Some(Command::Auth(self.caller(client), change))
     }
 
-    fn set(&mut self, client: usize, caller: Caller) {
-        self.callers.insert(client, caller);
-    }
-
-    /// A client asks for something. Who asks for a read, only the driver of the node knows.
-    pub fn asks(&self, id: RequestId, command: &Command, caller: &Caller) {
+    /// Records the caller of a read, which only the driver of the node knows.
+    pub fn note_request(&self, id: RequestId, command: &Command, caller: &Caller) {
         if self.has_users && matches!(command, Command::Read { .. }) {
             self.readers.add(id, caller.clone());
         }

@@ -1,5 +1,5 @@
-//! The database under the simulator: several nodes of [`synod_database`], their clients, and
-//! everything that they promise.
+//! The database under the simulator: several nodes of [`synod_database`], their clients, and all
+//! their guarantees.
 //!
 //! Each node is the compiled node of the server with its worker, over an engine in memory that
 //! loses what was not persisted, and with the product's own log framing on simulated disks. Clients
@@ -8,21 +8,22 @@
 //!
 //! # What must hold
 //! - the properties of Raft, after every step (`synod_protocols::consensus::raft::invariants`);
-//! - all answers together are linearizable; an acknowledged write is never lost; what was refused
+//! - all answers together are linearizable; an acknowledged write is never lost; a refused request
 //!   has no effect;
 //! - revisions are dense and increasing; reads of old revisions do not change, whatever is
 //!   compacted below them;
 //! - watchers see every event once, in order, without a gap, across crashes of their node and
 //!   installed snapshots;
-//! - leases never end early, beyond what the drift of clocks explains, and their keys go with them
-//!   at once;
-//! - replicas hold the same at the same applied index, after restarts and installed snapshots too;
-//! - a change is made, and a read answered, exactly if its user may do so at that place in the log;
+//! - leases never end earlier than the drift of clocks explains, and their keys are deleted when
+//!   they end;
+//! - replicas have the same state at the same applied index, after restarts and installed snapshots
+//!   too;
+//! - a change is made, and a read answered, exactly if its user may do so at that index of the log;
 //!   that includes changes of members and alarms, and no login survives a restore;
 //! - a node never answers with older keys or users than it has shown and had in its own log;
-//! - a member on an empty disk or an older copy takes no part, and no other member is refused;
-//! - a forced new cluster has all that its member had, and a restored one all of its backup;
-//! - what is written to the log and sent on the wire reads back as it was;
+//! - a member on an empty disk or an older copy is refused, and all other members are admitted;
+//! - a forced new cluster has all entries of its member, and a restored one all of its backup;
+//! - writes to the log and messages on the wire read back unchanged;
 //! - when the faults are over: every survivor answers a write and a read, all replicas become
 //!   equal, all watches catch up, all leases that nobody renews end, within the bound of the plan.
 //!
@@ -32,9 +33,9 @@
 //! new leaders, or a new cluster is forced or restored beside the old members.
 //!
 //! # What is left out
-//! A loss of data that no peer has witnessed, since nobody can notice it. The work of the server
-//! alone: the expiry of tokens, and the permissions of watches. The checksums of the engine on
-//! disk, for which one hash stands in.
+//! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
+//! expiry of tokens and the permissions of watches are the work of the server alone. One hash
+//! stands in for the checksums of the engine on disk.
 
 mod about;
 mod administration;
@@ -48,10 +49,12 @@ mod incidents;
 mod leases;
 mod logins;
 mod model;
+mod nodes;
 mod operator;
 mod oracle;
 mod permissions;
 pub mod planted;
+mod properties;
 mod recovery;
 mod replicas;
 mod run_config;
@@ -178,10 +181,10 @@ impl Mechanism for DatabaseEntry {
             Scenario::drawn(plan).impose(plan);
         }
         if operator::changes_members(plan) {
-            // A group of three does not survive two.
+            // A group of three does not survive two dead nodes.
             plan.leave_dead = 0;
         }
-        if users::has_users(plan) {
+        if scenario::has_users(plan) {
             // Without notices, members never learn that the others can read changes of users.
             plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
         }

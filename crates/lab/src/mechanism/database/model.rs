@@ -66,13 +66,21 @@ pub fn outcome(revision: mvcc::Revision, outcome: &mvcc::Outcome) -> Option<Answ
     Some(Answer { revision: number(revision), reply })
 }
 
-/// The answer to a range.
-pub fn range_reply(response: &mvcc::RangeResponse) -> Reply {
+/// The answer to a range or to a transaction that only reads. `None` for other queries.
+pub fn read_answer(revision: mvcc::Revision, answer: &synod_database::Answer) -> Option<Answer> {
+    let reply = match answer {
+        synod_database::Answer::Range(response) => range_reply(response),
+        synod_database::Answer::Txn(response) => txn_reply(response),
+        _ => return None,
+    };
+    Some(Answer { revision: number(revision), reply })
+}
+
+fn range_reply(response: &mvcc::RangeResponse) -> Reply {
     Reply::Range { pairs: response.kvs.iter().map(pair).collect(), count: number(response.count) }
 }
 
-/// The answer to a transaction.
-pub fn txn_reply(response: &mvcc::TxnResponse) -> Reply {
+fn txn_reply(response: &mvcc::TxnResponse) -> Reply {
     let replies = response.responses.iter().map(|part| match part {
         mvcc::ResponseOp::Range { response, .. } => range_reply(response),
         mvcc::ResponseOp::Put { response, .. } => put_reply(response),

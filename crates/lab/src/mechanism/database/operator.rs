@@ -34,14 +34,14 @@ const REFUSALS_MAX: u32 = 40;
 pub struct Operator {
     /// The members with which the cluster began.
     pub founders: BTreeMap<NodeId, ListedMember>,
-    /// The members that can be asked, as far as the operator knows, the oldest first.
+    /// The members that can take requests, as far as the operator knows, the oldest first.
     pub members: Vec<NodeId>,
-    /// What is left to do.
+    /// The remaining tasks.
     tasks: VecDeque<Task>,
     waiting: Option<(RequestId, Duration)>,
     refusals: u32,
-    /// The nodes whose addition was asked for.
-    asked_to_add: BTreeSet<NodeId>,
+    /// The nodes whose addition was requested.
+    additions: BTreeSet<NodeId>,
     /// The number of changes made.
     pub changes: u64,
 }
@@ -49,7 +49,7 @@ pub struct Operator {
 enum Task {
     Publish(NodeId),
     Change(MembershipAction),
-    /// A change that is asked for only once.
+    /// A change that is requested only once.
     Attempt(MembershipAction),
 }
 
@@ -76,7 +76,7 @@ impl Operator {
             tasks: VecDeque::new(),
             waiting: None,
             refusals: 0,
-            asked_to_add: BTreeSet::new(),
+            additions: BTreeSet::new(),
             changes: 0,
         };
         if changes_members(plan) || scenario != Scenario::Ordinary {
@@ -94,8 +94,8 @@ impl Operator {
     }
 
     /// Whether the addition of a node may be in some log.
-    pub fn has_asked_to_add(&self, node: NodeId) -> bool {
-        self.asked_to_add.contains(&node)
+    pub fn has_requested_addition(&self, node: NodeId) -> bool {
+        self.additions.contains(&node)
     }
 
     /// The configuration of consensus at the beginning.
@@ -132,18 +132,19 @@ impl Operator {
         }
     }
 
-    /// Removes a member, and asks it nothing any more.
+    /// Removes a member, and stops sending requests to it.
     pub fn remove(&mut self, id: NodeId) {
         self.members.retain(|member| *member != id);
         self.tasks.push_back(Task::Change(MembershipAction::Remove(id)));
     }
 
-    /// Asks for a change once, whatever comes of it.
-    pub fn ask_once(&mut self, action: MembershipAction) {
+    /// Requests a change once, whatever the outcome.
+    pub fn attempt(&mut self, action: MembershipAction) {
         self.tasks.push_back(Task::Attempt(action));
     }
 
-    /// Turns to a new cluster of which these `members` run. A restored one has its own `founders`.
+    /// Switches to a new cluster of which these `members` run. A restored one has its own
+    /// `founders`.
     pub fn begin_anew(&mut self, members: Vec<NodeId>, founders: Option<&raft::Configuration>) {
         (self.waiting, self.refusals) = (None, 0);
         self.tasks.clear();
@@ -154,7 +155,7 @@ impl Operator {
         self.members = members;
     }
 
-    /// Asks for the next change, unless an answer is still expected. Returns the pause until the
+    /// Requests the next change, unless an answer is still expected. Returns the pause until the
     /// next call.
     pub fn act(&mut self, clients: &mut Clients<Node>) -> Duration {
         let now = clients.now().since_start();
@@ -169,7 +170,7 @@ impl Operator {
                 }
             };
             if let Task::Change(MembershipAction::Add(id, _)) = task {
-                self.asked_to_add.insert(*id);
+                self.additions.insert(*id);
             }
             let node = *clients.draw.pick(&self.members);
             self.waiting = Some((clients.send(LANE, node, command), now));
@@ -182,13 +183,13 @@ impl Operator {
         self.waiting.is_some_and(|(waiting, _)| waiting == id)
     }
 
-    /// Takes the answer that it waited for. Any other answer than a refusal of the change itself
-    /// leaves its outcome unknown, and it is asked for again.
+    /// Takes the answer that it waited for. After an error that leaves the outcome unknown, the
+    /// change is requested again.
     pub fn answered(&mut self, reply: &Reply) {
         self.waiting = None;
         match reply {
             Reply::Completed | Reply::Membership(Ok(())) => self.done(),
-            // An earlier question had its effect.
+            // An earlier request had its effect.
             Reply::Membership(Err(
                 MembershipRefusal::IdExists
                 | MembershipRefusal::UnknownMember

@@ -7,7 +7,7 @@
 //! differs from it.
 //!
 //! The oracle uses the product's own store. Errors in that are found by the checkers, which compare
-//! all answers with a model of their own. What users may do, it judges by a model too
+//! all answers with a model of their own. It checks permissions by a model too
 //! ([`permissions`](super::permissions)).
 //!
 //! In a long run, it [forgets](Oracle::forget) old changes. Answers about these are then not
@@ -25,28 +25,30 @@ use synod_machine::{NodeId, RequestId};
 use synod_sim::Violation;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::{
-    Event, Events, HistoryLimits, KeyRange, LeaseId, Operation, Outcome, Revision, Store, StoreError, Sweep,
-    View,
+    Event, Events, HistoryLimits, KeyRange, LeaseId, Operation, Revision, Store, Sweep, View,
 };
 
 use super::administration::Administration;
 use super::model;
 use super::permissions::{PermissionHistory, Permissions};
+use super::properties::{AUTHORIZATION, DENSE_REVISIONS, NO_EFFECT, NO_LOST_WRITE};
 
 /// Deletions of at least this many keys are carried out in steps. The number is small, so that this
 /// happens often.
 pub const MARKED_KEYS_MIN: u64 = 2;
+/// The reason why calls of an engine are unwrapped.
+pub const IN_MEMORY: &str = "an engine in memory does not fail";
 /// The most snapshots that are kept for comparison with replicas. Replicas that lag further are not
 /// compared.
 const VIEWS_MAX: usize = 4_096;
 
-/// The store, and what is known of every committed entry.
+/// The store, and the results of all committed entries.
 pub struct Oracle {
     store: Store<MemoryKv>,
     applied: u64,
     sessions: BTreeMap<NodeId, Session>,
     answers: BTreeMap<RequestId, Reply>,
-    /// Requests whose clients were told that they had no effect.
+    /// Requests that were refused as having no effect.
     declined: BTreeSet<RequestId>,
     permissions: PermissionHistory,
     /// Alarms and changes of members.
@@ -63,7 +65,7 @@ pub struct Oracle {
     views: VecDeque<View<MemorySnapshot>>,
 }
 
-/// A point in a run, given by a revision and by a request id, which tell what came before it.
+/// A point in a run, given by a revision and by a request id, which both rise with time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Horizon {
     /// The newest revision at that time.
@@ -98,7 +100,7 @@ pub enum Fact {
 
 impl Default for Oracle {
     fn default() -> Self {
-        let mut store = Store::open(MemoryKv::new()).expect("an empty engine in memory opens");
+        let mut store = Store::open(MemoryKv::new()).expect(IN_MEMORY);
         store.set_range_tombstone_keys_min(MARKED_KEYS_MIN);
         Oracle {
             views: VecDeque::from([store.view()]),
@@ -146,9 +148,9 @@ impl Oracle {
                 }
                 Payload::Noop | Payload::Configuration(_) => self.store.skip(self.applied),
             }
-            self.store.flush().expect("an engine in memory does not fail");
+            self.store.flush().expect(IN_MEMORY);
             // Persisting keeps its memory small. It never crashes.
-            self.store.persist().expect("an engine in memory does not fail");
+            self.store.persist().expect(IN_MEMORY);
             self.views.push_back(self.store.view());
             if self.views.len() > VIEWS_MAX {
                 self.views.pop_front();
@@ -179,8 +181,8 @@ impl Oracle {
     }
 
     /// The events from a [position](Oracle::position) on, each with the previous value.
-    pub fn events(&self, place: usize) -> &[Event] {
-        &self.events[place.saturating_sub(self.events_forgotten)..]
+    pub fn events(&self, position: usize) -> &[Event] {
+        &self.events[position.saturating_sub(self.events_forgotten)..]
     }
 
     /// The first position that is kept.
@@ -212,7 +214,7 @@ impl Oracle {
     }
 
     /// The cluster was restored at the last entry. Its users have the revision `restored`, and the
-    /// original had come to the permissions `last`.
+    /// original ended with the permissions `last`.
     pub fn restore(&mut self, restored: u64, last: &Permissions) {
         self.sessions.clear();
         self.administration = Administration::default();
@@ -236,7 +238,22 @@ impl Oracle {
         self.answers.get(&id)
     }
 
-    /// What users may do.
+    /// Checks that an acknowledged change was committed, with the same answer.
+    pub fn check_answer(&self, from: NodeId, id: RequestId, reply: &Reply) -> Result<(), Violation> {
+        let expected = self.answer(id);
+        let committed = match expected {
+            Some(answer) if answer == reply => return Ok(()),
+            // The oracle knows whether the caller may change the members, not whether that is wise.
+            Some(Reply::Completed) if matches!(reply, Reply::Membership(_)) => return Ok(()),
+            Some(answer) => format!("the committed entry gives {}", in_full(answer)),
+            None => "it was never committed".to_owned(),
+        };
+        let is_denied = matches!(reply, Reply::Denied(_)) || matches!(expected, Some(Reply::Denied(_)));
+        let sentence = format!("{from} answered request {} with {}, and {committed}", id.0, in_full(reply));
+        Err(Violation::new(if is_denied { AUTHORIZATION } else { NO_LOST_WRITE }, [from], sentence))
+    }
+
+    /// The permissions after each entry.
     pub fn permissions(&self) -> &PermissionHistory {
         &self.permissions
     }
@@ -246,7 +263,7 @@ impl Oracle {
         self.logins.get(&id).copied()
     }
 
-    /// The client was told that its change has no effect.
+    /// Records that a change was refused as having no effect.
     pub fn decline(&mut self, node: NodeId, id: RequestId) -> Result<(), Violation> {
         self.declined.insert(id);
         if self.answers.contains_key(&id) { Err(declined(node, id)) } else { Ok(()) }
@@ -283,19 +300,18 @@ impl Oracle {
             return Ok(None);
         }
         let before = self.store.revision();
-        let mut done = self
-            .store
-            .apply(self.applied, operation, Events::Collect)
-            .expect("an engine in memory does not fail");
+        let mut done = self.store.apply(self.applied, operation, Events::Collect).expect(IN_MEMORY);
         if let Some(range) = done.later.take() {
             done.events = self.carry_out(&range, done.revision);
         }
         self.note_changes(node, before, done.revision, done.events)?;
-        let fact = lease_fact(envelope, operation, &done.outcome, (before, done.revision));
+        let mut fact = None;
+        if let (Operation::LeaseRevoke { id }, Ok(_)) = (operation, &done.outcome) {
+            let revision = (done.revision > before).then(|| model::number(done.revision));
+            fact = Some(Fact::Ended { lease: *id, revision, revoked: envelope.origin != INTERNAL });
+        }
         if matches!((operation, &done.outcome), (Operation::Compact { .. }, Ok(_))) {
-            while self.store.compact_step(1_000).expect("an engine in memory does not fail")
-                == Sweep::Unfinished
-            {}
+            while self.store.compact_step(1_000).expect(IN_MEMORY) == Sweep::Unfinished {}
         }
         if envelope.origin != INTERNAL {
             self.answers.insert(id, Reply::Applied { revision: done.revision, outcome: done.outcome });
@@ -305,7 +321,7 @@ impl Oracle {
 
     /// Whether a caller may make a change, as of the present entry.
     fn permit(&self, caller: &Caller, operation: &Operation) -> Result<(), AuthError> {
-        let lease_keys = |id| self.store.lease_keys(id).expect("an engine in memory can be read");
+        let lease_keys = |id| self.store.lease_keys(id).expect(IN_MEMORY);
         self.permissions.newest().check_change(caller, operation, &lease_keys)
     }
 
@@ -321,7 +337,7 @@ impl Oracle {
     /// Carries out a marked deletion at once, to get its events.
     fn carry_out(&mut self, range: &KeyRange, revision: Revision) -> Vec<Event> {
         while self.store.has_range_tombstones() {
-            self.store.compact_step(1_000).expect("an engine in memory does not fail");
+            self.store.compact_step(1_000).expect(IN_MEMORY);
         }
         let page = self.store.view().history(range, revision, true, HistoryLimits::default());
         page.expect("it has just happened").events
@@ -340,7 +356,7 @@ impl Oracle {
         if after != expected || stray {
             let sentence =
                 format!("an operation took the store from revision {before} to {after} with {events:?}");
-            return Err(Violation::new("revisions are dense and increasing", [node], sentence));
+            return Err(Violation::new(DENSE_REVISIONS, [node], sentence));
         }
         self.history.changes.extend(events.iter().map(model::change));
         self.events.extend(events);
@@ -385,24 +401,15 @@ fn live_changes(changes: &[Change], horizon: u64) -> Vec<Change> {
     kept
 }
 
-fn declined(node: NodeId, id: RequestId) -> Violation {
-    let sentence =
-        format!("the client of request {} was told that nothing was done, and it took effect", id.0);
-    Violation::new("refused requests have no effect", [node], sentence)
+/// The full text of a reply, since two different replies can have the same short text.
+fn in_full(reply: &Reply) -> String {
+    match reply {
+        Reply::Applied { revision, outcome } => format!("{outcome:?} at revision {revision}"),
+        other => format!("{other:?}"),
+    }
 }
 
-fn lease_fact(
-    envelope: &Envelope,
-    operation: &Operation,
-    outcome: &Result<Outcome, StoreError>,
-    (before, after): (Revision, Revision),
-) -> Option<Fact> {
-    match (operation, outcome) {
-        (Operation::LeaseRevoke { id }, Ok(_)) => Some(Fact::Ended {
-            lease: *id,
-            revision: (after > before).then(|| model::number(after)),
-            revoked: envelope.origin != INTERNAL,
-        }),
-        _ => None,
-    }
+fn declined(node: NodeId, id: RequestId) -> Violation {
+    let sentence = format!("request {} was refused, and it took effect", id.0);
+    Violation::new(NO_EFFECT, [node], sentence)
 }

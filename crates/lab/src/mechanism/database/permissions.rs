@@ -1,5 +1,5 @@
-//! [`Permissions`]: who may do what with which keys. [`PermissionHistory`] knows it for every entry
-//! of the log.
+//! [`Permissions`]: the access of users to keys. [`PermissionHistory`] has them for every entry of
+//! the log.
 //!
 //! This is a model of its own of the rule "a user has roles, and a role has ranges". It uses nothing
 //! of the product, so that it finds mistakes in it. It is simple, because permissions are only
@@ -22,14 +22,14 @@ pub fn prefix(letter: char) -> KeyRange {
     KeyRange { key: Bytes::from(format!("{letter}/")), end: Bytes::from(format!("{letter}0")) }
 }
 
-/// Users, their roles, and what these permit.
+/// Users, their roles, and the permissions of these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Permissions {
     /// Whether requests need a user.
     pub enabled: bool,
     /// Rises with every change.
     pub revision: u64,
-    /// Older logins do not count, whoever the user is.
+    /// Older logins of all users are invalid.
     logins_since: u64,
     users: BTreeMap<String, User>,
     roles: BTreeMap<String, Vec<(KeyRange, Access)>>,
@@ -37,7 +37,7 @@ pub struct Permissions {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct User {
-    /// Older logins do not count.
+    /// Older logins are invalid.
     logins_since: u64,
     roles: BTreeSet<String>,
 }
@@ -70,7 +70,7 @@ impl Permissions {
         Ok(if user.roles.contains(ROOT) { None } else { Some(&user.roles) })
     }
 
-    /// Checks that a caller has all accesses that something needs.
+    /// Checks that a caller has all accesses that a request needs.
     fn check(&self, caller: &Caller, needs: &[(Access, KeyRange)]) -> Result<(), AuthError> {
         let Some(roles) = self.roles_of(caller)? else { return Ok(()) };
         let granted = || roles.iter().filter_map(|role| self.roles.get(role)).flatten();
@@ -100,7 +100,7 @@ impl Permissions {
         self.check(caller, &needs)
     }
 
-    /// Whether a caller may read this. What shows no keys is open to everybody.
+    /// Whether a caller may read this. Queries that return no keys need no permission.
     pub fn check_read(&self, caller: &Caller, query: &Query) -> Result<(), AuthError> {
         let mut needs = Vec::new();
         match query {
@@ -169,8 +169,8 @@ impl Permissions {
             }
             AuthChange::RevokePermission { role, range } => {
                 let ranges = self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
-                let place = ranges.iter().position(|(known, _)| known == range);
-                ranges.remove(place.ok_or(AuthError::PermissionNotGranted)?);
+                let index = ranges.iter().position(|(known, _)| known == range);
+                ranges.remove(index.ok_or(AuthError::PermissionNotGranted)?);
             }
             other => panic!("expected a change that the administrator makes, found {other:?}"),
         }
@@ -191,15 +191,15 @@ impl Permissions {
     }
 }
 
-/// Whether a granted prefix has all keys that are asked for.
-fn has_all_of(granted: &KeyRange, asked: &KeyRange) -> bool {
-    let ends_inside = match &asked.end[..] {
-        [] => asked.key < granted.end,
+/// Whether a granted prefix has all keys of a range.
+fn has_all_of(granted: &KeyRange, needed: &KeyRange) -> bool {
+    let ends_inside = match &needed.end[..] {
+        [] => needed.key < granted.end,
         // There is no last key.
         [0] => false,
-        _ => asked.end <= granted.end,
+        _ => needed.end <= granted.end,
     };
-    granted.key <= asked.key && ends_inside
+    granted.key <= needed.key && ends_inside
 }
 
 fn need_for_put(put: &PutRequest, lease_keys: LeaseKeys<'_>, needs: &mut Vec<(Access, KeyRange)>) {
@@ -278,8 +278,8 @@ impl PermissionHistory {
         Reply::Completed
     }
 
-    /// The cluster was restored at an entry, and its users have the revision `restored` now. No
-    /// login of the original counts, which had come to the permissions `last`.
+    /// The cluster was restored at an entry, and its users have the revision `restored` now. The
+    /// original ended with the permissions `last`, and all its logins are invalid.
     pub fn restore(&mut self, entry: u64, revision: Revision, restored: u64, last: &Permissions) {
         let permissions =
             Permissions { revision: restored, logins_since: last.revision + 1, ..self.newest().clone() };

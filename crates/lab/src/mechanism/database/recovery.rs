@@ -1,17 +1,16 @@
-//! Progress after the faults: what must work again, and what is still missing.
+//! [`Recovery`]: checks that the cluster works again after the faults.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_database::{Command, Consistency, GroupId, Query, raft};
+use synod_database::{Command, Consistency, Query, raft};
 use synod_machine::NodeId;
-use synod_sim::ClusterView;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
 use super::clients::ClientPool;
 use super::driver::Driver;
+use super::nodes::Nodes;
 use super::oracle::Oracle;
-use super::subject::Database;
 use super::watchers::Watchers;
 
 /// The phase after the faults.
@@ -20,11 +19,11 @@ pub struct Recovery {
     pub founders: raft::Configuration,
     /// The nodes that the world has restarted.
     pub up: Vec<NodeId>,
-    /// Those of them that are running members of the present cluster.
+    /// The restarted nodes that are running members of the present cluster.
     pub survivors: Vec<NodeId>,
     /// The time by which progress is required.
     pub ends: Duration,
-    /// What was missing at the last check.
+    /// The condition that failed at the last check.
     pub obstacle: String,
 }
 
@@ -32,7 +31,7 @@ pub struct Recovery {
 pub fn probes(node: NodeId) -> Vec<Command> {
     let key = Bytes::from(format!("recovered/{node}"));
     let put = PutRequest { key: key.clone(), value: Bytes::from_static(b"yes"), ..PutRequest::default() };
-    let range = RangeRequest { range: KeyRange { key, end: Bytes::new() }, ..RangeRequest::default() };
+    let range = RangeRequest { range: KeyRange::key(key), ..RangeRequest::default() };
     vec![
         Command::Propose(Operation::Put(put)),
         Command::Read { query: Query::Range(range), consistency: Consistency::Linearizable },
@@ -43,7 +42,7 @@ impl Recovery {
     /// Checks for progress. The error says what is missing.
     pub fn missing(
         &mut self,
-        view: &ClusterView<'_, Database>,
+        view: &dyn Nodes,
         driver: &Driver,
         pool: &ClientPool,
         oracle: &Oracle,
@@ -53,14 +52,13 @@ impl Recovery {
         if !pool.probes_done(&self.survivors) {
             return Err("not every survivor has answered a write and a read".to_owned());
         }
-        let truth = oracle.view(oracle.applied()).ok_or("the oracle remembers its newest view")?;
+        let truth = oracle.view(oracle.applied()).ok_or("the oracle has lost its newest view")?;
         let leases = truth.leases().map_err(|error| error.to_string())?;
         if !leases.is_empty() {
             return Err(format!("the leases {leases:?} have not ended"));
         }
         for node in &self.survivors {
-            let applied = view.worker(*node).and_then(|worker| worker.replicas.get(GroupId::default()));
-            let applied = applied.map(|replica| replica.view().applied_index());
+            let applied = view.replica(*node).map(|replica| replica.view().applied_index());
             if applied != Some(oracle.applied()) {
                 return Err(format!("{node} has applied {applied:?} of {} entries", oracle.applied()));
             }
@@ -69,14 +67,9 @@ impl Recovery {
     }
 
     /// Finds the members by the newest replicas. Consensus must have the same ones.
-    fn find_members(
-        &mut self,
-        view: &ClusterView<'_, Database>,
-        driver: &Driver,
-        oracle: &Oracle,
-    ) -> Result<(), String> {
+    fn find_members(&mut self, view: &dyn Nodes, driver: &Driver, oracle: &Oracle) -> Result<(), String> {
         let up = || self.up.iter().copied().filter(|node| driver.is_current(*node));
-        let replicas = up().filter_map(|node| view.worker(node)?.replicas.get(GroupId::default()));
+        let replicas = up().filter_map(|node| view.replica(node));
         let newest = replicas.max_by_key(|replica| replica.view().applied_index());
         if newest.is_none_or(|replica| replica.view().applied_index() < oracle.applied()) {
             return Err("no survivor has applied all entries".to_owned());
@@ -85,8 +78,7 @@ impl Recovery {
         let expected = list.map_or_else(|| self.founders.clone(), |list| list.configuration());
         self.survivors = up().filter(|node| expected.members().any(|member| member == *node)).collect();
         for node in &self.survivors {
-            let shard = view.machine(*node).and_then(|machine| machine.shard(GroupId::default()));
-            let found = shard.map(|shard| shard.raft().configuration());
+            let found = view.shard(*node).map(|shard| shard.raft().configuration());
             if found != Some(&expected) {
                 return Err(format!("consensus at {node} has {found:?}, and the members are {expected:?}"));
             }

@@ -5,15 +5,16 @@
 //! after a snapshot was installed, and at the end.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
-use synod_database::{GroupId, Replicas};
 use synod_machine::NodeId;
 use synod_sim::Violation;
-use synod_storage::kv::MemoryKv;
+use synod_storage::kv::MemorySnapshot;
+use synod_storage::mvcc::View;
 
-use super::oracle::Oracle;
-
-const PROPERTY: &str = "replicas are equal at equal applied index";
+use super::nodes::Nodes;
+use super::oracle::{IN_MEMORY, Oracle};
+use super::properties::EQUAL_REPLICAS;
 
 /// The number of results of a node's worker between two comparisons.
 const ANSWERS_BETWEEN: u32 = 150;
@@ -46,15 +47,10 @@ impl ReplicaComparison {
         self.hashes.clear();
     }
 
-    /// Compares a replica with the oracle.
-    pub fn compare(
-        &mut self,
-        oracle: &Oracle,
-        node: NodeId,
-        worker: &Replicas<MemoryKv>,
-    ) -> Result<(), Violation> {
-        let Some(replica) = worker.get(GroupId::default()) else { return Ok(()) };
-        let violation = |sentence: String| Err(Violation::new(PROPERTY, [node], sentence));
+    /// Compares the replica of a node with the oracle, if the node is up.
+    pub fn compare(&mut self, oracle: &Oracle, nodes: &dyn Nodes, node: NodeId) -> Result<(), Violation> {
+        let Some(replica) = nodes.replica(node) else { return Ok(()) };
+        let violation = |sentence: String| Err(Violation::new(EQUAL_REPLICAS, [node], sentence));
         let view = replica.view();
         let applied = view.applied_index();
         if applied > oracle.applied() {
@@ -67,41 +63,20 @@ impl ReplicaComparison {
         if let Err(difference) = oracle.administration.check(replica) {
             return violation(format!("after entry {applied} {node} {difference}"));
         }
-        let whole = view.hash().expect("an engine in memory can be read");
+        let whole = view.hash().expect(IN_MEMORY);
         if self.hashes.get(&applied).is_some_and(|(_, known)| *known == whole) {
             // The first replica with this state was compared with the oracle.
             return Ok(());
         }
-        if (view.revision(), view.compacted()) != (truth.revision(), truth.compacted()) {
-            return violation(format!(
-                "{node} is at revision {}, compacted {}, after entry {applied}; it should be at {}, compacted {}",
-                view.revision(),
-                view.compacted(),
-                truth.revision(),
-                truth.compacted()
-            ));
-        }
-        let (found, expected) = (view.hash_kv(0), truth.hash_kv(0));
-        if found != expected {
-            let sentence = format!(
-                "after entry {applied} {node} holds other keys than it should: {found:?} and not {expected:?}"
-            );
-            return violation(sentence);
-        }
-        if view.leases() != truth.leases() {
-            let sentence = format!(
-                "after entry {applied} {node} has the leases {:?} and not {:?}",
-                view.leases(),
-                truth.leases()
-            );
-            return violation(sentence);
-        }
-        let (found, expected) = (replica.auth().version(), oracle.permissions().after(applied));
-        if (found.enabled, found.revision) != (expected.enabled, expected.revision) {
-            return violation(format!(
-                "after entry {applied} {node} checks requests with the users of {found:?}; enabled should be {}, and the revision {}",
-                expected.enabled, expected.revision
-            ));
+        let (users, permissions) = (replica.auth().version(), oracle.permissions().after(applied));
+        let revisions = |of: &View<MemorySnapshot>| (of.revision(), of.compacted());
+        let difference = differs("newest and compacted revision", revisions(&view), revisions(truth))
+            .or_else(|| differs("hash of keys", view.hash_kv(0), truth.hash_kv(0)))
+            .or_else(|| differs("leases", view.leases(), truth.leases()))
+            .or_else(|| differs("switch of users", users.enabled, permissions.enabled))
+            .or_else(|| differs("revision of users", users.revision, permissions.revision));
+        if let Some(difference) = difference {
+            return violation(format!("after entry {applied} {node} {difference}"));
         }
         self.compare_whole(node, applied, whole)
     }
@@ -117,8 +92,13 @@ impl ReplicaComparison {
             return Ok(());
         }
         let sentence = format!(
-            "after entry {applied} {first} and {node} hold equal keys and leases, but differ in sessions, members or place"
+            "after entry {applied} {first} and {node} hold equal keys and leases, but differ in sessions, members or position"
         );
-        Err(Violation::new(PROPERTY, [first, node], sentence))
+        Err(Violation::new(EQUAL_REPLICAS, [first, node], sentence))
     }
+}
+
+/// Describes how a part of a replica differs from the oracle's, if it does.
+fn differs<T: Debug + PartialEq>(part: &str, found: T, expected: T) -> Option<String> {
+    (found != expected).then(|| format!("has the {part} {found:?}, and the oracle has {expected:?}"))
 }

@@ -2,15 +2,15 @@
 //! workload bits.
 //!
 //! Limits are small on purpose: a store persists after twenty entries, a log keeps ten, a snapshot
-//! has chunks of a kilobyte. So what happens once a day in production happens several times a
-//! second here. In some runs a store hardly ever persists, so that a crash sets it far back.
+//! has chunks of a kilobyte. So an event that is daily in production happens several times a second
+//! here. In some runs a store hardly ever persists, so that a crash sets it far back.
 
 use std::time::Duration;
 
 use synod_database::{Flaws, ShardConfig, raft};
 use synod_sim::{Plan, Stream};
 
-use super::users;
+use super::scenario;
 
 /// The configuration of the database and its clients.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct RunConfig {
     pub compact_step_changes: usize,
     /// The size of a snapshot's chunks.
     pub chunk_bytes: usize,
-    /// Known bugs of the database. Those of consensus are in `shard`.
+    /// Known bugs of the database. The bugs of consensus are in `shard`.
     pub flaws: Flaws,
     /// The clients' workload.
     pub load: Load,
@@ -87,7 +87,7 @@ impl Mix {
     }
 }
 
-/// In one of this many short runs, stores persist only when they are asked to.
+/// In one of this many short runs, stores persist only on request.
 const LAZY_WORLDS_BETWEEN: u64 = 4;
 /// More entries than a short run has.
 pub(super) const NEVER: u64 = 100_000;
@@ -132,7 +132,7 @@ impl RunConfig {
             chunk_bytes,
             flaws: Flaws::default(),
             load,
-            has_users: users::has_users(plan),
+            has_users: scenario::has_users(plan),
             judges_at_once: true,
         };
         if plan.safety >= LONG {

@@ -1,7 +1,7 @@
 //! [`Scenario`]: the incidents of a run beside the faults of its plan.
 //!
 //! A cluster survives only so many losses for good. So a world with incidents loses no disk by its
-//! plan, and that is also how a plan says that it has them: its tolerance for lost nodes is 0.
+//! plan, and a plan marks its incidents in that way: its tolerance for lost nodes is 0.
 
 use std::time::Duration;
 
@@ -9,6 +9,13 @@ use synod_sim::{FaultKind, Plan, Stream};
 
 /// The incidents of a run need this much time.
 const LENGTH_MIN: Duration = Duration::from_secs(8);
+/// One in this many worlds has users.
+const WORLDS_BETWEEN: u64 = 4;
+
+/// Whether the world of a plan has users.
+pub fn has_users(plan: &Plan) -> bool {
+    Stream::named(plan.workload, "users").below(WORLDS_BETWEEN) == 0
+}
 
 /// The kind of a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,11 +24,11 @@ pub enum Scenario {
     Ordinary,
     /// One member after the other loses data, and is replaced.
     Replacement,
-    /// A member is lost, and the operator asks for the removal of healthy ones during elections.
+    /// A member is lost, and the operator requests the removal of healthy ones during elections.
     LostMember,
     /// One member is started as a new cluster.
     ForcedNewCluster,
-    /// A majority is restored from a backup, and the other members run on.
+    /// A majority is restored from a backup, and the other members keep running.
     Restore,
 }
 
@@ -56,7 +63,7 @@ impl Scenario {
         plan.safety = plan.safety.max(LENGTH_MIN);
     }
 
-    /// Whether another cluster takes the place of the first.
+    /// Whether another cluster replaces the first.
     pub fn ends_cluster(self) -> bool {
         matches!(self, Scenario::ForcedNewCluster | Scenario::Restore)
     }

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_database::raft::{self, invariants};
-use synod_database::{
-    GroupId, Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, Write, wire,
-};
+use synod_database::{Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, Write, wire};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{
     Boot, Clients, ClusterView, Crash, Intervention, LogFormat, Plan, RoleNames, SavedLog, Step, Stream,
@@ -16,16 +14,15 @@ use synod_sim::{
 };
 use synod_storage::kv::MemoryKv;
 
-use super::answers::judge_applied;
-use super::checks::NextHorizon;
 use super::clients::{ClientPool, NextTimer};
 use super::disk::WalFormat;
 use super::driver::Driver;
 use super::guarded_reads::GuardedReplicas;
 use super::incidents::Incidents;
 use super::leases::Leases;
+use super::nodes::{GROUP, Nodes};
 use super::operator::Operator;
-use super::oracle::{MARKED_KEYS_MIN, Oracle};
+use super::oracle::{Horizon, MARKED_KEYS_MIN, Oracle};
 use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
@@ -34,11 +31,8 @@ use super::users::Administrator;
 use super::watchers::Watchers;
 use crate::client_history::ClientHistory;
 
-/// The group that has all keys.
-pub(super) const GROUP: GroupId = GroupId(0);
-
-/// How long before the end of the world's own time limit recovery counts as failed. This gives a
-/// better sentence.
+/// How long before the end of the world's own time limit recovery counts as failed. The violation
+/// can then name the condition that failed.
 pub(super) const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// Several database nodes and their clients.
@@ -53,7 +47,7 @@ pub struct Database {
     pub(super) administrator: Administrator,
     pub(super) consensus: invariants::History,
     pub(super) oracle: Oracle,
-    /// All committed entries, if a new cluster will go on with some of them.
+    /// All committed entries, if a new cluster will inherit some of them.
     pub(super) log: Option<Vec<raft::Entry>>,
     /// The number of entries that the present cluster has taken over from another.
     pub(super) inherited: u64,
@@ -64,7 +58,8 @@ pub struct Database {
     lives: BTreeMap<NodeId, u64>,
     pub(super) recovery: Option<Recovery>,
     pub(super) messages: u64,
-    pub(super) next_horizon: NextHorizon,
+    /// The last mark, with its time. It becomes the oracle's horizon at the next mark.
+    pub(super) next_horizon: (Duration, Horizon),
     /// The number of operations at the last mark.
     pub(super) marked_at: u64,
 }
@@ -76,7 +71,8 @@ impl Database {
         let mut draw = Stream::named(plan.workload, "streams");
         let operator = Operator::new(plan);
         if operator.has_work() {
-            // Without these, a removed node that runs on disturbs the others (thesis, section 4.2.3).
+            // Without these, a removed node that keeps running disturbs the others (thesis, section
+            // 4.2.3).
             (config.shard.raft.pre_vote, config.shard.raft.check_quorum) = (true, true);
         }
         let mut pool = ClientPool::new(&config.load, config.judges_at_once, operator.members.clone());
@@ -100,7 +96,7 @@ impl Database {
             lives: BTreeMap::new(),
             recovery: None,
             messages: 0,
-            next_horizon: NextHorizon::default(),
+            next_horizon: Default::default(),
             marked_at: 0,
             config,
         }
@@ -141,7 +137,7 @@ impl Database {
         (node, GuardedReplicas::new(replicas, self.pool.logins.readers.clone()))
     }
 
-    /// Tells the clients the members that the operator knows.
+    /// Copies the operator's list of members to the clients.
     fn follow_operator(&mut self) {
         self.pool.members.clone_from(&self.operator.members);
         self.pool.founders.clone_from(&self.operator.founders);
@@ -268,7 +264,7 @@ impl Subject for Database {
         }
         if self.operator.awaits(id) {
             if matches!(reply, Reply::Membership(_) | Reply::Denied(_)) {
-                judge_applied(from, id, &reply, &self.oracle)?;
+                self.oracle.check_answer(from, id, &reply)?;
             }
             self.operator.answered(&reply);
             self.follow_operator();
@@ -276,7 +272,7 @@ impl Subject for Database {
         }
         if self.administrator.awaits(id) {
             if matches!(reply, Reply::Completed | Reply::Denied(_)) {
-                judge_applied(from, id, &reply, &self.oracle)?;
+                self.oracle.check_answer(from, id, &reply)?;
             }
             self.administrator.answered(&reply);
             return Ok(());
@@ -287,7 +283,7 @@ impl Subject for Database {
             let think = u64::try_from(self.config.load.think.as_micros()).unwrap_or(u64::MAX);
             let pause = Duration::from_micros(clients.draw.between(0, think * 2));
             let round = self.pool.round(index);
-            self.grant(index, NextTimer::Think(pause, round), clients);
+            self.set_timer(index, NextTimer::Think(pause, round), clients);
         }
         Ok(())
     }
@@ -297,8 +293,7 @@ impl Subject for Database {
     }
 
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
-        let replica = view.worker(step.node).and_then(|worker| worker.replicas.get(GROUP));
-        self.driver.stepped(replica.expect("a node that steps is up"), step);
+        self.driver.stepped(view.replica(step.node).expect("a node that steps is up"), step);
         if self.driver.is_in_epoch(step.node) { self.check_step(view, step) } else { Ok(()) }
     }
 
@@ -310,7 +305,7 @@ impl Subject for Database {
     ) -> Result<(), Violation> {
         let now = clients.now().since_start();
         let ends = now + self.heal.saturating_sub(BEFORE_THE_END);
-        let obstacle = "nothing was looked at".to_owned();
+        let obstacle = "no check has run".to_owned();
         let current: Vec<NodeId> =
             survivors.iter().copied().filter(|node| self.driver.is_current(*node)).collect();
         self.recovery = Some(Recovery {
@@ -342,7 +337,7 @@ impl Subject for Database {
     fn check_end(&mut self, view: &ClusterView<'_, Self>) -> Result<(), Violation> {
         for node in view.nodes() {
             if self.driver.is_current(node) {
-                self.compare(view, node)?;
+                self.comparison.compare(&self.oracle, view, node)?;
             }
         }
         self.leases.judge_all(&self.oracle)?;

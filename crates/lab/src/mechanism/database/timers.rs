@@ -1,4 +1,4 @@
-//! The timers of everybody beside the nodes: clients, watchers, operator, administrator, drivers.
+//! The timers of clients, watchers, the operator, the administrator and the drivers.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use synod_sim::{Clients, Violation};
 
 use super::clients::NextTimer;
 use super::driver::NOTE_EVERY;
+use super::properties::LIVENESS;
 use super::subject::{BEFORE_THE_END, Database};
 
 /// How often a client at least checks whether its connection is broken.
@@ -48,11 +49,11 @@ impl Database {
         }
     }
 
-    /// Has every client begin soon.
+    /// Sets the first timer of every client.
     pub(super) fn start_clients(&self, clients: &mut Clients<Node>) {
         for index in 0..self.pool.len() {
             let pause = Duration::from_millis(clients.draw.between(1, 500));
-            self.grant(index, NextTimer::Think(pause, self.pool.round(index)), clients);
+            self.set_timer(index, NextTimer::Think(pause, self.pool.round(index)), clients);
         }
     }
 
@@ -73,7 +74,7 @@ impl Database {
             token::TIMEOUT => {
                 let patience = self.config.load.patience;
                 let timer = self.pool.check_timeout(index, round, patience, &self.oracle, clients)?;
-                self.grant(index, timer, clients);
+                self.set_timer(index, timer, clients);
             }
             token::STREAM => {
                 let targets = self.targets();
@@ -106,7 +107,7 @@ impl Database {
                         self.heal - BEFORE_THE_END,
                         recovery.obstacle
                     );
-                    return Err(Violation::new("liveness", recovery.survivors.clone(), sentence));
+                    return Err(Violation::new(LIVENESS, recovery.survivors.clone(), sentence));
                 }
                 clients.after(RECOVERY_CHECK_EVERY, token);
             }
@@ -118,11 +119,11 @@ impl Database {
     pub(super) fn act(&mut self, index: usize, clients: &mut Clients<Node>) {
         let draining = self.recovery.is_some();
         let timer = self.pool.act(index, &self.config.load, draining, &self.oracle, clients);
-        self.grant(index, timer, clients);
+        self.set_timer(index, timer, clients);
     }
 
     /// Sets a client's next timer.
-    pub(super) fn grant(&self, index: usize, timer: NextTimer, clients: &mut Clients<Node>) {
+    pub(super) fn set_timer(&self, index: usize, timer: NextTimer, clients: &mut Clients<Node>) {
         match timer {
             NextTimer::Think(pause, round) => clients.after(pause, token::of(token::THINK, index, round)),
             NextTimer::Wait(round) => {

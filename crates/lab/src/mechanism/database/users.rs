@@ -1,10 +1,10 @@
 //! [`Administrator`]: changes users, roles and permissions while clients work and nodes fail.
 //!
-//! Some worlds have one. It sets up users and roles, and makes them count. Then it goes on granting
-//! and revoking, and sometimes makes users not count for a while. That is also its last change,
-//! which few short runs come to. It repeats each change until it was made, as people do. An earlier
-//! copy may still be made late, and undo a newer change. The oracle goes by the log, not by what
-//! the administrator wants.
+//! Some worlds have one. It sets up users and roles, and enables authentication. Then it keeps
+//! granting and revoking, and sometimes disables authentication for a while. That is also its last
+//! change, which few short runs reach. It repeats each change until it was made, as people do. An
+//! earlier copy may still be made late, and undo a newer change. So the oracle follows the log, not
+//! the administrator's list.
 
 use std::time::Duration;
 
@@ -22,26 +22,19 @@ use super::workload::LANE;
 pub const USERS: [&str; 3] = ["ann", "ben", "cleo"];
 const ROLES: [&str; 3] = ["left", "right", "guest"];
 
-/// One in this many worlds has users.
-const WORLDS_BETWEEN: u64 = 4;
 /// How long the administrator waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Changes what users may do.
+/// Changes the permissions of users.
 #[derive(Default)]
 pub struct Administrator {
-    /// What is left to do, the next one last.
+    /// The remaining changes, the next one last.
     tasks: Vec<AuthChange>,
     /// How many of them come after the set-up.
     later: usize,
     waiting: Option<(RequestId, Duration)>,
     /// The number of changes made.
     pub changes: u64,
-}
-
-/// Whether the world of a plan has users.
-pub fn has_users(plan: &Plan) -> bool {
-    Stream::named(plan.workload, "users").below(WORLDS_BETWEEN) == 0
 }
 
 impl Administrator {
@@ -63,7 +56,7 @@ impl Administrator {
         !self.tasks.is_empty()
     }
 
-    /// Asks one of these nodes for the next change, unless an answer is still expected. Returns the
+    /// Sends the next change to one of these nodes, unless an answer is still expected. Returns the
     /// pause until the next call; `None` if everything is done.
     pub fn act(&mut self, nodes: &[NodeId], clients: &mut Clients<Node>) -> Option<Duration> {
         let now = clients.now().since_start();
@@ -83,7 +76,7 @@ impl Administrator {
     }
 
     /// Takes the answer that it waited for. If a change was denied, it was impossible: an earlier
-    /// question had its effect, or there was nothing to revoke.
+    /// request had its effect, or there was nothing to revoke.
     pub fn answered(&mut self, reply: &Reply) {
         self.waiting = None;
         if matches!(reply, Reply::Completed | Reply::Denied(_)) {
@@ -93,7 +86,7 @@ impl Administrator {
     }
 }
 
-/// Adds the users, with roles that permit them something, and makes them count.
+/// Adds the users, with roles and permissions, and enables authentication.
 fn set_up(draw: &mut Stream) -> Vec<AuthChange> {
     let mut changes = vec![add_user(ROOT), grant_role(ROOT, ROOT)];
     changes.extend(ROLES.map(|role| AuthChange::AddRole(role.to_owned())));
@@ -112,7 +105,7 @@ fn set_up(draw: &mut Stream) -> Vec<AuthChange> {
     changes
 }
 
-/// Draws what happens after the set-up.
+/// Draws the changes after the set-up.
 fn draw_changes(draw: &mut Stream) -> Vec<AuthChange> {
     let mut changes = Vec::new();
     for _ in 0..draw.between(5, 40) {
@@ -150,7 +143,7 @@ fn add_user(name: &str) -> AuthChange {
     AuthChange::AddUser { name: name.to_owned(), password: Some(hash()) }
 }
 
-/// The hash of some password. The member that is asked checks passwords, not the database.
+/// The hash of some password. The server checks passwords, not the database.
 fn hash() -> Bytes {
     Bytes::from_static(b"hash")
 }

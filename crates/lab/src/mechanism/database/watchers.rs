@@ -18,10 +18,9 @@ use synod_storage::mvcc::{Event, EventKind, KeyRange, Revision};
 
 use super::model;
 use super::oracle::Oracle;
+use super::properties::WATCHES;
 use super::run_config::Load;
 use super::workload::{Keys, LANE};
-
-const PROPERTY: &str = "watchers see every event once, in order, without a gap";
 
 /// How long a stream waits for the creation of a watch before it tries another node.
 const CREATION_PATIENCE: Duration = Duration::from_secs(3);
@@ -68,7 +67,7 @@ struct Watch {
     /// creation.
     start: Option<Revision>,
     /// All relevant events before this position in the oracle's events were received.
-    place: usize,
+    position: usize,
     /// The next event has at least this revision.
     next: Revision,
     created: bool,
@@ -130,7 +129,7 @@ impl Watchers {
             clients.send(LANE, stream.node, Command::WatchTaken { stream: stream.id, outputs });
         }
         match clients.draw.below(60) {
-            0 => ask(stream, WatchControl::Progress(None), clients),
+            0 => send(stream, WatchControl::Progress(None), clients),
             1 => self.replace_one(index, oracle, clients),
             _ => {}
         }
@@ -177,7 +176,7 @@ impl Watchers {
             }
             WatchOutput::Progress { id, revision } => stream.progress(*id, *revision, oracle),
         };
-        found.map_err(|sentence| Violation::new(PROPERTY, [from], format!("a watch at {from}: {sentence}")))
+        found.map_err(|sentence| Violation::new(WATCHES, [from], format!("a watch at {from}: {sentence}")))
     }
 
     fn open(&mut self, index: usize, oracle: &Oracle, targets: &[NodeId], clients: &mut Clients<Node>) {
@@ -205,7 +204,7 @@ impl Watchers {
         let ids: Vec<WatchId> = stream.watches.keys().copied().collect();
         let id = *clients.draw.pick(&ids);
         stream.watches.remove(&id);
-        ask(stream, WatchControl::Cancel(id), clients);
+        send(stream, WatchControl::Cancel(id), clients);
         let fresh = ids.last().map_or(0, |last| last + 1);
         stream.watches.insert(fresh, draw_watch(keys, &mut clients.draw));
         stream.opened = clients.now().since_start();
@@ -233,7 +232,7 @@ impl Connection {
             no_delete: watch.no_delete,
             prev_kv: watch.prev_kv,
         };
-        ask(self, WatchControl::Create(create), clients);
+        send(self, WatchControl::Create(create), clients);
     }
 
     fn created(&mut self, id: WatchId, revision: Revision, oracle: &Oracle) -> Result<(), String> {
@@ -251,7 +250,7 @@ impl Connection {
     fn events(&mut self, id: WatchId, events: &[Event], oracle: &Oracle) -> Result<(), String> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         if !watch.created {
-            return Err(format!("watch {id} showed events before it said that it had begun"));
+            return Err(format!("watch {id} received events before its creation was confirmed"));
         }
         for event in events {
             watch.event(id, event, oracle)?;
@@ -259,7 +258,7 @@ impl Connection {
         let last = watch.next;
         match watch.due(oracle) {
             Some(due) if due.kv.mod_revision == last => Err(format!(
-                "watch {id} on {} was shown a part of revision {last}, without {}",
+                "watch {id} on {} received a part of revision {last}, without {}",
                 watch.span,
                 model::change(due)
             )),
@@ -273,11 +272,11 @@ impl Connection {
     fn canceled(&mut self, id: WatchId, reason: &WatchEnd, oracle: &Oracle) -> Result<(), String> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         let WatchEnd::Compacted(compacted) = reason else {
-            return Err(format!("watch {id} was ended without being asked to: {reason:?}"));
+            return Err(format!("watch {id} was canceled without a request: {reason:?}"));
         };
         if *compacted > oracle.compacted() || watch.next >= *compacted {
             return Err(format!(
-                "watch {id} on {} was ended since history before {compacted} is compacted; it needed revision {}, and {} is compacted",
+                "watch {id} on {} was canceled because the history before {compacted} is compacted; it needed revision {}, and {} is compacted",
                 watch.span,
                 watch.next,
                 oracle.compacted()
@@ -297,7 +296,7 @@ impl Connection {
             }
             if let Some(due) = watch.due(oracle).filter(|due| due.kv.mod_revision <= revision) {
                 return Err(format!(
-                    "watch {watch_id} on {} was told that it has seen all up to revision {revision}, but not {}",
+                    "watch {watch_id} on {} received a notice of progress to revision {revision}, but not {}",
                     watch.span,
                     model::change(due)
                 ));
@@ -311,7 +310,7 @@ impl Watch {
     fn start_at(&mut self, revision: Revision, oracle: &Oracle) {
         self.start = Some(revision);
         self.next = revision;
-        self.place = oracle.position(revision);
+        self.position = oracle.position(revision);
     }
 
     fn matches_filter(&self, event: &Event) -> bool {
@@ -326,11 +325,11 @@ impl Watch {
     /// The next event that it must receive, if the oracle still has it.
     fn due<'o>(&mut self, oracle: &'o Oracle) -> Option<&'o Event> {
         self.start?;
-        self.place = self.place.max(oracle.events_begin());
-        let events = oracle.events(self.place);
+        self.position = self.position.max(oracle.events_begin());
+        let events = oracle.events(self.position);
         let found = events.iter().position(|event| self.matches_filter(event));
         // Events that do not match now never will.
-        self.place += found.unwrap_or(events.len());
+        self.position += found.unwrap_or(events.len());
         found.map(|offset| &events[offset])
     }
 
@@ -342,32 +341,29 @@ impl Watch {
             return Ok(());
         }
         let due = self.due(oracle);
-        let title = format_args!("watch {id} on {}", self.span).to_string();
+        let title = format!("watch {id} on {}", self.span);
         let shown = model::change(event);
         let Some(due) = due else {
-            return Err(format!("{title} was shown {shown}, and nothing is due"));
+            return Err(format!("{title} received {shown}, and nothing is due"));
         };
         if (event.kind, &event.kv) != (due.kind, &due.kv) {
-            let due = model::change(due);
-            return Err(match event.kv.mod_revision >= self.next {
-                true => format!("{title} was shown {shown} where {due} was due"),
-                false => format!("{title} was shown {shown} again, or out of order; {due} was due"),
-            });
+            let how = if event.kv.mod_revision >= self.next { "" } else { " again, or out of order" };
+            return Err(format!("{title} received {shown}{how}; {} was due", model::change(due)));
         }
         let compacted_away = event.prev_kv.is_none() && oracle.compacted() >= event.kv.mod_revision;
         if self.prev_kv && event.prev_kv != due.prev_kv && !compacted_away {
             return Err(format!(
-                "{title} was shown {shown} with {:?} before it, and not {:?}",
+                "{title} received {shown} with {:?} before it, and not {:?}",
                 event.prev_kv, due.prev_kv
             ));
         }
-        self.place += 1;
+        self.position += 1;
         self.next = event.kv.mod_revision;
         Ok(())
     }
 }
 
-fn ask(stream: &Connection, control: WatchControl, clients: &mut Clients<Node>) {
+fn send(stream: &Connection, control: WatchControl, clients: &mut Clients<Node>) {
     clients.send(LANE, stream.node, Command::Watch { stream: stream.id, control });
 }
 
@@ -395,7 +391,7 @@ fn draw_watch(keys: Keys, draw: &mut Stream) -> Watch {
         no_delete,
         prev_kv: draw.below(2) == 0,
         start: None,
-        place: 0,
+        position: 0,
         next: 0,
         created: false,
     }

@@ -14,8 +14,8 @@ use synod_storage::mvcc::{
 
 use super::run_config::Load;
 
-/// All commands to a node use one connection. A server numbers all its requests at one place, so
-/// their ids must increase in the order of arrival.
+/// All commands to a node use one connection. A server numbers all its requests with one counter,
+/// so their ids must increase in the order of arrival.
 pub const LANE: u64 = 0;
 
 /// The keys of a run.
@@ -38,15 +38,12 @@ impl Keys {
 
     /// Draws a range: one key, a prefix, all keys, or an interval.
     pub fn draw_range(self, draw: &mut Stream) -> KeyRange {
-        let range = |key: &'static [u8], end: &'static [u8]| KeyRange {
-            key: Bytes::from_static(key),
-            end: Bytes::from_static(end),
-        };
+        let range = |key: &'static str, end: &'static str| KeyRange { key: key.into(), end: end.into() };
         match draw.below(8) {
-            0..=3 => KeyRange { key: self.draw(draw), end: Bytes::new() },
-            4 => range(b"a/", b"a0"),
-            5 => range(b"b/", b"b0"),
-            6 => range(b"\0", b"\0"),
+            0..=3 => KeyRange::key(self.draw(draw)),
+            4 => range("a/", "a0"),
+            5 => range("b/", "b0"),
+            6 => range("\0", "\0"),
             _ => {
                 let (one, other) = (self.draw(draw), self.draw(draw));
                 let (key, end) = if one < other { (one, other) } else { (other, one) };
@@ -58,7 +55,7 @@ impl Keys {
     }
 }
 
-/// What clients have learned. They share it, as applications that talk to each other do.
+/// The knowledge of clients. They share it, as applications that talk to each other do.
 #[derive(Clone, Debug, Default)]
 pub struct Knowledge {
     /// The newest revision that any client knows.
@@ -99,14 +96,8 @@ impl Knowledge {
 pub fn draw_command(load: &Load, known: &mut Knowledge, nodes: u64, draw: &mut Stream) -> Command {
     known.operations += 1;
     let shares = load.mix.shares();
-    let mut ticket = draw.below(shares.iter().sum());
-    let kind = shares.iter().position(|share| match ticket.checked_sub(*share) {
-        Some(rest) => {
-            ticket = rest;
-            false
-        }
-        None => true,
-    });
+    let ticket = draw.below(shares.iter().sum());
+    let kind = (0..shares.len()).find(|kind| ticket < shares[..=*kind].iter().sum());
     let keys = Keys { count: load.keys };
     match kind.unwrap_or_default() {
         0 => Command::Propose(Operation::Put(draw_put(load, known, draw))),
@@ -138,10 +129,7 @@ fn draw_value(load: &Load, known: &Knowledge, draw: &mut Stream) -> Bytes {
 }
 
 fn draw_put(load: &Load, known: &Knowledge, draw: &mut Stream) -> PutRequest {
-    let lease = match known.leases.is_empty() || draw.below(4) > 0 {
-        true => 0,
-        false => *draw.pick(&known.leases),
-    };
+    let lease = if known.leases.is_empty() || draw.below(4) > 0 { 0 } else { *draw.pick(&known.leases) };
     PutRequest {
         key: Keys { count: load.keys }.draw(draw),
         value: draw_value(load, known, draw),
@@ -152,10 +140,7 @@ fn draw_put(load: &Load, known: &Knowledge, draw: &mut Stream) -> PutRequest {
 }
 
 fn draw_delete(keys: Keys, draw: &mut Stream) -> DeleteRequest {
-    let range = match draw.below(5) {
-        0 => keys.draw_range(draw),
-        _ => KeyRange { key: keys.draw(draw), end: Bytes::new() },
-    };
+    let range = if draw.below(5) == 0 { keys.draw_range(draw) } else { KeyRange::key(keys.draw(draw)) };
     DeleteRequest { range, prev_kv: draw.below(3) == 0 }
 }
 
@@ -183,10 +168,7 @@ fn draw_compare(keys: Keys, known: &Knowledge, draw: &mut Stream) -> Compare {
         CompareResult::Greater,
         CompareResult::NotEqual,
     ]);
-    let range = match draw.below(6) {
-        0 => keys.draw_range(draw),
-        _ => KeyRange { key: keys.draw(draw), end: Bytes::new() },
-    };
+    let range = if draw.below(6) == 0 { keys.draw_range(draw) } else { KeyRange::key(keys.draw(draw)) };
     Compare { range, result, target }
 }
 
@@ -226,7 +208,7 @@ fn draw_writes(load: &Load, known: &Knowledge, draw: &mut Stream) -> Vec<Request
         let key = Keys::key(index);
         match draw.below(5) {
             0 => {
-                let range = KeyRange { key, end: Bytes::new() };
+                let range = KeyRange::key(key);
                 writes.push(RequestOp::Delete(DeleteRequest { range, prev_kv: draw.below(2) == 0 }));
             }
             1 => writes.push(RequestOp::Range(draw_range(Keys { count: load.keys }, draw))),
@@ -240,10 +222,7 @@ fn draw_local_read(keys: Keys, known: &Knowledge, draw: &mut Stream) -> Command 
     let range = keys.draw_range(draw);
     let back = draw.below(40) as Revision;
     let old = (known.revision - back).max(1);
-    let consistency = match draw.below(3) {
-        0 => Consistency::Linearizable,
-        _ => Consistency::Serializable,
-    };
+    let consistency = if draw.below(3) == 0 { Consistency::Linearizable } else { Consistency::Serializable };
     let query = match draw.below(5) {
         0 => Query::HashKv(old),
         1 => Query::Leases,

@@ -14,6 +14,7 @@ mod elections;
 mod explore;
 mod group;
 mod lean_group;
+pub(crate) mod properties;
 
 pub use group::Group;
 
@@ -199,56 +200,16 @@ static ABOUT: About = About {
         ),
     ],
     properties: &[
-        Property::new(
-            "election safety",
-            "At most one leader is elected in a term.",
-            "Ongaro and Ousterhout 2014, figure 3",
-        ),
-        Property::new(
-            "leader append-only",
-            "A leader never overwrites or deletes entries of its log.",
-            "Ongaro and Ousterhout 2014, figure 3",
-        ),
-        Property::new(
-            "log matching",
-            "Logs with an entry of the same index and term are identical up to it.",
-            "Ongaro and Ousterhout 2014, figure 3",
-        ),
-        Property::new(
-            "leader completeness",
-            "What is committed in a term is in the log of every later leader.",
-            "Ongaro and Ousterhout 2014, figure 3",
-        ),
-        Property::new(
-            "state machine safety",
-            "No two nodes apply different entries at one index.",
-            "Ongaro and Ousterhout 2014, figure 3",
-        ),
-        Property::new(
-            "durability",
-            "What is committed is on the disks of a majority.",
-            "Ongaro and Ousterhout 2014, section 5.1",
-        ),
-        Property::new(
-            "durability of votes",
-            "A durable vote is neither forgotten nor changed.",
-            "Ongaro and Ousterhout 2014, figure 2",
-        ),
-        Property::new(
-            "durability of entries",
-            "A durable entry is there after a crash.",
-            "Ongaro and Ousterhout 2014, figure 2",
-        ),
-        Property::new(
-            "monotone commit",
-            "A node's commit index does not fall.",
-            "Ongaro and Ousterhout 2014, figure 2",
-        ),
-        Property::new(
-            "monotone term",
-            "A node's term does not fall.",
-            "Ongaro and Ousterhout 2014, figure 2",
-        ),
+        properties::ELECTION_SAFETY,
+        properties::LEADER_APPEND_ONLY,
+        properties::LOG_MATCHING,
+        properties::LEADER_COMPLETENESS,
+        properties::STATE_MACHINE_SAFETY,
+        properties::DURABILITY,
+        properties::DURABLE_VOTES,
+        properties::DURABLE_ENTRIES,
+        properties::MONOTONE_COMMIT,
+        properties::MONOTONE_TERM,
         log_clients::AGREEMENT,
         log_clients::PREFIX,
         Property::new(
@@ -261,11 +222,7 @@ static ABOUT: About = About {
             "Once faults are over, every survivor commits what is new.",
             "Ongaro and Ousterhout 2014, section 5.6",
         ),
-        Property::new(
-            "no panic",
-            "No node meets a state that its own assertions exclude.",
-            "the assertions of the machine",
-        ),
+        properties::NO_PANIC,
     ],
     costs: &[
         Cost {

@@ -8,18 +8,17 @@ use synod_database::lives::{Lives, Sighting};
 use synod_database::peers::Roster;
 use synod_database::raft::{Configuration, EntryId, Index};
 use synod_machine::{Fingerprint, NodeId};
-use synod_sim::{ClusterView, Intervention};
+use synod_sim::Intervention;
 use synod_storage::kv::{
     Batch, Direction, Entry, Kv, KvError, MemoryKv, MemorySnapshot, Reader, Space, Span,
 };
 use synod_storage::mvcc::{SnapshotCursor, Store, View};
 
 use super::Driver;
-use super::links::records;
-use crate::mechanism::database::Database;
+use crate::mechanism::database::nodes::Nodes;
 use crate::mechanism::database::operator::listed;
+use crate::mechanism::database::oracle::IN_MEMORY;
 
-const IN_MEMORY: &str = "an engine in memory does not fail";
 /// The id of the cluster that the founders make.
 const FIRST_CLUSTER: u64 = 1;
 
@@ -42,10 +41,10 @@ impl Directory {
     /// The first directory of a node. Its id is the node's, which is also published.
     pub fn first(node: NodeId, founders: &Configuration) -> Directory {
         let directory = Directory::founding(node.0, founders);
-        match founders.is_voter(node) {
-            true => directory,
-            false => Directory { cluster: None, roster: Roster::default(), ..directory },
+        if founders.is_voter(node) {
+            return directory;
         }
+        Directory { cluster: None, roster: Roster::default(), ..directory }
     }
 
     /// An empty directory with this id, for a cluster that begins with these members.
@@ -66,30 +65,30 @@ impl Directory {
 pub struct DirectoryCopy {
     pub(super) directory: Directory,
     pub(super) engine: MemoryKv,
-    /// How far the member had come.
+    /// The member's progress when the copy was taken.
     taken: Sighting,
 }
 
 impl Driver {
     /// Copies the directory of a node whose store has this content.
-    pub fn copy(&mut self, view: &ClusterView<'_, Database>, node: NodeId, store: &Backup) -> DirectoryCopy {
+    pub fn copy(&mut self, view: &dyn Nodes, node: NodeId, store: &Backup) -> DirectoryCopy {
         self.interventions.push_back(Intervention::CopyLog(node));
         let directory = self.directories[&node].clone();
         DirectoryCopy {
-            taken: directory.lives.present(records(view, node)),
+            taken: directory.lives.present(view.records(node)),
             directory,
             engine: store.engine(),
         }
     }
 
-    /// Whether a `witness` has seen a node come further than this copy of its directory.
+    /// Whether a `witness` has seen a later state of a node than this copy of its directory.
     pub fn has_seen_beyond(&self, witness: NodeId, node: NodeId, copy: &DirectoryCopy) -> bool {
-        let place = |sighting: &Sighting| (sighting.life.number, sighting.records);
+        let progress = |sighting: &Sighting| (sighting.life.number, sighting.records);
         self.directories[&witness]
             .lives
             .sightings()
             .get(&node)
-            .is_some_and(|seen| place(seen) > place(&copy.taken))
+            .is_some_and(|seen| progress(seen) > progress(&copy.taken))
     }
 }
 

@@ -6,15 +6,11 @@ use std::time::Duration;
 
 use synod_database::lives::{Credentials, Estrangement};
 use synod_machine::NodeId;
-use synod_sim::{ClusterView, Intervention, Violation};
+use synod_sim::{Intervention, Violation};
 
 use super::{Driver, DriverFlaw, NOTE_EVERY, Process};
-use crate::mechanism::database::Database;
-
-/// The property that the checks of lives raise no false alarm.
-pub const ADMISSION: &str = "only members that have lost data are refused";
-
-type View<'v> = ClusterView<'v, Database>;
+use crate::mechanism::database::nodes::Nodes;
+use crate::mechanism::database::properties::ADMISSION;
 
 impl Driver {
     /// Whether `to` has admitted `from` in its present life.
@@ -23,20 +19,20 @@ impl Driver {
     }
 
     /// Whether two nodes have a connection, or can make one now.
-    pub fn connects(&mut self, view: &View<'_>, from: NodeId, to: NodeId, is_reachable: bool) -> bool {
+    pub fn connects(&mut self, view: &dyn Nodes, from: NodeId, to: NodeId, is_reachable: bool) -> bool {
         if !self.accepts(from, to) || !self.accepts(to, from) {
             return is_reachable && self.shake_hands(view, from, to);
         }
-        let now = view.now().since_start();
+        let now = view.time();
         if is_reachable && self.processes[&to].admitted[&from] <= now {
             self.process(to).admitted.insert(from, now + NOTE_EVERY);
-            let sighting = self.directories[&from].lives.present(records(view, from));
+            let sighting = self.directories[&from].lives.present(view.records(from));
             self.directory(to).lives.advance(from, sighting);
         }
         true
     }
 
-    fn shake_hands(&mut self, view: &View<'_>, one: NodeId, other: NodeId) -> bool {
+    fn shake_hands(&mut self, view: &dyn Nodes, one: NodeId, other: NodeId) -> bool {
         let directions = [(one, other), (other, one)];
         let has_ended = self.retired.contains(&one) || self.retired.contains(&other);
         if has_ended || !directions.iter().any(|(node, peer)| self.is_peer(*node, *peer)) {
@@ -79,8 +75,8 @@ impl Driver {
         }
     }
 
-    /// Has both check the other's credentials. A member that is refused ends.
-    fn meet(&mut self, view: &View<'_>, one: NodeId, other: NodeId) -> bool {
+    /// Both nodes check each other's credentials. A member that is refused ends.
+    fn meet(&mut self, view: &dyn Nodes, one: NodeId, other: NodeId) -> bool {
         let shown = [self.credentials(view, other, one), self.credentials(view, one, other)];
         let mut is_admitted = true;
         for ((node, peer), theirs) in [(one, other), (other, one)].into_iter().zip(&shown) {
@@ -102,9 +98,9 @@ impl Driver {
         is_admitted
     }
 
-    fn credentials(&self, view: &View<'_>, node: NodeId, peer: NodeId) -> Credentials {
+    fn credentials(&self, view: &dyn Nodes, node: NodeId, peer: NodeId) -> Credentials {
         let published = self.processes[&node].peers.directory(peer);
-        self.directories[&node].lives.credentials(peer, published, records(view, node))
+        self.directories[&node].lives.credentials(peer, published, view.records(node))
     }
 
     /// Saves a node's roster, and closes its connections to nodes outside it.
@@ -131,9 +127,4 @@ impl Driver {
     fn process(&mut self, node: NodeId) -> &mut Process {
         self.processes.get_mut(&node).expect("the node is up")
     }
-}
-
-/// The number of durable records that a node's log was given.
-pub(super) fn records(view: &View<'_>, node: NodeId) -> u64 {
-    view.durable(node).map_or(0, |ticket| ticket.0)
 }

@@ -15,20 +15,19 @@ use std::time::Duration;
 
 use synod_database::peers::Peers;
 use synod_database::raft::{Configuration, EntryId};
-use synod_database::{Command, Consistency, Job, Node, Query, Replica};
+use synod_database::{Command, Consistency, Job, Node, Query, Replica, Shard};
 use synod_machine::{Effect, NodeId, RequestId};
-use synod_sim::{Clients, ClusterView, InputKind, Intervention, LogSource, Plan, Step, Stream, Violation};
+use synod_sim::{Clients, InputKind, Intervention, LogSource, Plan, Step, Stream, Violation};
 use synod_storage::kv::MemoryKv;
 
-use super::subject::{Database, GROUP};
+use super::nodes::Nodes;
 use super::workload::LANE;
 use directory::Directory;
 
 pub use directory::{Backup, DirectoryCopy};
-pub use links::ADMISSION;
 pub use start::{Inheritance, Start};
 
-/// How often a driver notes its commit index, and tells its peers how far it is.
+/// How often a driver notes its commit index, and sends its progress to its peers.
 pub const NOTE_EVERY: Duration = Duration::from_millis(250);
 
 /// A known bug of the driver.
@@ -44,7 +43,7 @@ pub enum DriverFlaw {
     RestoreKeepsClusterId,
     /// A restore does not end logins.
     RestoreKeepsLogins,
-    /// A store is opened without a look at its checksum.
+    /// A store is opened without a check of its checksum.
     OpensDamagedStore,
 }
 
@@ -64,19 +63,19 @@ pub struct Driver {
     /// Earlier requests were meant for an earlier cluster.
     first_request: RequestId,
     inheritance: Option<Inheritance>,
-    /// Whether a removed member ends when a peer tells it so.
+    /// Whether a removed member ends when it learns of its removal from a peer.
     ends_when_removed: bool,
     /// One in this many notes of the commit index reaches the disk.
     notes_between: u64,
-    /// Nodes that are to ask for a linearizable read.
+    /// The nodes that must request a linearizable read.
     readers: Vec<NodeId>,
     own_reads: BTreeSet<RequestId>,
-    /// A node that has just been told of newer members than its log may have.
+    /// A node that has just received a roster which may be newer than its log.
     pub laggard: Option<NodeId>,
     interventions: VecDeque<Intervention>,
     violation: Option<Violation>,
     draw: Stream,
-    /// What has happened, by name.
+    /// The counts of events, by name.
     pub counts: BTreeMap<&'static str, u64>,
 }
 
@@ -144,18 +143,14 @@ impl Driver {
         self.directories[&node].has_lost_data
     }
 
-    /// Whether a node's clients wait for a linearizable read.
-    fn is_behind(&self, node: NodeId) -> bool {
-        self.processes.get(&node).is_some_and(|process| process.is_behind)
-    }
-
-    /// Whether a request has to wait. One for an earlier cluster waits for ever: its client would
-    /// have lost its connection.
+    /// Whether a request has to wait. A request for an earlier cluster waits for ever: its client
+    /// would have lost its connection.
     pub fn holds(&self, node: NodeId, id: RequestId) -> bool {
-        id < self.first_request || (self.is_behind(node) && !self.own_reads.contains(&id))
+        let is_behind = self.processes.get(&node).is_some_and(|process| process.is_behind);
+        id < self.first_request || (is_behind && !self.own_reads.contains(&id))
     }
 
-    /// Whether a reply is for no client of the present cluster.
+    /// Whether a reply is for the driver itself, or for a client of an earlier cluster.
     pub fn takes_reply(&mut self, from: NodeId, id: RequestId) -> bool {
         self.own_reads.remove(&id) || id < self.first_request || !self.is_in_epoch(from)
     }
@@ -210,16 +205,16 @@ impl Driver {
     }
 
     /// Notes the commit indices, and repeats the reads that clients wait for.
-    pub fn tick(&mut self, view: &ClusterView<'_, Database>) {
-        for (node, machine) in view.machines() {
-            let raft = machine.shard(GROUP).expect("every node has the group").raft();
+    pub fn tick(&mut self, view: &dyn Nodes) {
+        for (node, directory) in &mut self.directories {
+            let Some(raft) = view.shard(*node).map(Shard::raft) else { continue };
             if let Some(term) = raft.log().term(raft.commit())
                 && self.draw.below(self.notes_between) == 0
             {
-                self.directory(node).committed = EntryId { term, index: raft.commit() };
+                directory.committed = EntryId { term, index: raft.commit() };
             }
-            if self.is_behind(node) {
-                self.readers.push(node);
+            if self.processes.get(node).is_some_and(|process| process.is_behind) {
+                self.readers.push(*node);
             }
         }
     }

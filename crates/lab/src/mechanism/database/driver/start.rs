@@ -30,7 +30,7 @@ pub enum Start {
     Restored(Backup, Configuration),
 }
 
-/// The part of the former cluster's history that a new cluster goes on with.
+/// The part of the former cluster's history that a new cluster continues.
 pub struct Inheritance {
     /// All committed entries up to this one.
     pub index: Index,

@@ -6,9 +6,11 @@ use super::Planted;
 use super::focus::{
     busy_readers, contested, installing, isolated, leased_reads, ms, only, quiet, repeat_fault, replicated,
 };
-use crate::mechanism::database::answers::PROGRESS;
-use crate::mechanism::database::driver::{ADMISSION, DriverFlaw};
-use crate::mechanism::database::guarded_reads::AUTHORIZATION;
+use crate::mechanism::database::driver::DriverFlaw;
+use crate::mechanism::database::properties::{
+    ADMISSION, AUTHORIZATION, EQUAL_REPLICAS, LEASES, LINEARIZABILITY, LIVENESS, LOG_INTEGRITY,
+    NO_LOST_WRITE, PROGRESS, WATCHES,
+};
 use crate::mechanism::database::run_config::NEVER;
 use crate::mechanism::database::scenario::Scenario;
 
@@ -24,7 +26,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "leak-held-effects",
-        sentence: "The driver lets go of what waits for the disk before the disk has it.",
+        sentence: "The driver releases held messages and replies before their writes are durable.",
         breaks: &["durability"],
         space: replicated,
         plan: |plan| {
@@ -35,7 +37,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "forget-vote",
-        sentence: "A restarted node does not remember for whom it voted.",
+        sentence: "A restarted node forgets its vote.",
         breaks: &["durability of votes", "election safety"],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(700), ms(300), FaultKind::Crash),
@@ -73,7 +75,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "append-without-check",
-        sentence: "A follower takes entries without looking at what precedes them.",
+        sentence: "A follower takes entries without checking the entry before them.",
         breaks: &["log matching", "state machine safety", "leader completeness", "durability"],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(600), ms(500), isolated(plan.nodes)),
@@ -84,8 +86,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "read-of-deposed-leader",
-        sentence: "A leader serves reads without asking whether it still leads.",
-        breaks: &["linearizability"],
+        sentence: "A leader serves reads without checking that it still leads.",
+        breaks: &[LINEARIZABILITY],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(1_500), ms(2_000), isolated(plan.nodes)),
         setting: |setting| {
@@ -97,8 +99,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "read-joins-round",
-        sentence: "A read shares the answer to a round that was begun before it came.",
-        breaks: &["linearizability"],
+        sentence: "A read shares the answer of a round that began before the read arrived.",
+        breaks: &[LINEARIZABILITY],
         space: replicated,
         plan: |plan| {
             quiet(plan);
@@ -114,7 +116,7 @@ pub const BUGS: &[Planted] = &[
     Planted {
         name: "lease-ignores-drift",
         sentence: "A leader's lease lasts the whole election time, although clocks drift (here by up to a third).",
-        breaks: &["linearizability"],
+        breaks: &[LINEARIZABILITY],
         space: |space| {
             replicated(space);
             space.drift_ppm_bound = 300_000;
@@ -132,7 +134,7 @@ pub const BUGS: &[Planted] = &[
     Planted {
         name: "drift-past-the-bound",
         sentence: "Clocks drift by up to a third, where leases are set up for a thousandth.",
-        breaks: &["linearizability", "leases never expire early"],
+        breaks: &[LINEARIZABILITY, LEASES],
         space: replicated,
         plan: |plan| {
             quiet(plan);
@@ -143,8 +145,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "lease-survives-transfer",
-        sentence: "A leader that hands over goes on reading by its lease.",
-        breaks: &["linearizability"],
+        sentence: "A leader that transfers its leadership keeps serving reads by its lease.",
+        breaks: &[LINEARIZABILITY],
         space: replicated,
         plan: |plan| {
             quiet(plan);
@@ -160,7 +162,7 @@ pub const BUGS: &[Planted] = &[
     Planted {
         name: "apply-again-after-restart",
         sentence: "The applied index is stored apart from the data: a restart applies the last entries again.",
-        breaks: &["replicas are equal at equal applied index", "durability of entries", "no panic"],
+        breaks: &[EQUAL_REPLICAS, "durability of entries", "no panic"],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(800), ms(300), FaultKind::Kill),
         setting: |setting| {
@@ -170,8 +172,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "accept-torn-tail",
-        sentence: "The log believes records that were written in part when power was lost.",
-        breaks: &["log integrity", "durability of entries", "durability of votes", "log matching"],
+        sentence: "The log accepts records that were only partly written when the power failed.",
+        breaks: &[LOG_INTEGRITY, "durability of entries", "durability of votes", "log matching"],
         space: replicated,
         plan: |plan| {
             plan.sabotage.accept_torn_tail = true;
@@ -181,7 +183,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "watch-skips-snapshot",
-        sentence: "After a snapshot was installed, watches go on with what is live and leave out what lies between.",
+        sentence: "After a snapshot was installed, watches skip the events that the snapshot includes.",
         breaks: &[WATCHES],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(1_500), ms(1_500), isolated(plan.nodes)),
@@ -193,8 +195,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "lessor-outlives-leadership",
-        sentence: "A leader that was deposed goes on ending leases, by way of its successor.",
-        breaks: &["leases never expire early"],
+        sentence: "A deposed leader keeps ending leases, through its successor.",
+        breaks: &[LEASES],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(1_500), ms(1_500), isolated(plan.nodes)),
         setting: |setting| {
@@ -205,7 +207,7 @@ pub const BUGS: &[Planted] = &[
     Planted {
         name: "snapshot-without-sessions",
         sentence: "Snapshots leave out which requests were applied: a late copy of a change is applied again.",
-        breaks: &["replicas are equal at equal applied index", "acknowledged writes are never lost"],
+        breaks: &[EQUAL_REPLICAS, NO_LOST_WRITE],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(1_200), ms(1_000), isolated(plan.nodes)),
         setting: |setting| {
@@ -216,8 +218,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "snapshot-keeps-users",
-        sentence: "A replica that installs a snapshot goes on with the permissions that it had before.",
-        breaks: &[AUTHORIZATION, "replicas are equal at equal applied index"],
+        sentence: "A replica that installs a snapshot keeps its old permissions.",
+        breaks: &[AUTHORIZATION, EQUAL_REPLICAS],
         space: replicated,
         plan: |plan| repeat_fault(plan, ms(1_500), ms(1_500), isolated(plan.nodes)),
         setting: |setting| {
@@ -228,7 +230,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "outdated-logins-count",
-        sentence: "Who has logged in may go on after the password has changed.",
+        sentence: "A login stays valid after the password has changed.",
         breaks: &[AUTHORIZATION],
         space: replicated,
         plan: quiet,
@@ -239,8 +241,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "removed-voter-counts",
-        sentence: "A removed member's vote goes on counting.",
-        breaks: &["liveness"],
+        sentence: "A removed member's vote still counts.",
+        breaks: &[LIVENESS],
         space: |space| space.nodes = vec![5],
         plan: quiet,
         setting: |setting| setting.flaws.removed_voter_counts = true,
@@ -248,7 +250,7 @@ pub const BUGS: &[Planted] = &[
     Planted {
         name: "peers-from-replayed-lists",
         sentence: "A member that joins takes its peers from the old lists that it replays, and cuts off its leader.",
-        breaks: &["liveness"],
+        breaks: &[LIVENESS],
         space: |space| space.nodes = vec![7],
         plan: |plan| only(plan, Scenario::Replacement),
         setting: |setting| {
@@ -271,7 +273,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "older-copy-admitted",
-        sentence: "A member on an empty disk or an older copy of its directory passes for the original.",
+        sentence: "A member on an empty disk or an older copy of its directory is admitted as the original.",
         breaks: &["durability of entries", "durability of votes", "no panic"],
         space: replicated,
         plan: |plan| only(plan, Scenario::Replacement),
@@ -279,7 +281,7 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "restore-keeps-cluster-id",
-        sentence: "A restored cluster passes for the original, so one old member ends the restored ones.",
+        sentence: "A restored cluster has the id of the original, so one old member stops the restored ones.",
         breaks: &[ADMISSION],
         space: replicated,
         plan: |plan| only(plan, Scenario::Restore),
@@ -287,15 +289,15 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "silence-counts-as-absence",
-        sentence: "A new leader takes members that it has not heard yet for absent, and removes one that the majority needs.",
-        breaks: &["liveness"],
+        sentence: "A new leader counts members that have not answered yet as absent, and removes one that the majority needs.",
+        breaks: &[LIVENESS],
         space: replicated,
         plan: |plan| only(plan, Scenario::LostMember),
         setting: |setting| setting.flaws.silence_counts_as_absence = true,
     },
     Planted {
         name: "restore-keeps-logins",
-        sentence: "Tokens of the original count in a cluster that is restored from its backup.",
+        sentence: "Tokens of the original cluster are valid in a cluster that is restored from its backup.",
         breaks: &[AUTHORIZATION],
         space: replicated,
         plan: |plan| only(plan, Scenario::Restore),
@@ -303,8 +305,8 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         name: "damaged-store-opened",
-        sentence: "A store that has lost a table is opened, and has old values without a sign.",
-        breaks: &["replicas are equal at equal applied index", "linearizability"],
+        sentence: "A store that has lost a table is opened, and serves old values without an error.",
+        breaks: &[EQUAL_REPLICAS, LINEARIZABILITY],
         space: replicated,
         plan: |plan| only(plan, Scenario::Replacement),
         setting: |_| {},
@@ -320,5 +322,3 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
     ("damaged-store-opened", DriverFlaw::OpensDamagedStore),
 ];
-
-const WATCHES: &str = "watchers see every event once, in order, without a gap";

@@ -1,8 +1,8 @@
 //! Known bugs that can be put back one at a time, to check that hunts find them.
 //!
-//! Each is a mistake that real databases have made. It is behind a switch at the place of the
-//! correct code, or in the driver. With it come the faults, limits and workload of its hunt, as
-//! somebody would choose them who tests that part of the system. They do not give the exact run.
+//! Each is a mistake that real databases have made. It is behind a switch beside the correct code,
+//! or in the driver. Each bug has the faults, limits and workload that a tester of that part of the
+//! system would choose for a hunt. They do not give the exact run.
 
 use synod_sim::{Plan, Run, Swarm};
 
@@ -20,7 +20,7 @@ pub use catalogue::BUGS;
 pub struct Planted {
     /// The name, in lower case with hyphens.
     pub name: &'static str,
-    /// What is wrong.
+    /// The mistake, in a sentence.
     pub sentence: &'static str,
     /// The properties of which one must be violated for the bug to count as found.
     pub breaks: &'static [&'static str],
@@ -37,9 +37,7 @@ impl Planted {
     pub fn explains(&self, run: &Run) -> bool {
         run.found.as_ref().is_some_and(|found| self.breaks.contains(&found.violation.property.as_str()))
     }
-}
 
-impl Planted {
     /// The switch in the driver, if the bug is there.
     pub(super) fn driver_flaw(&self) -> Option<DriverFlaw> {
         catalogue::DRIVER_FLAWS.iter().find(|(name, _)| *name == self.name).map(|(_, flaw)| *flaw)

@@ -1,0 +1,43 @@
+//! [`Nodes`]: the view of all nodes that drivers, incidents and checks have.
+
+use std::time::Duration;
+
+use synod_database::{GroupId, Node, Replica, Shard};
+use synod_machine::NodeId;
+use synod_sim::{ClusterView, Subject};
+use synod_storage::kv::MemoryKv;
+
+use super::guarded_reads::GuardedReplicas;
+
+/// The group that has all keys.
+pub const GROUP: GroupId = GroupId(0);
+
+/// The nodes of a world, without the type of its subject.
+pub trait Nodes {
+    /// The time since the start of the run.
+    fn time(&self) -> Duration;
+    /// The shard of a node that is up.
+    fn shard(&self, node: NodeId) -> Option<&Shard>;
+    /// The replica of a node that is up.
+    fn replica(&self, node: NodeId) -> Option<&Replica<MemoryKv>>;
+    /// The number of durable records that were written to a node's log.
+    fn records(&self, node: NodeId) -> u64;
+}
+
+impl<S: Subject<Machine = Node, Worker = GuardedReplicas>> Nodes for ClusterView<'_, S> {
+    fn time(&self) -> Duration {
+        self.now().since_start()
+    }
+
+    fn shard(&self, node: NodeId) -> Option<&Shard> {
+        self.machine(node)?.shard(GROUP)
+    }
+
+    fn replica(&self, node: NodeId) -> Option<&Replica<MemoryKv>> {
+        self.worker(node)?.replicas.get(GROUP)
+    }
+
+    fn records(&self, node: NodeId) -> u64 {
+        self.durable(node).map_or(0, |ticket| ticket.0)
+    }
+}
