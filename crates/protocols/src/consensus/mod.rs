@@ -4,7 +4,7 @@
 pub mod ben_or;
 #[cfg(feature = "all")]
 pub mod binary {
-    //! What the protocols that agree on one bit have in common: the bit, commands and replies, and
+    //! The common parts of the protocols that agree on one bit: the bit, commands and replies, and
     //! the conditions that must hold.
 
     pub mod invariants;

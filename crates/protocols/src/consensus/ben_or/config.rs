@@ -37,8 +37,8 @@ pub enum Coin {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Flaws {
-    /// A process proposes what more than half of the reports that it has heard say, although not
-    /// more than half of all.
+    /// A process proposes a value that has a majority of the reports that it has received, but no
+    /// majority of all processes.
     pub majority_of_heard: bool,
     /// A single proposal is enough to decide.
     pub decide_on_one: bool,

@@ -1,4 +1,4 @@
-//! What a decision costs.
+//! The cost of a decision.
 
 /// Messages of a round with `processes` processes: each sends a report and a proposal to all others.
 pub const fn messages_per_round(processes: u64) -> u64 {
@@ -14,6 +14,7 @@ pub const fn messages(processes: u64, rounds: u64) -> u64 {
 /// Message delays of a round.
 pub const DELAYS_PER_ROUND: u64 = 2;
 
-/// An upper bound of the mean number of rounds with a common coin. At the end of each round, the
-/// values are equal with a probability of at least one half; one more round decides.
+/// An upper bound of the mean number of rounds with a common coin and a fair scheduler. At the end
+/// of each round, the values are equal with a probability of at least one half; one more round
+/// decides.
 pub const COMMON_COIN_ROUNDS_MAX: u64 = 3;

@@ -1,5 +1,4 @@
-//! What must hold in a group at every moment: the conditions of consensus, and the two facts on
-//! which they rest.
+//! The invariants of a group: the conditions of consensus, and the two facts on which they rest.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -10,7 +9,7 @@ use super::Process;
 use crate::BrokenInvariant;
 use crate::consensus::binary::{BinaryProcess, Bit, invariants};
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
     consensus: invariants::History,
@@ -43,7 +42,7 @@ impl History {
         Err(BrokenInvariant::new("one value a round", sentence))
     }
 
-    /// After a round in which somebody has decided, everybody has the decided value.
+    /// After a round in which a process has decided, every process has the decided value.
     fn decisions_bind(&mut self, process: &Process) -> Result<(), BrokenInvariant> {
         let id = process.id();
         if let (Some(round), Some(value)) = (process.decided_in(), process.decision())

@@ -1,4 +1,4 @@
-//! What processes say to each other, and to the code that embeds them.
+//! The messages between processes, and the events for the code that embeds them.
 
 use core::fmt;
 
@@ -7,9 +7,9 @@ use crate::consensus::binary::Bit;
 /// A step of a round.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step {
-    /// Everybody says its value.
+    /// Each process sends its value.
     Report,
-    /// Everybody names the value that a majority has reported, if it has seen one.
+    /// Each process sends the value that a majority has reported, if it has seen one.
     Proposal,
 }
 

@@ -3,9 +3,10 @@
 //! # The problem
 //!
 //! N processes each begin with 0 or 1 and must decide on one of these values. Up to t of them crash
-//! and do not come back. Messages take any time, so a crashed process cannot be told from a slow
-//! one. No deterministic protocol always ends here, even with t = 1 (Fischer, Lynch and Paterson,
-//! 1985; see [`flp`](super::flp)). Ben-Or's gives up the word *always*: it ends with probability 1.
+//! and do not come back. Messages take any time, so a crashed process cannot be distinguished from
+//! a slow one. No deterministic protocol always ends here, even with t = 1 (Fischer, Lynch and
+//! Paterson, 1985; see [`flp`](super::flp)). Ben-Or's gives up the word *always*: it ends with
+//! probability 1.
 //!
 //! # The rules
 //!
@@ -21,9 +22,9 @@
 //!    - Otherwise it flips a coin for its next value.
 //!
 //! Two values cannot both have more than N / 2 reports, so all proposals of a round name the same
-//! value. Who decides has seen it in more than t proposals. Everybody else has missed at most t
-//! proposals, so has seen it too, and takes it over. In the next round all report this value, and
-//! decide it.
+//! value. A process that decides has seen it in more than t proposals. Every other process has
+//! missed at most t proposals, so it has seen the value too, and adopts it. In the next round all
+//! report this value, and decide it.
 //!
 //! # What is guaranteed
 //!
@@ -35,27 +36,29 @@
 //! # What is assumed
 //!
 //! Messages between live processes arrive. A minority may crash (t < N / 2), and a process that
-//! crashed does not take part again. The coins of a process cannot be foreseen by whoever orders
-//! the messages: the driver draws them ([`Effects::choose`](synod_machine::Effects::choose)).
+//! crashed does not take part again. The scheduler of messages cannot foresee the coins of a
+//! process: the driver draws them ([`Effects::choose`](synod_machine::Effects::choose)).
 //!
 //! # What it costs
 //!
-//! 2 N (N - 1) messages a round, and one more round of them as a farewell. With coins of its own
-//! for each process, the number of rounds grows with N, exponentially if the scheduler is an
+//! 2 N (N - 1) messages a round, and one more round of them after the decision. If each process has
+//! its own coins, the number of rounds grows with N, exponentially if the scheduler is an
 //! adversary. With a *common coin*, which shows the same to all, every round ends with equal values
 //! with a probability of at least one half. So the mean is at most 3 rounds for any N (Rabin,
-//! "Randomized Byzantine Generals", FOCS 1983). `cost.rs` has the formulas.
+//! "Randomized Byzantine Generals", FOCS 1983). This holds for a fair scheduler only: if an
+//! adversary reacts to a coin that one process has seen, the protocol may never end (Aguilera and
+//! Toueg 2012). `cost.rs` has the formulas.
 //!
 //! # Where this differs from the paper, and why
 //!
-//! *A process that decides says its part of the next round at once, and stops.* All others report
-//! the decided value in that round, so its messages are known before. The paper's processes go on
-//! for ever.
+//! *A process that decides sends its messages of the next round at once, and stops.* All others
+//! report the decided value in that round, so its messages are known in advance. The paper's
+//! processes go on for ever.
 //!
 //! # What is left out
 //!
-//! The protocol for Byzantine processes (t < N / 5). The dealer who hands out the common coins
-//! before: [`Coin::Common`] has a seed in its place, so the coins are as secret as the seed.
+//! The protocol for Byzantine processes (t < N / 5) is missing. So is the dealer of the common
+//! coins: [`Coin::Common`] has a seed instead, so the coins are as secret as the seed.
 //!
 //! # Example
 //!
@@ -214,10 +217,10 @@ impl Process {
     /// Step 1 of the current round.
     fn report(&mut self, value: Bit, fx: &mut Fx<'_>) {
         self.value = Some(value);
-        self.say(Step::Report, Some(value), fx);
+        self.enter(Step::Report, Some(value), fx);
     }
 
-    fn say(&mut self, step: Step, value: Option<Bit>, fx: &mut Fx<'_>) {
+    fn enter(&mut self, step: Step, value: Option<Bit>, fx: &mut Fx<'_>) {
         self.step = step;
         self.heard.entry((self.round, step)).or_default().insert(self.me, value);
         self.send_all(Message { round: self.round, step, value }, fx);
@@ -231,12 +234,12 @@ impl Process {
     /// Completes steps for as long as there are enough messages.
     fn go_on(&mut self, fx: &mut Fx<'_>) {
         while self.input.is_some() && self.decided.is_none() {
-            let place = (self.round, self.step);
-            let heard = self.heard.get(&place).map_or(0, BTreeMap::len);
+            let current = (self.round, self.step);
+            let heard = self.heard.get(&current).map_or(0, BTreeMap::len);
             if heard < self.config.awaited() {
                 return;
             }
-            let heard = self.heard.remove(&place).unwrap_or_default();
+            let heard = self.heard.remove(&current).unwrap_or_default();
             match self.step {
                 Step::Report => self.propose(&heard, fx),
                 Step::Proposal => self.end_round(&heard, fx),
@@ -248,7 +251,7 @@ impl Process {
         let all =
             if self.config.flaws.majority_of_heard { reports.len() } else { self.config.processes.len() };
         let majority = Bit::BOTH.into_iter().find(|value| count(reports, *value) > all / 2);
-        self.say(Step::Proposal, majority, fx);
+        self.enter(Step::Proposal, majority, fx);
     }
 
     fn end_round(&mut self, proposals: &BTreeMap<NodeId, Option<Bit>>, fx: &mut Fx<'_>) {
@@ -279,7 +282,7 @@ impl Process {
         for id in core::mem::take(&mut self.waiting) {
             fx.reply(id, Reply::Decided(value));
         }
-        // Everybody reports this value in the next round, so the others need not wait for it.
+        // Every process reports this value in the next round, so the others need not wait for it.
         for step in [Step::Report, Step::Proposal] {
             self.send_all(Message { round: self.round + 1, step, value: Some(value) }, fx);
         }

@@ -10,7 +10,7 @@ use crate::BrokenInvariant;
 
 use super::{BinaryProcess, Bit};
 
-/// What was proposed and decided so far, also by processes that have crashed since.
+/// The values that were proposed and decided so far, also by processes that have crashed since.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
     proposed: BTreeSet<Bit>,

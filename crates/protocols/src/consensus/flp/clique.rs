@@ -1,4 +1,4 @@
-//! The graph of who has heard whom, and its initial clique.
+//! The graph of received hellos, and its initial clique.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::fmt;
@@ -7,7 +7,7 @@ use synod_machine::NodeId;
 
 use crate::consensus::binary::Bit;
 
-/// What processes have said in the second stage.
+/// The second message of each process: its input, and the senders of the hellos that it took.
 type Said = BTreeMap<NodeId, (Bit, BTreeSet<NodeId>)>;
 
 /// The processes that are all ancestors of each other, and have no further ancestors.
@@ -20,7 +20,7 @@ pub struct Clique {
 }
 
 impl Clique {
-    /// The initial clique above `process`, if all its ancestors have said whom they have heard.
+    /// The initial clique above `process`, if all its ancestors have sent their second message.
     pub(super) fn find(process: NodeId, said: &Said) -> Option<Self> {
         let known = ancestors(process, said);
         if !known.iter().chain([&process]).all(|other| said.contains_key(other)) {
@@ -45,13 +45,12 @@ impl fmt::Display for Clique {
     }
 }
 
-/// The ancestors of `process` that have not said whom they have heard.
+/// The ancestors of `process` whose second message is missing.
 pub(super) fn unknown_ancestors(process: NodeId, said: &Said) -> BTreeSet<NodeId> {
     ancestors(process, said).into_iter().filter(|ancestor| !said.contains_key(ancestor)).collect()
 }
 
-/// All that `process` has heard, directly or through others, as far as known. In a cycle, it is its
-/// own ancestor.
+/// The known ancestors of `process`. In a cycle, a process is its own ancestor.
 fn ancestors(process: NodeId, said: &Said) -> BTreeSet<NodeId> {
     let mut found = BTreeSet::new();
     let mut next = alloc::vec![process];

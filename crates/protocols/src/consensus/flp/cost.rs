@@ -1,4 +1,4 @@
-//! What a decision costs if all processes are alive.
+//! The cost of a decision if all processes are alive.
 
 /// Messages of `processes` processes: each sends two to all others.
 pub const fn messages(processes: u64) -> u64 {

@@ -1,4 +1,4 @@
-//! What must hold for all processes at every moment.
+//! The invariants of a group: the conditions of consensus, and one initial clique.
 
 use alloc::format;
 
@@ -6,7 +6,7 @@ use super::{Clique, Process};
 use crate::BrokenInvariant;
 use crate::consensus::binary::{BinaryProcess as _, invariants};
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     consensus: invariants::History,

@@ -4,11 +4,11 @@
 //! # The problem
 //!
 //! N processes each begin with 0 or 1 and must decide on one of these values. Messages arrive, but
-//! take any time, so a crashed process cannot be told from a slow one. Fischer, Lynch and Paterson
-//! ("Impossibility of Distributed Consensus with One Faulty Process", JACM 1985, *the paper*) show
-//! that no deterministic protocol always decides here if a single process may crash (theorem 1).
-//! They also give a protocol that does decide if processes crash only before it begins (theorem 2).
-//! That protocol is the machine of this module.
+//! take any time, so a crashed process cannot be distinguished from a slow one. Fischer, Lynch and
+//! Paterson ("Impossibility of Distributed Consensus with One Faulty Process", JACM 1985, *the
+//! paper*) show that no deterministic protocol always decides here if a single process may crash
+//! (theorem 1). They also give a protocol that does decide if processes crash only before it begins
+//! (theorem 2). That protocol is the machine of this module.
 //!
 //! # Why it is impossible
 //!
@@ -22,18 +22,18 @@
 //!    events that ends with this event and leads to a bivalent configuration (lemma 3).
 //!
 //! So an adversary that only orders events can let each process take steps, and each message
-//! arrive, and nobody ever decides. The laboratory has such an adversary. It keeps Paxos undecided
-//! for as long as one looks, and safety is never violated. It cannot hold up
-//! [`ben_or`](super::ben_or) in this way, because nobody orders the coins.
+//! arrive, and no process ever decides. The laboratory has such an adversary. It keeps Paxos
+//! undecided for any number of steps, and safety is never violated. It cannot hold up
+//! [`ben_or`](super::ben_or) in this way, because it does not control the coins.
 //!
 //! # The rules of the protocol
 //!
 //! Section 4 of the paper, with L = ⌈(N + 1) / 2⌉, a majority.
 //!
 //! 1. Each process sends a *hello* to all, and waits for those of L - 1 others. This defines a
-//!    graph with an edge from each process to those that have heard it.
-//! 2. It sends to all its input and the names of those that it has heard. Then it waits for the same
-//!    of each process that it has heard, of those that they have heard, and so on: all its
+//!    graph with an edge from each process to those that took its hello.
+//! 2. It sends its input and the senders of these hellos to all. Then it waits for the same message
+//!    from each of these senders, from the senders that they name, and so on: from all its
 //!    ancestors in the graph.
 //! 3. Among its ancestors is exactly one *initial clique*: processes that are all ancestors of each
 //!    other, and have no further ancestors. All processes find the same one. It decides the input
@@ -47,9 +47,9 @@
 //!
 //! # What is assumed
 //!
-//! Messages between live processes arrive, and nobody crashes once the protocol has begun. If one
-//! process crashes between its two messages, those that have heard it wait for ever: theorem 1 says
-//! that some such moment exists in every protocol.
+//! Messages between live processes arrive, and no process crashes once the protocol has begun. If
+//! one process crashes between its two messages, those that took its hello wait for ever: theorem 1
+//! says that some such moment exists in every protocol.
 //!
 //! # What it costs
 //!
@@ -87,7 +87,7 @@ pub struct Process {
     input: Option<Bit>,
     /// The first L - 1 others whose hello arrived.
     heard: BTreeSet<NodeId>,
-    /// What each process has said in the second stage: its input, and whom it has heard.
+    /// The second message of each process: its input, and the senders of the hellos that it took.
     said: BTreeMap<NodeId, (Bit, BTreeSet<NodeId>)>,
     decision: Option<Bit>,
     /// The clients that wait for the decision.
@@ -115,13 +115,10 @@ impl Process {
 
     /// The processes for whose second message it waits.
     pub fn awaits(&self) -> BTreeSet<NodeId> {
-        match self.said.contains_key(&self.me) {
-            true => clique::unknown_ancestors(self.me, &self.said),
-            false => BTreeSet::new(),
-        }
+        clique::unknown_ancestors(self.me, &self.said)
     }
 
-    /// How many others each process hears: L - 1.
+    /// The number of hellos that each process takes: L - 1.
     fn hears(&self) -> usize {
         majority(self.processes.len()) - 1
     }
@@ -165,7 +162,7 @@ impl Process {
         self.go_on(fx);
     }
 
-    /// Whether a member says it, and has heard as many other members as it should.
+    /// Whether the sender is a member, and names the right number of other members.
     fn is_valid(&self, from: NodeId, message: &Message) -> bool {
         let has_heard = match message {
             Message::Hello => true,

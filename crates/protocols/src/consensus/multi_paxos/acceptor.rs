@@ -58,8 +58,8 @@ impl MultiPaxos {
         ticket
     }
 
-    /// Sends a message once everything that was written so far is durable. What this node tells
-    /// itself waits as long.
+    /// Sends a message once everything that was written so far is durable. A message of this node
+    /// to itself waits as long.
     pub(super) fn send_when_durable(&mut self, to: NodeId, message: Message, fx: &mut Fx) {
         let after = self.disk.newest().filter(|_| !self.config.flaws.answer_before_durable);
         if to == self.me {
@@ -89,7 +89,7 @@ impl MultiPaxos {
         if ballot > self.log.promised() {
             if self.trusts_other_leader(cx, candidate) {
                 fx.note("multi_paxos.promise_withheld", 1);
-                // Perhaps it is no member any more, and does not know.
+                // The candidate may have missed its own removal.
                 self.on_ask(candidate, after, fx);
                 return;
             }
@@ -104,7 +104,7 @@ impl MultiPaxos {
         self.send_promise(ballot, after, fx);
     }
 
-    /// Reports what this acceptor has accepted where the candidate and itself do not know what is
+    /// Reports this acceptor's votes in the slots that neither it nor the candidate knows to be
     /// chosen.
     pub(super) fn send_promise(&mut self, ballot: Ballot, after: Slot, fx: &mut Fx) {
         let votes = self.log.votes().range(after.next()..).map(|(slot, vote)| (*slot, vote.clone()));

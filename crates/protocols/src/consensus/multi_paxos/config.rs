@@ -7,7 +7,7 @@ use crate::config_error::ConfigError;
 /// Options of a group. All nodes must have the same `window`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// The shortest time without a word from a leader after which a node becomes a candidate.
+    /// The shortest time without a message from a leader after which a node becomes a candidate.
     pub election_least: Duration,
     /// The longest such time. Each is drawn evenly between the two.
     pub election_most: Duration,
@@ -26,9 +26,9 @@ pub struct Config {
     pub requests_max: usize,
     /// The most members.
     pub members_max: usize,
-    /// Acceptors that hear a leader promise nothing to other candidates, and a leader that does not
-    /// hear a majority steps down. So a node that was cut off cannot depose the leader when it
-    /// returns. Not needed for safety.
+    /// Acceptors with a live leader promise nothing to other candidates, and a leader without
+    /// answers from a majority steps down. So a node that was cut off cannot depose the leader when
+    /// it returns. Not needed for safety.
     pub trust_leader: bool,
     /// Deliberate bugs, for tests only.
     #[doc(hidden)]
@@ -44,9 +44,10 @@ pub struct Flaws {
     pub answer_before_durable: bool,
     /// An acceptor accepts a ballot below its promise.
     pub accept_below_promise: bool,
-    /// A new leader ignores what promises report, and uses the slots for its own commands.
+    /// A new leader ignores the votes that promises report, and uses the slots for its own
+    /// commands.
     pub ignore_votes: bool,
-    /// A leader answers reads without asking whether it still leads.
+    /// A leader answers reads without checking that it still leads.
     pub read_without_quorum: bool,
     /// New members choose from the next slot on, although the leader is already ahead of it.
     pub change_at_once: bool,

@@ -1,4 +1,4 @@
-//! What Multi-Paxos costs, if no message is lost and no node is down.
+//! The cost of Multi-Paxos, if no message is lost and no node is down.
 
 /// Messages a command with a stable leader among `n` members: accept and accepted for each other
 /// member.

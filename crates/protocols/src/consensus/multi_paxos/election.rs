@@ -1,11 +1,13 @@
-//! Becoming a leader: phase 1, once for all slots, when no leader was heard for a random time.
+//! Becoming a leader: phase 1, once for all slots, after a random time without a message from a
+//! leader.
 //!
-//! Any member may win, also one that lags. Promises report only what is not known to be chosen, so
-//! a candidate first learns the chosen values that an acceptor knows, and leads after that.
+//! Any member may win, also one that lags. Promises report only slots that are not known to be
+//! chosen, so a candidate first learns the chosen values that an acceptor knows, and leads after
+//! that.
 //!
-//! A refused proposer takes a higher ballot after a random time up to one heartbeat, unless it
-//! hears another leader by then. So a node that was cut off, and promised itself a high ballot
-//! meanwhile, costs the leader one round of phase 1 when it returns.
+//! A refused proposer takes a higher ballot after a random time up to one heartbeat, unless another
+//! leader appears by then. So a node that was cut off, and promised itself a high ballot meanwhile,
+//! costs the leader one round of phase 1 when it returns.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -22,15 +24,15 @@ pub(super) struct Proposer {
     pub ballot: Ballot,
     /// The acceptors that promised. Each has reported its votes after this slot.
     promises: BTreeMap<NodeId, Slot>,
-    /// For slots without a proposal of this ballot: the vote of the highest ballot reported.
+    /// The highest reported vote in each slot that has no proposal of this ballot.
     pub reported: BTreeMap<Slot, Vote>,
     /// None until phase 1 is complete.
     pub leadership: Option<Leadership>,
 }
 
 impl Proposer {
-    /// Whether a majority of the members that choose this slot has promised, and reported what it
-    /// accepted there.
+    /// Whether a majority of the members that choose this slot has promised, and reported its votes
+    /// there.
     pub fn may_propose(&self, slot: Slot, members: &Memberships) -> bool {
         members.decide(slot, |node| self.promises.get(&node).is_some_and(|known| *known < slot))
     }
@@ -149,7 +151,7 @@ impl MultiPaxos {
         }
     }
 
-    /// Ends a candidacy or leadership, and tells the clients that wait.
+    /// Ends a candidacy or leadership, and answers the clients that wait.
     pub(super) fn step_down(&mut self, fx: &mut Fx) {
         let Some(proposer) = self.proposer.take() else { return };
         self.arm_election(fx);
@@ -180,7 +182,7 @@ impl MultiPaxos {
         }
     }
 
-    /// Whether this node hears a leader that is not this candidate.
+    /// Whether this node has a live leader that is not this candidate.
     pub(super) fn trusts_other_leader(&self, cx: &Context<'_>, candidate: NodeId) -> bool {
         let is_alive = self.leads() || cx.now.since(self.heard) < self.config.election_least;
         self.config.trust_leader && is_alive && self.leader.is_some_and(|leader| leader != candidate)

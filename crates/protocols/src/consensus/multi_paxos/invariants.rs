@@ -1,4 +1,4 @@
-//! What must hold in a group at every moment, beside what every replicated log promises
+//! The invariants of a group, beside those of every replicated log
 //! ([`replicated_log::invariants`](crate::consensus::replicated_log::invariants)): the requirements
 //! of "Paxos Made Simple" for each slot.
 //!
@@ -14,7 +14,7 @@ use synod_machine::{Fingerprint, NodeId};
 use super::{Ballot, MultiPaxos, Slot, Value};
 use crate::BrokenInvariant;
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     nodes: BTreeMap<NodeId, Disk>,
@@ -24,7 +24,7 @@ pub struct History {
     chosen: Slot,
 }
 
-/// What a node's disk has.
+/// The content of a node's disk.
 #[derive(Clone, Debug, Default)]
 struct Disk {
     promised: Ballot,
@@ -50,22 +50,22 @@ impl History {
         self.chosen_is_durable(node)
     }
 
-    /// P1a: what an acceptor has promised, and its disk has, it never goes back on.
+    /// P1a: an acceptor never withdraws a durable promise.
     fn promises_kept(&mut self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
         let disk = self.nodes.entry(node.id()).or_default();
         let (old, new) = (disk.promised, node.durable_promise());
         if new < old {
             return Err(BrokenInvariant::new(
                 "P1a",
-                format!("{} had promised {old}, and now knows of {new} only", node.id()),
+                format!("{} had promised {old}, and now has only {new}", node.id()),
             ));
         }
         disk.promised = new;
         Ok(())
     }
 
-    /// A durable vote is replaced only by one of a higher ballot or by what is chosen, and a ballot
-    /// proposes one value in a slot.
+    /// A durable vote is replaced only by one of a higher ballot or by the chosen value, and a
+    /// ballot proposes one value in a slot.
     fn votes_kept(&mut self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
         let disk = self.nodes.entry(node.id()).or_default();
         let log = node.log();
@@ -113,8 +113,8 @@ impl History {
         }
     }
 
-    /// A value that is known to be chosen is on the disks of a majority of those who choose its
-    /// slot.
+    /// A value that is known to be chosen is on the disks of a majority of the members that choose
+    /// its slot.
     fn chosen_is_durable(&mut self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
         let log = node.log();
         while self.chosen < log.chosen() {
@@ -133,7 +133,7 @@ impl History {
                 return Err(BrokenInvariant::new(
                     "durability",
                     format!(
-                        "{} takes {value:?} in slot {slot} for chosen, and no majority of {:?} has it on disk",
+                        "{} reports {value:?} as chosen in slot {slot}, and no majority of {:?} has it on disk",
                         node.id(),
                         Value::Members(log.members().at(slot).clone())
                     ),

@@ -1,7 +1,7 @@
 //! The leader: it needs only phase 2, and works on several slots at once.
 //!
-//! What promises reported comes first, each value in its slot, and no-ops where there is none in
-//! between (paper, section 3). Commands follow, one or more a slot. The leader is at most
+//! The values that promises reported come first, each in its slot, with no-ops in the gaps (paper,
+//! section 3). Commands follow, one or more a slot. The leader is at most
 //! [`Config::window`](super::Config::window) slots ahead of the chosen prefix.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +22,7 @@ pub(super) struct Leadership {
     pub recovered: Slot,
     /// The proposals that are not chosen. They fill the slots from the chosen prefix to `next`.
     open: BTreeMap<Slot, Proposal>,
-    /// What waits for a slot.
+    /// The values that wait for a slot.
     waiting: VecDeque<(RequestId, Value)>,
     pub rounds: Rounds,
 }
@@ -52,7 +52,7 @@ impl Leadership {
         (proposed, waiting.chain(self.rounds.into_reads()).collect())
     }
 
-    /// What to propose in the next slot, if anything, and who asked for it.
+    /// The value for the next slot, if there is one, and the requests that it answers.
     fn next_value(
         &mut self,
         reported: &mut BTreeMap<Slot, Vote>,
@@ -60,7 +60,7 @@ impl Leadership {
         config: &Config,
     ) -> Option<(Value, Vec<RequestId>)> {
         if let Some(vote) = reported.remove(&self.next) {
-            // Perhaps it is chosen.
+            // The reported value may be chosen.
             self.recovered = self.next;
             return Some((vote.value, Vec::new()));
         }
@@ -141,7 +141,7 @@ impl MultiPaxos {
         self.send_when_durable(self.me, Message::Accepted { ballot, first, last }, fx);
     }
 
-    /// Sends each member again what it has not accepted for too long.
+    /// Sends each member again the proposals that it has not accepted for too long.
     pub(super) fn propose_again(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let (peers, retry, chosen) = (self.peers(), self.config.retry, self.log.chosen());
         let Some(proposer) = &mut self.proposer else { return };
@@ -197,7 +197,7 @@ impl MultiPaxos {
         self.dismiss_members(known, fx);
         if !self.is_member() {
             fx.note("multi_paxos.removed", 1);
-            // Its last word: the new members learn that it is their turn.
+            // A last heartbeat shows the new members that the change is chosen.
             self.start_round(cx, fx);
             self.step_down(fx);
             return;
@@ -209,8 +209,8 @@ impl MultiPaxos {
         self.serve_reads(cx, fx);
     }
 
-    /// Tells those who were members after slot `before`, and are not any more, what is chosen. Once
-    /// they know it they do not stand for leader.
+    /// Sends the last chosen slot to the members that were removed after slot `before`. Once they
+    /// have learned it, they do not stand for election.
     fn dismiss_members(&self, before: Slot, fx: &mut Fx) {
         let (chosen, members) = (self.log.chosen(), self.log.members());
         if members.newest() <= before.next() || members.newest() > chosen.next() {

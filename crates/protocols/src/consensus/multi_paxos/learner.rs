@@ -1,8 +1,9 @@
-//! The learner: what is chosen, by the leader's word or from a node that knows it.
+//! The learner: it learns the chosen values from the leader, or from another node that has them.
 //!
-//! The leader says up to which slot all is chosen. A follower that has accepted the leader's own
-//! proposals up to there needs no more: under one ballot a slot has one value. Otherwise it asks
-//! for the values. An answer has a limited number of them, or a snapshot if they are gone.
+//! The leader sends the last slot up to which all values are chosen. A follower that has accepted
+//! the leader's own proposals up to there needs no more: under one ballot a slot has one value.
+//! Otherwise it requests the values. An answer has a limited number of them, or a snapshot if they
+//! are gone.
 
 use alloc::vec::Vec;
 
@@ -33,7 +34,7 @@ impl MultiPaxos {
         }
     }
 
-    /// The leader of `ballot` says that all slots up to `chosen` are chosen.
+    /// The leader of `ballot` reports that all slots up to `chosen` are chosen.
     pub(super) fn learn_votes(&mut self, ballot: Ballot, chosen: Slot, fx: &mut Fx) {
         let mut last = self.log.chosen();
         while last < chosen && self.log.votes().get(&last.next()).is_some_and(|vote| vote.ballot == ballot) {
@@ -72,7 +73,7 @@ impl MultiPaxos {
         fx.send(from, Message::Chosen { first, values, chosen });
     }
 
-    /// A leader learns from its own proposals only: that others know more means that it is deposed.
+    /// A leader learns from its own proposals only: if other nodes know more, it is deposed.
     pub(super) fn on_chosen(
         &mut self,
         cx: &Context<'_>,

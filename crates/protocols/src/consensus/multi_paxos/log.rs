@@ -1,8 +1,8 @@
-//! What a node has promised, accepted and learned: the state that survives crashes.
+//! The state that survives crashes: a node's promise, its votes and the chosen values.
 //!
 //! Each change is a [`Write`] that is applied here and written to disk. A restart applies the same
-//! writes again, so it cannot come to another state. Only that more votes are chosen is not written
-//! by itself, since it can be learned again. The next write of values says it.
+//! writes again, so it cannot come to another state. The news that votes are chosen needs no write
+//! of its own, since it can be learned again. The next write of values includes it.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -40,7 +40,7 @@ impl Log {
         self.promised
     }
 
-    /// What stands for the beginning of the log.
+    /// The snapshot that replaces the beginning of the log.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
@@ -52,8 +52,8 @@ impl Log {
 
     /// The chosen value of a slot; `None` if it is not known, or part of the snapshot.
     pub fn value(&self, slot: Slot) -> Option<&Value> {
-        let place = slot.0.checked_sub(self.snapshot.slot.0)?.checked_sub(1)?;
-        self.values.get(usize::try_from(place).ok()?)
+        let index = slot.0.checked_sub(self.snapshot.slot.0)?.checked_sub(1)?;
+        self.values.get(usize::try_from(index).ok()?)
     }
 
     /// At most `most` chosen values from a slot on.
@@ -63,17 +63,17 @@ impl Log {
         self.values.iter().skip(before).take(most).cloned().collect()
     }
 
-    /// What the node has accepted in slots that are not known to be chosen.
+    /// The node's votes in slots that are not known to be chosen.
     pub fn votes(&self) -> &BTreeMap<Slot, Vote> {
         &self.votes
     }
 
-    /// Who chooses which slot, as far as the log tells.
+    /// The members that choose each slot, as far as the log shows.
     pub fn members(&self) -> &Memberships {
         &self.members
     }
 
-    /// Changes the log as a write says.
+    /// Applies a write to the log.
     pub fn apply(&mut self, write: &Write) {
         match write {
             Write::Promise(ballot) => self.promised = self.promised.max(*ballot),

@@ -1,9 +1,10 @@
-//! Who chooses which slot (paper, section 3).
+//! The members that choose each slot (paper, section 3).
 //!
 //! The members of the group are part of the replicated state. The set that chooses slot i + α is
-//! the one after slot i, so a leader that knows slot i also knows who chooses the next α slots, and
-//! can work on all of them. A change that is chosen in slot i therefore applies from slot i + α on.
-//! The sets before and after need no member in common: each slot is decided by one of them.
+//! the one after slot i, so a leader that knows slot i also knows the members that choose the next
+//! α slots, and can work on all of them. A change that is chosen in slot i therefore applies from
+//! slot i + α on. The sets before and after need no member in common: each slot is decided by one
+//! of them.
 //!
 //! An idle group would not get to that slot, so the leader fills those before it with no-ops. The
 //! old members are needed until one of the new ones knows the log up to there.
@@ -58,7 +59,7 @@ impl Memberships {
         self.sets.insert(Slot(slot.0.saturating_add(self.window)), members);
     }
 
-    /// What the log up to `slot` says about later slots.
+    /// The sets of later slots that the log up to `slot` determines.
     pub(super) fn as_of(&self, slot: Slot) -> Self {
         let mut sets = self.sets.clone();
         sets.retain(|first, _| first.0 <= slot.0.saturating_add(self.window));

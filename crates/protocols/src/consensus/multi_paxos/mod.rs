@@ -1,42 +1,44 @@
-//! Multi-Paxos: a replicated log, for whose slots a stable leader needs one round trip each.
+//! Multi-Paxos: a replicated log in which a stable leader needs one round trip for each slot.
 //!
 //! # The problem
 //!
 //! Single-decree Paxos chooses one value, and takes two phases for it. A replicated state machine
-//! needs a sequence of commands, each in a numbered *slot*, and soon. Multi-Paxos runs one instance
-//! of Paxos for each slot, but phase 1 once for all of them. As long as the leader stays, each
-//! command costs only phase 2. The sources are Lamport, "Paxos Made Simple", 2001, section 3 (*the
-//! paper*), Chandra, Griesemer and Redstone, "Paxos Made Live", 2007, and van Renesse and
+//! needs a sequence of commands, each in a numbered *slot*, with little delay. Multi-Paxos runs one
+//! instance of Paxos for each slot, but phase 1 once for all of them. As long as the leader stays,
+//! each command costs only phase 2. The sources are Lamport, "Paxos Made Simple", 2001, section 3
+//! (*the paper*), Chandra, Griesemer and Redstone, "Paxos Made Live", 2007, and van Renesse and
 //! Altinbuken, "Paxos Made Moderately Complex", 2015.
 //!
 //! # The rules, and where they are
 //!
-//! - **Phase 1 for all slots**: a node that has heard no leader for a random time takes a ballot
-//!   that is higher than all it knows. A promise binds an acceptor in every slot, and reports its
-//!   votes in all slots that it does not know to be chosen: `election.rs`, `acceptor.rs`.
-//! - **Phase 2 for each slot**: the new leader proposes what was reported, by the highest ballot of
-//!   each slot, and fills gaps with no-ops. Then it proposes the commands of clients, several slots
-//!   at a time, and several commands in a slot if they had to wait: `leader.rs`.
-//! - **A value is chosen** when a majority has accepted it under one ballot. The leader says with
-//!   its next message how far all slots are chosen. Who missed a value asks for it: `learner.rs`.
+//! - **Phase 1 for all slots**: after a random time without a message from a leader, a node takes a
+//!   ballot that is higher than all it knows. A promise binds an acceptor in every slot, and
+//!   reports its votes in all slots that it does not know to be chosen: `election.rs`,
+//!   `acceptor.rs`.
+//! - **Phase 2 for each slot**: the new leader proposes in each slot the reported value with the
+//!   highest ballot, and fills gaps with no-ops. Then it proposes the commands of clients, several
+//!   slots at a time, and several commands in a slot if they had to wait: `leader.rs`.
+//! - **A value is chosen** when a majority has accepted it under one ballot. The leader's next
+//!   message has the last chosen slot. A node that missed a value requests it: `learner.rs`.
 //! - **Promises and votes are on disk before they are sent.** The state that survives is a log of
 //!   writes, and a restart applies the same writes again: `log.rs`.
 //! - **A change of members** is a value like any other. Chosen in slot i, it applies from slot i +
 //!   α on, where α is how far a leader may be ahead: `members.rs`.
 //! - **A read** waits for a round of heartbeats: `read.rs`.
 //! - **A snapshot** of the state machine replaces the beginning of the log, and travels to nodes
-//!   that need what is gone: `learner.rs`.
+//!   that need the replaced slots: `learner.rs`.
 //!
-//! Why this is safe: each slot is an instance of Paxos, with the proof of that. Its quorums are
-//! majorities of one set of members, which the log before the slot determines.
+//! Why this is safe: each slot is an instance of Paxos, so the proof of Paxos applies. Its quorums
+//! are majorities of one set of members, which the log before the slot determines.
 //!
 //! # What is guaranteed
 //!
 //! - *Agreement*: no two nodes report different values for a slot, also after restarts.
 //! - *Prefix*: each node reports the slots in order, without a gap.
-//! - *Durability*: when a client is told that its command is chosen, a majority has it on disk, and
-//!   every later leader finds it.
-//! - *Linearizable reads*: the slot that a read is told includes all that was chosen before.
+//! - *Durability*: when a client receives the answer that its command is chosen, a majority has it
+//!   on disk, and every later leader finds it.
+//! - *Linearizable reads*: the answer to a read includes every slot that was chosen before the read
+//!   began.
 //! - *Progress*, if a majority is up, connected, and not deposed by others again and again. Random
 //!   waits make that unlikely.
 //!
@@ -61,21 +63,21 @@
 //!
 //! - *A node knows a prefix of the log as chosen.* In the paper it may know single slots beyond,
 //!   and needs phase 2 only for the others. Here a new leader proposes in all of them.
-//! - *Any member may become leader*, also one that lags, and first learns what it missed. In Raft
-//!   only a node with a complete log can win. In return Raft's leader need not propose old entries
-//!   again, and its log has no gaps.
+//! - *Any member may become leader*, also one that lags, and first learns the values that it
+//!   missed. In Raft only a node with a complete log can win. In return Raft's leader need not
+//!   propose old entries again, and its log has no gaps.
 //! - *A candidate with a higher ballot wins over one with a lower*, where Raft's votes are split
 //!   and a timeout has to pass.
-//! - *Acceptors that hear a leader promise nothing to others* ([`Config::trust_leader`]). In "Paxos
+//! - *Acceptors with a live leader promise nothing to others* ([`Config::trust_leader`]). In "Paxos
 //!   Made Live" a similar rule makes a lease for reads.
 //!
 //! # What is left out
 //!
 //! Leases, reads at followers, the transfer of leadership (a removed leader steps down, and the
 //! others wait for their timeouts), snapshots in pieces, bounds on the bytes of messages, and
-//! Byzantine faults. Requests are not deduplicated. Removed members are told once. If several of
-//! them miss it, and are still a majority of the old set, one of them can depose the leader for a
-//! moment, until it learns that it is no member.
+//! Byzantine faults. Requests are not deduplicated. Removed members are notified once. If several
+//! of them miss the notice, and are still a majority of the old set, one of them can depose the
+//! leader for a moment, until it learns that it is no member.
 //!
 //! # Example
 //!
@@ -158,12 +160,12 @@ pub struct MultiPaxos {
     config: Config,
     log: Log,
     disk: Disk,
-    /// What this node's acceptor tells its proposer, each with the write that must be durable
-    /// first.
+    /// The messages of this node's acceptor to its own proposer, each with the write that must be
+    /// durable first.
     own: VecDeque<(Option<Ticket>, Message)>,
     proposer: Option<Box<Proposer>>,
     leader: Option<NodeId>,
-    /// When that leader was last heard.
+    /// The time of that leader's last message.
     heard: Mono,
     /// The highest ballot that this node knows of.
     seen: Ballot,
@@ -172,8 +174,8 @@ pub struct MultiPaxos {
 type Fx<'a> = Effects<'a, MultiPaxos>;
 
 impl MultiPaxos {
-    /// The node `me` of a group with these first members; none for a node that joins later. What it
-    /// wrote before a restart comes with `Input::Start`.
+    /// The node `me` of a group with these first members; none for a node that joins later. Its
+    /// writes before a restart come with `Input::Start`.
     ///
     /// # Panics
     /// If `config` is not valid.
@@ -205,7 +207,7 @@ impl MultiPaxos {
         &self.config
     }
 
-    /// What it has promised, accepted and learned.
+    /// Its promise, its votes and the chosen values.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -215,7 +217,7 @@ impl MultiPaxos {
         self.disk.promised
     }
 
-    /// Whether what the log has of this slot is durable.
+    /// Whether the log's value of this slot is durable.
     pub fn is_durable(&self, slot: Slot) -> bool {
         self.disk.has(slot)
     }
@@ -318,7 +320,7 @@ impl MultiPaxos {
     }
 
     /// Whether the message's numbers are low enough to be valid. If its ballot is not, this node's
-    /// next ballot comes closer to it, in case that the others believe it.
+    /// next ballot comes closer to it, in case the others have accepted it.
     fn is_credible(&mut self, message: &Message) -> bool {
         if message.last_slot().0 > credible_max(self.log.chosen().0) {
             return false;

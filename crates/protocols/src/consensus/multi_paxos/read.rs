@@ -18,7 +18,7 @@ pub(super) struct Rounds {
     /// The newest round; the first is 1.
     round: u64,
     /// The newest round that each member has answered, and when the answer came. Before the first
-    /// answer, when it was first asked.
+    /// answer, the time is that of the first heartbeat.
     answers: BTreeMap<NodeId, (u64, Mono)>,
     /// Reads, each with the round that it waits for.
     reads: VecDeque<(RequestId, u64)>,
@@ -57,7 +57,7 @@ impl MultiPaxos {
     /// Whether a majority has answered within the time after which others become candidates.
     pub(super) fn hears_majority(&self, cx: &Context<'_>) -> bool {
         let Some(rounds) = self.leadership().map(|leadership| &leadership.rounds) else { return false };
-        // Who has just become a member was not asked yet.
+        // A new member has not been sent a heartbeat yet.
         let is_heard = |node| {
             let answer = rounds.answers.get(&node);
             answer.is_none_or(|(_, at)| cx.now.since(*at) < self.config.election_least)

@@ -9,7 +9,7 @@ use synod_machine::NodeId;
 
 use super::{Ballot, Log, Memberships, Slot, Value};
 
-/// What an acceptor accepted in a slot: the value, and the ballot that proposed it.
+/// An acceptor's vote in a slot: the value, and the ballot that proposed it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Vote {
     /// The ballot.
@@ -21,23 +21,23 @@ pub struct Vote {
 /// A message between two nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Phase 1a, for all slots at once: asks for a promise of this ballot.
+    /// Phase 1a, for all slots at once: requests a promise of this ballot.
     Prepare {
         /// The ballot.
         ballot: Ballot,
         /// The candidate knows all values up to this slot.
         after: Slot,
     },
-    /// Phase 1b: the acceptor accepts nothing below this ballot any more, in no slot.
+    /// Phase 1b: the acceptor accepts nothing below this ballot any more, in any slot.
     Promise {
         /// The ballot.
         ballot: Ballot,
         /// The acceptor knows all values up to this slot; the candidate must learn them first.
         chosen: Slot,
-        /// What it has accepted in later slots.
+        /// Its votes in later slots.
         votes: BTreeMap<Slot, Vote>,
     },
-    /// Phase 2a: asks to accept these values in consecutive slots.
+    /// Phase 2a: proposes these values in consecutive slots.
     Accept {
         /// The leader's ballot.
         ballot: Ballot,
@@ -48,7 +48,7 @@ pub enum Message {
         /// All slots up to this one are chosen.
         chosen: Slot,
     },
-    /// Phase 2b: the acceptor has accepted what the ballot proposed in these slots.
+    /// Phase 2b: the acceptor has accepted the ballot's values in these slots.
     Accepted {
         /// The ballot.
         ballot: Ballot,
@@ -64,7 +64,7 @@ pub enum Message {
         /// The promised one.
         promised: Ballot,
     },
-    /// The leader is alive, and asks whether it still leads.
+    /// The leader is alive, and checks that it still leads.
     Heartbeat {
         /// Its ballot.
         ballot: Ballot,
@@ -80,7 +80,7 @@ pub enum Message {
         /// The round.
         round: u64,
     },
-    /// Asks for the chosen values after this slot.
+    /// Requests the chosen values after this slot.
     Ask {
         /// The last slot up to which the sender knows all values.
         after: Slot,
@@ -103,7 +103,7 @@ pub enum Message {
 pub struct Snapshot {
     /// The last slot that it includes.
     pub slot: Slot,
-    /// Who chooses later slots.
+    /// The members that choose later slots.
     pub members: Memberships,
     /// The state, in a format of the state machine.
     pub state: Bytes,
@@ -116,7 +116,7 @@ pub enum Command {
     Propose(Bytes),
     /// Have these members choose the slots from [`Config::window`](super::Config::window) later on.
     ChangeMembers(BTreeSet<NodeId>),
-    /// Say up to which slot a state machine must be to be current.
+    /// Request the slot that a state machine must include to be current.
     Read,
     /// The state machine after a slot. The log up to there may go.
     Snapshot {
@@ -166,11 +166,11 @@ pub enum Event {
     },
     /// The state machine is to be replaced by this snapshot.
     Restored(Snapshot),
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     Leader(Option<NodeId>),
 }
 
-/// What must survive a crash. [`Log::apply`] says what it means.
+/// A change of the state that must survive a crash. [`Log::apply`] applies it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Write {
     /// A promise.
@@ -200,7 +200,7 @@ pub enum Write {
 /// The timers of a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// No leader was heard for too long.
+    /// No leader has sent a message for too long.
     Election,
     /// The leader's next heartbeat is due.
     Heartbeat,

@@ -29,7 +29,7 @@ pub enum Contradiction {
     Acknowledged {
         /// The leader.
         leader: NodeId,
-        /// This node had acknowledged at least up to here.
+        /// The last entry that this node is known to have acknowledged.
         acknowledged: Index,
         /// The end of this node's log.
         last: Index,
@@ -116,7 +116,7 @@ impl Raft {
         }
         let Some(term) = self.log.term(self.commit) else { return false };
         let commit = EntryId { term, index: self.commit };
-        // Of a compacted entry only this is known: its term is not above that of later ones.
+        // The term of a compacted entry is unknown, but it is at most that of later entries.
         let differs = |id: EntryId| self.log.term(id.index).map_or(id.term > term, |own| own != id.term);
         // Two leaders of one term have other commands under the same index and term.
         let is_other = |entry: &&Entry| {

@@ -9,8 +9,8 @@ use crate::config_error::ConfigError;
 /// Options and limits of a Raft node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// The shortest election timeout. A follower that has heard a leader within this time neither
-    /// stands for election nor votes for another candidate.
+    /// The shortest election timeout. A follower that has received a leader's message within this
+    /// time neither stands for election nor votes for another candidate.
     pub election_least: Duration,
     /// The longest election timeout. Each timeout is drawn evenly between the two.
     pub election_most: Duration,
@@ -24,11 +24,12 @@ pub struct Config {
     /// leader broke. The time is drawn evenly. `None`: the normal election timeout. Has no effect
     /// with leases, which rely on the full timeout.
     pub suspicion: Option<Duration>,
-    /// Ask whether an election could be won before starting one, so that a node that cannot win
-    /// does not disturb the others (thesis, section 9.6).
+    /// Check by a pre-vote that an election could be won before starting one, so that a node that
+    /// cannot win does not disturb the others (thesis, section 9.6).
     pub pre_vote: bool,
-    /// A leader that has not heard a majority for `election_least` steps down, and a node that has
-    /// heard a leader within this time refuses its vote to others (thesis, sections 6.2 and 4.2.3).
+    /// A leader without answers from a majority for `election_least` steps down, and a node that
+    /// has received a leader's message within this time refuses its vote to others (thesis,
+    /// sections 6.2 and 4.2.3).
     pub check_quorum: bool,
     /// Serve reads by lease, without a round of messages (thesis, section 6.4.1). The value is the
     /// largest drift of any member's monotonic clock from true time, in parts per million. If a
@@ -158,7 +159,7 @@ impl Config {
             (self.members_max > 0, "members_max must be at least 1"),
             (
                 self.lease_drift_ppm.is_none_or(|ppm| ppm < PARTS),
-                "lease_drift_ppm must be less than a million: a clock that may stand still bounds nothing",
+                "lease_drift_ppm must be less than a million: a clock that may stand still cannot time a lease",
             ),
             (
                 self.lease_drift_ppm.is_none() || self.check_quorum,
@@ -166,7 +167,7 @@ impl Config {
             ),
             (
                 !self.quiesce || self.pre_vote,
-                "quiesce needs pre_vote: a follower that missed the message must be able to ask",
+                "quiesce needs pre_vote: a follower that missed the last heartbeat must be able to send a pre-vote",
             ),
         ])
     }

@@ -1,23 +1,23 @@
 //! Terms, votes and elections (paper, sections 5.1, 5.2 and 5.4.1; thesis, sections 4.2.3 and 9.6).
 //!
-//! **The election timer is not reset at each message.** A follower only notes when it heard its
-//! leader. When the timer fires and the silence is shorter than `election_least`, it is armed for
-//! the rest. Otherwise a random wait follows, up to `election_most`. So the timeout is drawn evenly
-//! from the configured range, as in the paper, but needs only about one timer per election time.
+//! **The election timer is not reset at each message.** A follower only notes the time of its
+//! leader's last message. When the timer fires and the silence is shorter than `election_least`, it
+//! is armed for the rest. Otherwise a random wait follows, up to `election_most`. So the timeout is
+//! drawn evenly from the configured range, as in the paper, but needs only about one timer per
+//! election time.
 //!
 //! **Term and vote are written before any message of the new term is sent.** The paper requires
 //! this for answers. Here the messages wait for the write while the node goes on, and a candidate's
 //! requests wait as well. If they left earlier, a crash could lose the end of the log that they
-//! speak of. The restarted node could then stand again in the same term and win with votes for the
+//! refer to. The restarted node could then stand again in the same term and win with votes for the
 //! lost log. For the same reason a candidate counts its own vote only once it is durable.
 //!
-//! **A term that is too high is ignored.** A node that hears of a newer term enters it, so a single
+//! **A term that is too high is ignored.** A node that receives a newer term enters it, so a single
 //! message with the highest possible term would leave none for the next election. Messages with a
 //! term above [`credible_max`] are therefore dropped. Members can get further apart than that if
-//! one was away while invalid messages raised the term of the others. So a node that hears no
-//! leader, and receives a request of such a term, enters the highest term that one message may
-//! bring it to. After a few requests it has caught up. While there is a leader, invalid messages
-//! have no effect.
+//! one was away while invalid messages raised the term of the others. So a node that has no leader,
+//! and receives a request of such a term, enters the highest term that one message may bring it to.
+//! After a few requests it has caught up. While there is a leader, invalid messages have no effect.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -29,10 +29,10 @@ use super::{EntryId, Event, Fx, Message, Raft, Refusal, Reply, Role, State, Term
 use crate::credible::credible_max;
 use crate::quorum::Tally;
 
-/// What is on disk of the term and the vote (etcd's `HardState`).
+/// The term and the vote on disk (etcd's `HardState`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct HardState {
-    /// They changed in memory and are not written yet.
+    /// Whether term or vote changed in memory and are not written yet.
     changed: bool,
     /// The newest write, until it is durable.
     pub pending: Option<Ticket>,
@@ -63,13 +63,13 @@ impl HardState {
 /// Votes granted and refused, the candidate's own included.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
 
-/// When this node last heard a leader.
+/// This node's last contact with a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderContact {
-    /// When a leader was last heard, or this node started. Withheld votes, and so leases, depend on
-    /// it.
+    /// The time of a leader's last message, or of this node's start. Withheld votes, and so leases,
+    /// depend on it.
     pub heard: Mono,
-    /// When the current election timeout began: when a leader was last heard, or this node last
+    /// When the current election timeout began: at a leader's last message, or when this node last
     /// started, voted, stood for election or led.
     pub silent_since: Mono,
     /// The timeout that began at this time has had its random wait.
@@ -137,8 +137,9 @@ impl Raft {
         }
     }
 
-    /// Whether votes are refused because a leader was heard recently. Without this a removed or
-    /// disconnected node could depose leaders again and again, and leases would be unsafe.
+    /// Whether votes are refused because a leader has sent a message recently. Without this a
+    /// removed or disconnected node could depose leaders again and again, and leases would be
+    /// unsafe.
     fn withholds_votes(&self, cx: &Context<'_>) -> bool {
         self.config.check_quorum && self.has_live_leader(cx)
     }
@@ -146,7 +147,7 @@ impl Raft {
     fn has_live_leader(&self, cx: &Context<'_>) -> bool {
         let lately = cx.now.since(self.contact.heard) < self.config.election_least;
         if self.config.lease_drift_ppm.is_some() {
-            // Also after a restart: the node may have promised it before.
+            // This also holds after a restart: the node may have granted a lease before it.
             return self.is_leader() || lately;
         }
         self.is_leader() || (self.leader.is_some() && !self.contact.suspected && (lately || self.quiescent))
@@ -162,19 +163,22 @@ impl Raft {
         transfer: bool,
         fx: &mut Fx,
     ) {
+        assert!(pre || term == self.term, "expected a request for a vote in {}, found {term}", self.term);
         let current = last >= self.log.last() || self.config.flaws.vote_for_stale_log;
         let free = match self.vote {
             _ if term > self.term => true,
             None => self.leader.is_none(),
             Some(vote) => vote == from,
         };
-        // Checked here as well, because this node may have entered the term by another message.
+        // This is checked here as well, because this node may have entered the term by another
+        // message.
         let withheld = if pre { self.has_live_leader(cx) } else { !transfer && self.withholds_votes(cx) };
         let granted = current && free && !withheld;
         if pre {
             self.wake(cx, fx);
         } else if granted {
             if self.vote != Some(from) {
+                assert!(self.vote.is_none(), "expected one vote in {term}, found {:?} and {from}", self.vote);
                 self.vote = Some(from);
                 self.hard_state.changed = true;
             }
@@ -224,7 +228,7 @@ impl Raft {
         match (self.voters().tally(|node| votes.get(&node).copied()), self.role()) {
             (Tally::Won, Role::PreCandidate) => self.become_candidate(cx, false, fx),
             (Tally::Won, _) => self.become_leader(cx, fx),
-            // If it is lost, the next attempt begins when the timer fires.
+            // After a lost election, the next attempt begins when the timer fires.
             (Tally::Lost | Tally::Open, _) => {}
         }
     }
@@ -244,7 +248,7 @@ impl Raft {
         self.leader = None;
         self.emit_role(fx);
         match self.config.suspicion.filter(|_| self.contact.suspected) {
-            // Others may notice the broken connection a little later, so ask them again soon.
+            // Others may notice the broken connection a little later, so repeat the pre-vote soon.
             Some(most) => fx.arm(Timer::Election, most..=most * 2),
             None => self.arm_randomized_election(fx),
         }
@@ -253,7 +257,7 @@ impl Raft {
         self.count_votes(cx, fx);
     }
 
-    /// Enters the next term and asks for votes. `transfer`: the leader asked for this election.
+    /// Enters the next term and requests votes. `transfer`: the leader requested this election.
     pub(super) fn become_candidate(&mut self, cx: &Context<'_>, transfer: bool, fx: &mut Fx) {
         let Some(term) = self.next_term(fx) else { return };
         self.term = term;
@@ -340,9 +344,9 @@ impl Raft {
         self.contact.suspected = false;
         self.quiescent = false;
         if leader.is_some() || matches!(before, State::Leader(_) | State::PreCandidate(_)) {
-            // These wait a whole timeout before they stand. A former candidate waits for the rest
-            // of its own. If a request for votes restarted that, candidates that split the votes
-            // would time out together again.
+            // These nodes wait a whole timeout before they stand for election. A former candidate
+            // waits for the rest of its own. If a request for votes restarted that, candidates that
+            // split the votes would time out together again.
             self.contact.silent_since = cx.now;
         }
         if leader.is_some() {

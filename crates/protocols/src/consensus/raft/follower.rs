@@ -88,6 +88,11 @@ impl Raft {
         let Some(first) = entries.first() else { return };
         let (index, term) = (first.index, first.term);
         if index <= self.log.last().index {
+            assert!(
+                index > self.commit,
+                "expected to cut after the commit at {}, found {index}",
+                self.commit
+            );
             let before = self.log.configuration_index();
             fx.note("raft.truncated", self.log.last().index.0 - index.previous().0);
             self.log.truncate(index);

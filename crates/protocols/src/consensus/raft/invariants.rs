@@ -1,10 +1,10 @@
-//! What must hold in a group at every moment: the five properties of the paper's figure 3, commit
-//! indices and terms that never fall, and durable state that survives a crash.
+//! The invariants of a group: the five properties of the paper's figure 3, commit indices and terms
+//! that never fall, and durable state that survives a crash.
 //!
 //! A [`History`] observes a node after each of its steps and remembers what the properties need.
 //! The cost of an observation depends on what the step changed: new entries and newly committed
-//! ones. Elections and truncations cost more. The history sees nodes, not messages. A node's
-//! promises are what is durable there, and majorities are counted among durable logs.
+//! ones. Elections and truncations cost more. The history sees nodes, not messages. Only the
+//! durable state of a node counts as its promises, and majorities are counted among durable logs.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -16,7 +16,7 @@ use synod_machine::{Fingerprint, NodeId};
 use super::{Configuration, Entry, EntryId, Index, Raft, Role, Term};
 use crate::quorum::Voters;
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     leaders: BTreeMap<Term, NodeId>,
@@ -291,7 +291,7 @@ impl History {
             return Ok(());
         }
         Err(format!(
-            "durability of votes: {} voted for {old_vote:?} in {old_term} and now says {vote:?} in {term}",
+            "durability of votes: {} voted for {old_vote:?} in {old_term} and now has the vote {vote:?} in {term}",
             raft.id()
         ))
     }
@@ -306,7 +306,7 @@ impl History {
             return Ok(());
         }
         Err(format!(
-            "durability of entries: {} had {} of {} on disk, and after its restart has not",
+            "durability of entries: {} had {} of {} on disk, and lacks it after its restart",
             raft.id(),
             id.index,
             id.term
@@ -334,8 +334,8 @@ impl History {
         past.vote = raft.durable_vote();
     }
 
-    /// Forgets what every node has committed: an entry that contradicts it would also contradict a
-    /// later one.
+    /// Forgets the entries that every node has committed: an entry that contradicts them would also
+    /// contradict a later one.
     fn prune(&mut self) {
         const KEPT_MAX: usize = 8192;
         if self.committed.len() <= KEPT_MAX && self.entries.len() <= 2 * KEPT_MAX {

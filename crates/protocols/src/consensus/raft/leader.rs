@@ -1,4 +1,4 @@
-//! What only a leader does: heartbeats, check-quorum, and the state that it keeps beside its log.
+//! The leader: heartbeats, check-quorum, and the state that it keeps beside its log.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -12,7 +12,7 @@ use super::{Event, Fx, Index, Job, Message, Mode, Payload, Progress, Raft, Refus
 /// The state that only a leader has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
-    /// All other members, and removed ones until they are told.
+    /// All other members, and removed ones until their removal is committed.
     pub progress: BTreeMap<NodeId, Progress>,
     /// Index of its first own entry.
     pub first: Index,
@@ -26,7 +26,7 @@ pub(super) struct Leader {
     pub open_rounds: VecDeque<(u64, Mono)>,
     /// The newest round that a majority answered, and when it was sent.
     pub confirmed: (u64, Option<Mono>),
-    /// A successor was asked to start an election, so the others may vote for it despite the lease.
+    /// A successor was sent `TimeoutNow`, so the others may vote for it despite the lease.
     pub lease_void: bool,
     /// Reads that wait for a round.
     pub reads: VecDeque<PendingRead>,
@@ -42,6 +42,7 @@ pub(super) struct Leader {
 
 impl Raft {
     pub(super) fn become_leader(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        assert!(self.vote == Some(self.me), "expected a leader's own vote, found {:?}", self.vote);
         let next = self.log.last().index.next();
         self.state = State::Leader(alloc::boxed::Box::new(Leader {
             progress: BTreeMap::new(),
@@ -127,7 +128,7 @@ impl Raft {
         let heartbeat = self.config.heartbeat_at_rest.filter(|_| at_rest).unwrap_or(self.config.heartbeat);
         fx.arm(Timer::Heartbeat, heartbeat..=heartbeat);
         self.start_round(cx, fx);
-        // Try again what the transport had no room for.
+        // Send the entries for which the transport had no room.
         self.broadcast_appends(cx, fx);
     }
 
@@ -218,7 +219,7 @@ impl Raft {
         let Some(progress) = self.progress_mut(peer) else { return };
         progress.down = !up;
         if progress.mode_is_stream() {
-            // What was in flight is lost with the connection.
+            // The messages in flight are lost with the connection.
             progress.probe_in(first);
         }
         if let Some(leader) = self.as_leader_mut() {

@@ -1,8 +1,8 @@
 //! A node's log in memory: the entries after the last compaction, and which of them are durable.
 //!
 //! The log begins after a *base*, the last entry that was compacted away. Compaction keeps a
-//! bounded tail of entries. What follows is bounded by the leader's limit on uncommitted bytes and
-//! by how often the embedding program compacts.
+//! bounded tail of entries. The entries after that tail are bounded by the leader's limit on
+//! uncommitted bytes and by how often the embedding program compacts.
 //!
 //! Two queues record which writes contain which entries. `pending` has the writes that the disk has
 //! not confirmed; the durable index rises as they are. `written` has all writes that contain

@@ -8,9 +8,9 @@
 //! were unsafe (raft-dev mailing list, July 2015), and joint changes follow the same rule here.
 //!
 //! A leader that is not in the new configuration leads until that is committed, without counting
-//! itself in its majorities. Then it asks the voter with the longest log to start an election, and
-//! steps down. Removed members are told of the commit once. If one misses the message it asks for
-//! votes in vain, because the others refuse them while they hear a leader.
+//! itself in its majorities. Then it sends `TimeoutNow` to the voter with the longest log, and
+//! steps down. Removed members are sent the commit index once. If one misses that message, it
+//! requests votes in vain, because the others refuse them while they have a leader.
 //!
 //! A voter may be added directly. To keep the group available, add it as a learner first: its
 //! promotion is refused while it lags.
@@ -105,7 +105,7 @@ impl Raft {
         }
     }
 
-    /// Tells removed members of the commit, and drops their progress.
+    /// Sends the commit index to removed members, and drops their progress.
     fn drop_removed_members(&mut self, fx: &mut Fx) {
         let members: BTreeSet<NodeId> = self.log.configuration().members().collect();
         let (term, commit) = (self.term, self.commit);
@@ -130,13 +130,13 @@ impl Raft {
         }
     }
 
-    /// Steps down because this leader is no longer a voter. The voter with the longest log is asked
-    /// to start an election at once.
+    /// Steps down because this leader is no longer a voter. The voter with the longest log is sent
+    /// `TimeoutNow`.
     fn resign(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let State::Leader(leader) = &self.state else { return };
         let voters = &self.log.configuration().voters;
         let candidates = leader.progress.iter().filter(|(peer, _)| voters.contains(peer));
-        // The first one among equals, so that every run chooses the same.
+        // Take the first one among equals, so that every run chooses the same.
         let successor = candidates.rev().max_by_key(|(_, progress)| progress.matched).map(|(peer, _)| *peer);
         if let Some(successor) = successor {
             self.send_timeout_now(successor, fx);

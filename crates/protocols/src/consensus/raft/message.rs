@@ -13,7 +13,7 @@ use super::{Chunk, Entry, EntryId, Index, SnapshotMeta, Term};
 /// A message between the nodes of one group.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Asks for a vote in `term` (paper, figure 2: RequestVote). A pre-vote asks only whether the
+    /// Requests a vote in `term` (paper, figure 2: RequestVote). A pre-vote only checks whether the
     /// vote would be granted (thesis, section 9.6).
     Vote {
         /// The term of the election. A pre-candidate is still in the term before.
@@ -22,8 +22,8 @@ pub enum Message {
         last: EntryId,
         /// Whether this is a pre-vote, which changes no state on either side.
         pre: bool,
-        /// Whether the leader asked for this election, so that voters grant it although they still
-        /// hear the leader.
+        /// Whether the leader requested this election, so that voters grant it although the leader
+        /// is alive.
         transfer: bool,
     },
     /// The answer to `Vote`.
@@ -93,7 +93,7 @@ pub enum Message {
         /// The commit index, at most up to the last entry that the receiver is known to have.
         commit: Index,
     },
-    /// A follower asks the leader for an index to read at.
+    /// A follower requests an index to read at from the leader.
     ReadRequest {
         /// The follower's term.
         term: Term,
@@ -114,7 +114,7 @@ pub enum Message {
     Snapshot {
         /// The leader's term.
         term: Term,
-        /// What the snapshot includes.
+        /// The metadata of the snapshot.
         point: SnapshotMeta,
         /// The chunk.
         chunk: Chunk,
@@ -128,7 +128,7 @@ pub enum Message {
         /// Where the next chunk must begin. `None`: the snapshot is complete and durable.
         next: Option<Bytes>,
     },
-    /// The leader asks its successor to start an election at once (thesis, section 3.10).
+    /// The leader makes its successor start an election at once (thesis, section 3.10).
     TimeoutNow {
         /// The leader's term.
         term: Term,

@@ -27,7 +27,7 @@
 //!   `read.rs`. **Leadership can be transferred** (section 3.10): `transfer.rs`. **An idle group
 //!   can stop its heartbeats**: `quiescence.rs`.
 //!
-//! `log.rs` is the log in memory, `progress.rs` what a leader knows of each follower, `wire.rs` the
+//! `log.rs` is the log in memory, `progress.rs` a leader's view of each follower, `wire.rs` the
 //! binary format, `invariants.rs` the guarantees below as functions, and `checks.rs` the part of
 //! them that a running node checks.
 //!
@@ -43,9 +43,9 @@
 //! # What is assumed
 //!
 //! Progress needs a majority of the voters that is up and connected. Safety needs only stable
-//! storage: what the disk reported as durable stays. A node whose disk was wiped must come back
-//! under another id. Nodes are not malicious. An invalid message does no harm: it is dropped and
-//! counted. Leases, off by default, assume that clock rates stay within
+//! storage: a write stays once the disk has reported it as durable. A node whose disk was wiped
+//! must come back under another id. Nodes are not malicious. An invalid message does no harm: it is
+//! dropped and counted. Leases, off by default, assume that clock rates stay within
 //! [`Config::lease_drift_ppm`].
 //!
 //! # What it costs
@@ -61,8 +61,8 @@
 //! # Where this differs from the paper, and why
 //!
 //! - *Timers instead of ticks.* A follower does not reset its election timer at each message. When
-//!   the timer fires it looks at the time of the last message.
-//! - *Pre-vote* (thesis, section 9.6), and *no votes while a leader is heard* (section 4.2.3):
+//!   the timer fires it checks the time of the last message.
+//! - *Pre-vote* (thesis, section 9.6), and *no votes while a leader is alive* (section 4.2.3):
 //!   nodes that were cut off or removed do not depose a leader. In return a leader must notice by
 //!   itself that it has lost its majority: check-quorum (section 6.2).
 //! - *A node does not stop while its disk writes.* Only the messages that depend on a write wait
@@ -73,10 +73,10 @@
 //!   entry: the hint of section 5.3, used by both sides.
 //! - *A node may apply a committed entry before its own disk has it.* The entry is on the disks of
 //!   a majority. A state machine that is ahead of its log is accepted at a restart.
-//! - *A broken connection to the leader shortens the wait* for an election, since it says more than
-//!   silence does. With pre-vote a false alarm is harmless.
-//! - *Each leader begins with an empty entry*, which commits what earlier leaders left. Section 8
-//!   asks for it only for reads.
+//! - *A broken connection to the leader shortens the wait* for an election, since it is better
+//!   evidence than silence. With pre-vote a false alarm is harmless.
+//! - *Each leader begins with an empty entry*, which commits the entries of earlier leaders.
+//!   Section 8 requires it only for reads.
 //! - *A configuration applies as soon as it is in the log*, as in the paper. In etcd it applies
 //!   when it is committed. So a node that is left out by an uncommitted configuration may still
 //!   have to stand for election (thesis, section 4.2.2).
@@ -181,7 +181,7 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub struct Raft {
     me: NodeId,
     config: Config,
-    /// What the state machine included when the node started.
+    /// The entries that the state machine included when the node started.
     applied: SnapshotMeta,
     term: Term,
     vote: Option<NodeId>,
@@ -324,7 +324,7 @@ impl Raft {
         self.log.configuration()
     }
 
-    /// What a leader knows of its followers; `None` if this node does not lead.
+    /// A leader's view of its followers; `None` if this node does not lead.
     pub fn progress(&self) -> Option<&BTreeMap<NodeId, Progress>> {
         self.as_leader().map(|leader| &leader.progress)
     }
@@ -360,7 +360,7 @@ impl Raft {
         }
     }
 
-    /// What this leader knows of a follower.
+    /// This leader's view of a follower.
     fn progress_mut(&mut self, peer: NodeId) -> Option<&mut Progress> {
         self.as_leader_mut()?.progress.get_mut(&peer)
     }
@@ -374,7 +374,7 @@ impl Raft {
         Voters::joint(&configuration.voters, &configuration.outgoing)
     }
 
-    /// Sends a message once the current term and vote are durable: no node may hear of a term that
+    /// Sends a message once the current term and vote are durable: no node may receive a term that
     /// this one could forget.
     fn send(&mut self, to: NodeId, message: Message, fx: &mut Fx) {
         self.write_hard_state(fx);
@@ -489,7 +489,7 @@ impl Raft {
         }
     }
 
-    /// How long this node has heard no leader.
+    /// The time since the current election timeout began.
     fn silent_for(&self, now: Mono) -> core::time::Duration {
         now.since(self.contact.silent_since)
     }

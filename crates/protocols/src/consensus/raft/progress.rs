@@ -1,4 +1,4 @@
-//! What a leader knows of a follower: how far the logs match, and what is in flight.
+//! A leader's view of a follower: how far the logs match, and which appends are in flight.
 //!
 //! Progress has the three states of etcd; the paper leaves pipelining open. While the leader
 //! searches for the last matching entry it *probes* with one append at a time. Then it *replicates*
@@ -25,7 +25,7 @@ pub struct Progress {
     pub round: u64,
     /// When the follower last answered anything.
     pub heard: Mono,
-    /// The commit index that the follower was last told.
+    /// The commit index that was last sent to the follower.
     pub commit_told: Index,
     /// When an answer last arrived for something in flight, or something was first sent with
     /// nothing in flight.
@@ -63,7 +63,7 @@ pub struct Window {
 /// A snapshot that is being sent, one chunk at a time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Transfer {
-    /// What the snapshot includes, known once the first chunk was read.
+    /// The metadata of the snapshot, known once the first chunk was read.
     pub point: Option<SnapshotMeta>,
     /// Where the next chunk begins.
     pub cursor: Bytes,
@@ -159,7 +159,7 @@ impl Progress {
         !matches!(self.mode, Mode::Snapshot(_))
     }
 
-    /// Probes again after the last matching entry, since what was in flight may be lost.
+    /// Probes again after the last matching entry, since the appends in flight may be lost.
     pub fn probe(&mut self) {
         self.next = self.matched.next();
         self.mode = Mode::Probe { waiting: false };

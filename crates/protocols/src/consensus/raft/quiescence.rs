@@ -2,11 +2,11 @@
 //! CockroachDB's).
 //!
 //! When every member has every entry, all entries are committed, and nothing has happened for a
-//! heartbeat interval, the leader says so in a last heartbeat and stops its timers. Followers that
-//! agree stop their election timers. Any event wakes a node: a proposal, a read, a message other
-//! than that heartbeat, or a broken connection. A follower that missed the last heartbeat
-//! eventually sends a pre-vote, which is refused and wakes the leader. The drawback: if the leader
-//! dies without a broken connection, this is noticed only at the next request.
+//! heartbeat interval, the leader sends a last heartbeat with the flag `quiesce` and stops its
+//! timers. Followers that agree stop their election timers. Any event wakes a node: a proposal, a
+//! read, a message other than that heartbeat, or a broken connection. A follower that missed the
+//! last heartbeat eventually sends a pre-vote, which is refused and wakes the leader. The drawback:
+//! if the leader dies without a broken connection, this is noticed only at the next request.
 
 use synod_machine::{Context, Mono};
 
@@ -75,8 +75,8 @@ impl Raft {
             self.arm_leader_timers(fx);
             self.start_round(cx, fx);
         } else {
-            // Give the leader time to send a heartbeat before this node, or one that asks it for a
-            // vote, considers it dead.
+            // Give the leader time to send a heartbeat before this node, or a candidate that
+            // requests its vote, considers it dead.
             self.contact.silent_since = cx.now;
             self.contact.heard = cx.now;
             self.arm_election(cx, fx);

@@ -7,8 +7,8 @@
 //! next one, which begins when the current one is answered. A new leader does not know the commit
 //! index until its own first entry is committed, so until then it uses the index of that entry.
 //!
-//! A follower asks the leader once for all reads that have gathered. Its request carries a token
-//! that is never used twice, not even after a restart. Otherwise a late answer to an earlier
+//! A follower sends the leader one request for all reads that have gathered. The request carries a
+//! token that is never used twice, not even after a restart. Otherwise a late answer to an earlier
 //! request could serve a stale read.
 //!
 //! The request itself shows what a round would show: it was sent after the reads arrived, by a
@@ -16,9 +16,9 @@
 //! of three, no round is needed (`completes_majority`): two messages instead of six. In any case, a
 //! read that arrived after a request was sent must not use its answer.
 //!
-//! A lease (off by default) replaces the round: members that heard the leader withhold their votes
-//! for `election_least` by their own clocks. The lease begins when the last confirmed round was
-//! *sent*, and is shortened by the drift bound.
+//! A lease (off by default) replaces the round: members that received a heartbeat withhold their
+//! votes for `election_least` by their own clocks. The lease begins when the last confirmed round
+//! was *sent*, and is shortened by the drift bound.
 
 use alloc::vec::Vec;
 
@@ -30,13 +30,13 @@ use crate::credible::credible_max;
 /// A read that waits for a round at the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PendingRead {
-    asker: Reader,
+    reader: Reader,
     index: Index,
     /// It is served once a majority has answered this round or a later one.
     round: u64,
 }
 
-/// Who asked for the read.
+/// The origin of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Reader {
     Client(RequestId),
@@ -44,9 +44,10 @@ enum Reader {
 }
 
 impl PendingRead {
-    /// Refuses a client. A follower gets no answer, because it asks the next leader.
+    /// Refuses a client. A follower gets no answer, because it repeats its request to the next
+    /// leader.
     pub(super) fn refuse(self, refusal: Refusal, fx: &mut Fx) {
-        if let Reader::Client(id) = self.asker {
+        if let Reader::Client(id) = self.reader {
             Raft::refuse(id, refusal, fx);
         }
     }
@@ -114,7 +115,7 @@ impl Raft {
         }
     }
 
-    fn read_as_leader(&mut self, cx: &Context<'_>, asker: Reader, fx: &mut Fx) {
+    fn read_as_leader(&mut self, cx: &Context<'_>, reader: Reader, fx: &mut Fx) {
         let commit = self.commit;
         let leased = self.holds_lease(cx);
         let reads_max = self.config.reads_max;
@@ -123,36 +124,36 @@ impl Raft {
         let index = commit.max(leader.first);
         if (leased && leader.established) || is_flawed {
             fx.note("raft.lease_read", u64::from(leased));
-            self.answer_read(asker, commit, fx);
+            self.answer_read(reader, commit, fx);
             return;
         }
         if leader.reads.len() >= reads_max {
-            if let Reader::Client(id) = asker {
+            if let Reader::Client(id) = reader {
                 Self::refuse(id, Refusal::Overloaded, fx);
             }
             return;
         }
-        if let Reader::Follower { node, .. } = asker
+        if let Reader::Follower { node, .. } = reader
             && index <= commit
             && self.completes_majority(node)
         {
             fx.note("raft.read_by_question", 1);
-            self.answer_read(asker, commit, fx);
+            self.answer_read(reader, commit, fx);
             return;
         }
         let Some(leader) = self.as_leader_mut() else { return };
         let is_round_open = leader.round > leader.confirmed.0 && leader.reads.front().is_some();
         let round = leader.round + 1;
-        leader.reads.push_back(PendingRead { asker, index, round });
+        leader.reads.push_back(PendingRead { reader, index, round });
         if !is_round_open {
             self.start_round(cx, fx);
         }
     }
 
-    /// Whether this leader and the follower that asks are a majority. Neither had left the term
+    /// Whether this leader and the requesting follower are a majority. Neither had left the term
     /// when the request was sent.
-    fn completes_majority(&self, asker: NodeId) -> bool {
-        self.voters().decided_by(|node| node == self.me || node == asker)
+    fn completes_majority(&self, reader: NodeId) -> bool {
+        self.voters().decided_by(|node| node == self.me || node == reader)
     }
 
     /// Serves the reads whose round is confirmed and whose index is committed, and begins the round
@@ -171,12 +172,12 @@ impl Raft {
                 return;
             }
             leader.reads.pop_front();
-            self.answer_read(waiting.asker, waiting.index, fx);
+            self.answer_read(waiting.reader, waiting.index, fx);
         }
     }
 
-    fn answer_read(&mut self, asker: Reader, index: Index, fx: &mut Fx) {
-        match asker {
+    fn answer_read(&mut self, reader: Reader, index: Index, fx: &mut Fx) {
+        match reader {
             Reader::Client(id) => fx.reply(id, Reply::ReadAt(index)),
             Reader::Follower { node, token } => {
                 self.send(node, Message::ReadAnswer { term: self.term, token, index }, fx);

@@ -145,12 +145,14 @@ impl Raft {
             if progress.next > self.log.last().index || !progress.has_room(&self.config) {
                 return;
             }
-            let index = progress.next.previous();
+            let Progress { matched, next, .. } = *progress;
+            assert!(matched < next, "expected to send {peer} entries after {matched}, found {next}");
+            let index = next.previous();
             let Some(term) = self.log.term(index) else {
                 self.send_snapshot(cx, peer, fx);
                 return;
             };
-            let entries = self.log.slice(progress.next, self.config.append_bytes_max);
+            let entries = self.log.slice(next, self.config.append_bytes_max);
             let bytes: usize = entries.iter().map(Entry::bytes).sum();
             if cx.credit.bytes(peer) < bytes {
                 // The next heartbeat or acknowledgement tries again.
@@ -168,7 +170,7 @@ impl Raft {
         }
     }
 
-    /// Arms the retry timer for what is in flight to a follower.
+    /// Arms the retry timer for the messages in flight to a follower.
     pub(super) fn arm_retry(&mut self, peer: NodeId, fx: &mut Fx) {
         let retry = self.config.retry;
         if let Some(progress) = self.progress_mut(peer)
@@ -179,7 +181,7 @@ impl Raft {
         }
     }
 
-    /// How long a follower may make no progress before what is in flight is sent again.
+    /// How long a follower may make no progress before the messages in flight are sent again.
     fn patience(&self, peer: NodeId) -> Duration {
         let known = self.as_leader().and_then(|leader| leader.patience.get(&peer).copied());
         known.unwrap_or(self.config.retry)
@@ -190,10 +192,12 @@ impl Raft {
     /// carry each megabyte several times.
     fn adapt_patience(&mut self, peer: NodeId, is_late: bool, took: Duration) {
         let (retry, patience) = (self.config.retry, self.patience(peer));
-        let adapted = match is_late {
-            true => (patience * 2).min(retry * PATIENCE_FACTOR_MAX),
-            false if took < patience / 4 => patience / 2,
-            false => return,
+        let adapted = if is_late {
+            (patience * 2).min(retry * PATIENCE_FACTOR_MAX)
+        } else if took < patience / 4 {
+            patience / 2
+        } else {
+            return;
         };
         let Some(leader) = self.as_leader_mut() else { return };
         if adapted > retry {
@@ -233,7 +237,7 @@ impl Raft {
         // Otherwise the follower is silent. Its next message starts the retries again.
     }
 
-    /// Sends again what is in flight, since it may be lost.
+    /// Sends the messages in flight again, since they may be lost.
     pub(super) fn resend(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) {
         let first = self.log.first();
         let Some(progress) = self.progress_mut(peer) else { return };
@@ -300,9 +304,9 @@ impl Raft {
         self.send_appends(cx, from, fx);
     }
 
-    /// Commits what is durable at a majority, if its last entry is of this term. Entries of older
-    /// terms are committed only by a later entry, because a later leader could still replace them
-    /// (paper, section 5.4.2 and figure 8).
+    /// Commits the entries that are durable at a majority, if the last of them is of this term.
+    /// Entries of older terms are committed only by a later entry, because a later leader could
+    /// still replace them (paper, section 5.4.2 and figure 8).
     pub(super) fn maybe_commit(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let is_flawed = self.config.flaws.reply_before_durable;
         let (me, durable) = (self.me, if is_flawed { self.log.last().index } else { self.log.durable() });
@@ -313,6 +317,8 @@ impl Raft {
             None => Index(0),
         });
         let Some(index) = reached.filter(|index| *index > self.commit) else { return };
+        let last = self.log.last().index;
+        assert!(index <= last, "expected a majority within the leader's log up to {last}, found {index}");
         let own_term = self.log.term(index) == Some(self.term);
         if !own_term && !self.config.flaws.commit_older_term {
             return;
@@ -330,6 +336,8 @@ impl Raft {
         if index <= self.commit {
             return;
         }
+        let (base, commit) = (self.log.base().index, self.commit);
+        assert!(base <= commit, "expected a log that begins by the commit at {commit}, found {base}");
         let mut bytes = 0;
         while self.commit < index {
             let upto = Index(index.0.min(self.commit.0.saturating_add(COMMITTED_ENTRIES_MAX as u64)));

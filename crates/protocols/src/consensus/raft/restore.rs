@@ -107,8 +107,7 @@ impl Raft {
             && self.config.lease_drift_ppm.is_none()
             && self.is_promotable()
         {
-            // Ask soon whether an election could be won. If there is a leader, the pre-vote fails
-            // without any effect.
+            // Send a pre-vote soon. If there is a leader, it fails without any effect.
             fx.arm(Timer::Election, most / 4..=most);
             self.suspect_leader();
         } else {

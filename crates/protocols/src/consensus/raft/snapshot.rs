@@ -3,7 +3,7 @@
 //! The state machine is not part of this node: the node's worker reads and installs the chunks as
 //! jobs. One chunk is in flight at a time. The follower names the chunk that it wants next, so a
 //! lost message costs only that chunk. A follower that has lost its position, because it restarted
-//! or the leader changed, asks for the first one. The positions are cursors chosen by the worker,
+//! or the leader changed, requests the first one. The positions are cursors chosen by the worker,
 //! unlike the paper's byte offsets, so a snapshot need not be a single file.
 //!
 //! While the last chunk is being installed the state machine is replaced. Until that is done the
@@ -46,7 +46,7 @@ impl Raft {
         self.read_chunk(peer, fx);
     }
 
-    /// Asks the worker for the chunk that the follower wants.
+    /// Makes the worker read the chunk that the follower wants.
     pub(super) fn read_chunk(&mut self, peer: NodeId, fx: &mut Fx) {
         let Some(progress) = self.progress_mut(peer) else { return };
         if let Mode::Snapshot(transfer) = &mut progress.mode
@@ -109,7 +109,7 @@ impl Raft {
     fn on_chunk_unreadable(&mut self, peer: NodeId, fx: &mut Fx) {
         let Some(progress) = self.progress_mut(peer) else { return };
         if let Mode::Snapshot(transfer) = &mut progress.mode {
-            // The next retry begins a new snapshot. Not at once, since it might fail again.
+            // The next retry begins a new snapshot. An immediate attempt might fail again.
             *transfer = Transfer::default();
             self.arm_retry(peer, fx);
         }
@@ -170,7 +170,7 @@ impl Raft {
             // know.
             Some(installing) if installing.busy == Some(true) => return,
             // The worker's answer names the point alone. Until it is there, no snapshot of the same
-            // point begins, also not one of another leader.
+            // point begins, even if another leader sends it.
             Some(installing) if installing.busy.is_some() && installing.point == point => return,
             Some(installing) if (installing.term, &installing.point) == (self.term, &point) => {
                 if installing.expected != chunk.cursor {
@@ -195,7 +195,7 @@ impl Raft {
         }
     }
 
-    /// Tells the leader where the next chunk must begin.
+    /// Sends the leader the position at which the next chunk must begin.
     fn request_chunk(&mut self, index: Index, next: Option<Bytes>, fx: &mut Fx) {
         if let Some(leader) = self.leader {
             self.send(leader, Message::SnapshotProgress { term: self.term, index, next }, fx);

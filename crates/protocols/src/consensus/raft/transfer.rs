@@ -1,8 +1,8 @@
 //! Transfer of leadership (thesis, section 3.10).
 //!
-//! The leader accepts no more proposals, sends its successor all entries, and asks it to start an
-//! election at once. The successor's requests for votes are marked, so that voters grant them
-//! although they still hear the leader.
+//! The leader accepts no more proposals, sends its successor all entries, and then `TimeoutNow`,
+//! which starts an election at once. The successor's requests for votes are marked, so that voters
+//! grant them although the leader is alive.
 //!
 //! The request may be delayed, so the successor may start its election at any later time. Therefore
 //! the leader has no lease for the rest of its term, even if the transfer is given up.
@@ -17,8 +17,8 @@ use super::{Fx, Message, Raft, Refusal, Reply, State, Timer};
 pub(super) struct LeadershipTransfer {
     id: RequestId,
     target: NodeId,
-    /// The target was asked to start its election.
-    is_asked: bool,
+    /// Whether `TimeoutNow` was sent to the target.
+    is_sent: bool,
 }
 
 impl Raft {
@@ -36,7 +36,7 @@ impl Raft {
             return;
         }
         self.wake(cx, fx);
-        self.leadership_transfer = Some(LeadershipTransfer { id, target, is_asked: false });
+        self.leadership_transfer = Some(LeadershipTransfer { id, target, is_sent: false });
         // After an election timeout others would start elections.
         let patience = self.config.election_least;
         fx.arm(Timer::Transfer, patience..=patience);
@@ -44,21 +44,21 @@ impl Raft {
         self.advance_transfer(target, fx);
     }
 
-    /// Asks the successor to start its election once it has all entries.
+    /// Sends `TimeoutNow` to the successor once it has all entries.
     pub(super) fn advance_transfer(&mut self, from: NodeId, fx: &mut Fx) {
         let last = self.log.last().index;
         let is_ready = self.progress_mut(from).is_some_and(|progress| progress.matched == last);
         if let Some(transfer) = &mut self.leadership_transfer
             && transfer.target == from
-            && !transfer.is_asked
+            && !transfer.is_sent
             && is_ready
         {
-            transfer.is_asked = true;
+            transfer.is_sent = true;
             self.send_timeout_now(from, fx);
         }
     }
 
-    /// Asks a follower to start an election at once.
+    /// Makes a follower start an election at once.
     pub(super) fn send_timeout_now(&mut self, successor: NodeId, fx: &mut Fx) {
         if let Some(leader) = self.as_leader_mut() {
             leader.lease_void = true;

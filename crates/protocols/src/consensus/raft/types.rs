@@ -64,7 +64,7 @@ pub struct Configuration {
 #[deprecated(note = "renamed to EntryId")]
 pub type Place = EntryId;
 
-/// What a snapshot of the state machine includes.
+/// The metadata of a snapshot: the last entry that it includes, and the configuration.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct SnapshotMeta {
     /// The last entry it includes.
@@ -101,8 +101,8 @@ pub enum Command {
     /// Append only if this node leads in exactly this term. For decisions that depend on being the
     /// leader, such as ending a lease.
     ProposeInTerm(Term, Bytes),
-    /// Ask for an index to read at: a state that includes it is current (thesis, section 6.4). A
-    /// follower asks the leader.
+    /// Request an index to read at: a state that includes it is current (thesis, section 6.4). A
+    /// follower forwards the request to the leader.
     ReadIndex,
     /// Wake an idle group. For requests that this node does not see, such as a proposal that was
     /// sent to the leader directly: only an awake group notices that its leader is gone.
@@ -171,9 +171,9 @@ pub enum Role {
     /// Follows a leader or waits for one.
     #[default]
     Follower,
-    /// Asks whether it could win an election, without entering a new term (thesis, section 9.6).
+    /// Checks whether it could win an election, without entering a new term (thesis, section 9.6).
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes.
     Candidate,
     /// Orders the log.
     Leader,
@@ -186,16 +186,16 @@ pub enum Event {
     Committed(Vec<Entry>),
     /// The role, the term or the known leader changed.
     Role {
-        /// This node's.
+        /// This node's role.
         role: Role,
-        /// This node's.
+        /// This node's term.
         term: Term,
         /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// The first own entry of this leader is committed: now it knows everything that is committed.
     Established {
-        /// The leader's.
+        /// The leader's term.
         term: Term,
         /// Index of that entry.
         index: Index,
@@ -206,7 +206,7 @@ pub enum Event {
     Configured(Configuration),
 }
 
-/// What must survive a crash.
+/// A change of the state that must survive a crash.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Write {
     /// Term and vote. The newest write counts.
@@ -249,7 +249,7 @@ pub enum Job {
     Install {
         /// The leader that sent it.
         from: NodeId,
-        /// What the snapshot includes. A chunk with an empty cursor begins a new installation.
+        /// The metadata of the snapshot. A chunk with an empty cursor begins a new installation.
         point: SnapshotMeta,
         /// The chunk.
         chunk: Chunk,
@@ -261,9 +261,9 @@ pub enum Job {
 pub enum Done {
     /// A chunk of a snapshot.
     Read {
-        /// For whom.
+        /// The receiver.
         peer: NodeId,
-        /// What the snapshot includes.
+        /// The metadata of the snapshot.
         point: SnapshotMeta,
         /// The chunk.
         chunk: Chunk,
@@ -276,14 +276,14 @@ pub enum Done {
     /// The chunk is stored. If `next` is `None` the snapshot is complete and durable, and has
     /// replaced the state machine.
     Installed {
-        /// Which snapshot.
+        /// The snapshot.
         point: SnapshotMeta,
         /// Where the next chunk begins.
         next: Option<Bytes>,
     },
     /// The chunk is unusable: a gap or a bad checksum. Begin again with an empty cursor.
     Uninstallable {
-        /// Which snapshot.
+        /// The snapshot.
         point: SnapshotMeta,
     },
 }
@@ -291,11 +291,11 @@ pub enum Done {
 /// The timers of a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A follower has heard no leader for too long, or a candidate has not won.
+    /// A follower has had no message from a leader for too long, or a candidate has not won.
     Election,
     /// A leader sends heartbeats.
     Heartbeat,
-    /// A leader checks whether it still hears a majority.
+    /// A leader checks whether a majority still answers.
     CheckQuorum,
     /// A transfer of leadership took too long.
     Transfer,

@@ -108,7 +108,7 @@ pub fn encode_message(message: &Message, out: &mut impl BufMut) {
 /// Decodes a message. Its payloads share `bytes`.
 ///
 /// # Errors
-/// What is wrong with the bytes, if they are not exactly one message.
+/// When the bytes are not exactly one message.
 pub fn decode_message(bytes: Bytes) -> Result<Message, WireError> {
     let mut input = Input::versioned(bytes)?;
     let kind = input.byte()?;
@@ -148,7 +148,7 @@ pub fn encode_write(write: &Write, out: &mut impl BufMut) {
 /// Decodes a write. Its payloads share `bytes`.
 ///
 /// # Errors
-/// What is wrong with the bytes, if they are not exactly one write.
+/// When the bytes are not exactly one write.
 pub fn decode_write(bytes: Bytes) -> Result<Write, WireError> {
     let mut input = Input::versioned(bytes)?;
     let write = match input.byte()? {

@@ -1,4 +1,4 @@
-//! What every replicated log promises to the state machines beside it and to its clients.
+//! The guarantees of every replicated log to its state machines and its clients.
 //!
 //! A [`History`] sees what nodes report and answer, not their state. So the same one serves all
 //! implementations.
@@ -11,14 +11,14 @@ use synod_machine::{NodeId, RequestId};
 use super::{Entry, Report, Slot, Value};
 use crate::BrokenInvariant;
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct History {
     /// The common log, with the first node that reported each value.
     log: BTreeMap<Slot, (NodeId, Value)>,
     /// The last slot that each node has reported since its last start.
     reported: BTreeMap<NodeId, Slot>,
-    /// For each read, the last slot that any node had reported when it was asked.
+    /// The last slot that any node had reported when each read arrived.
     reads: BTreeMap<RequestId, Slot>,
 }
 
@@ -91,12 +91,12 @@ impl History {
     /// A node answers a read.
     ///
     /// # Errors
-    /// `linearizable reads`, if more was chosen when it was asked (Herlihy and Wing 1990).
+    /// `linearizable reads`, if more was chosen when the read arrived (Herlihy and Wing 1990).
     pub fn answered(&mut self, node: NodeId, read: RequestId, slot: Slot) -> Result<(), BrokenInvariant> {
         match self.reads.remove(&read) {
             Some(floor) if slot < floor => Err(BrokenInvariant::new(
                 "linearizable reads",
-                format!("{node} answers a read at {slot}, and {floor} was chosen when it was asked"),
+                format!("{node} answers a read at {slot}, and {floor} was chosen when the read arrived"),
             )),
             _ => Ok(()),
         }

@@ -11,13 +11,13 @@
 //!
 //! # The rules
 //!
-//! - A client asks a node to propose a command. Only a leader does; another node names the leader
-//!   that it knows. The [`Answer`] says in which slot the command is.
+//! - A client sends a command to a node. Only a leader proposes it; another node names the leader
+//!   that it knows. The [`Answer`] has the slot of the command.
 //! - Each node reports chosen values in the order of slots, and leaves none out ([`Report`]). After
 //!   a restart it begins again, behind the last snapshot.
 //! - A read is answered with a slot: a state machine that has applied the log up to there is
 //!   current.
-//! - What a snapshot of the state machine includes may leave the log.
+//! - The slots that a snapshot of the state machine includes may be dropped from the log.
 //! - The members of the group are changed by a value in the log.
 //!
 //! # What is guaranteed
@@ -28,17 +28,18 @@
 //!
 //! # What is assumed
 //!
-//! What the implementation needs: a majority of the members to make progress, and stable storage.
+//! Both implementations need stable storage, and a majority of the members to make progress.
 //!
 //! # What it costs
 //!
-//! Nothing by itself. With a stable leader both implementations choose a command after two message
-//! delays, with 2(n-1) messages.
+//! The interface itself costs nothing. With a stable leader both implementations choose a command
+//! after two message delays, with 2(n-1) messages.
 //!
 //! # What is left out
 //!
-//! What only one of the two has, such as the transfer of Raft's leadership. How a snapshot's bytes
-//! travel differs as well: Raft's node leaves them to its worker, that of Multi-Paxos has them.
+//! The interface lacks features of only one implementation, such as the transfer of Raft's
+//! leadership. How a snapshot's bytes travel differs as well: Raft's node leaves them to its
+//! worker, that of Multi-Paxos has them.
 
 pub mod invariants;
 mod multi_paxos;
@@ -51,7 +52,7 @@ use core::fmt;
 use bytes::Bytes;
 use synod_machine::{Machine, NodeId};
 
-/// A place in the log. The first has 1; 0 stands before it.
+/// A position in the log. The first has 1; 0 stands before it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u64);
 
@@ -74,14 +75,14 @@ impl fmt::Debug for Slot {
     }
 }
 
-/// What can be chosen in a slot.
+/// A value that can be chosen in a slot.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Value {
     /// Nothing to be done: it only fills the slot.
     Noop,
     /// Commands of clients, in the order in which they are to be applied.
     Commands(Vec<Bytes>),
-    /// Who belongs to the group from some later slot on.
+    /// The members of the group from some later slot on.
     Members(BTreeSet<NodeId>),
 }
 
@@ -117,16 +118,16 @@ impl fmt::Display for Text<'_> {
 /// A chosen value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Where it is in the log.
+    /// Its position in the log.
     pub slot: Slot,
-    /// Tells it from another leader's value in the same slot: Raft's term. 0 where an answer names
-    /// no ballot.
+    /// Distinguishes it from another leader's value in the same slot: Raft's term. 0 where an
+    /// answer names no ballot.
     pub ballot: u64,
     /// The value.
     pub value: Value,
 }
 
-/// What a node reports to the state machine beside it.
+/// A node's report to the state machine beside it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Report {
     /// These values are chosen. They follow the last report.
@@ -151,7 +152,7 @@ pub enum Answer {
     ReadAt(Slot),
     /// The snapshot is noted, or the members are changed.
     Done,
-    /// Another node leads, if this one knows which. Nothing was proposed.
+    /// This node does not lead; names the leader if known. Nothing was proposed.
     NotLeader(Option<NodeId>),
     /// The request was refused and had no effect.
     Refused,
@@ -161,23 +162,23 @@ pub enum Answer {
 
 /// A node that keeps a replicated log.
 pub trait ReplicatedLog: Machine {
-    /// Has a command chosen in some slot.
+    /// The request to choose a command in some slot.
     fn propose(command: Bytes) -> Self::Command;
 
-    /// Asks for a slot to read at.
+    /// The request for a slot to read at.
     fn read() -> Self::Command;
 
-    /// Changes the members that choose values.
+    /// The request to change the members that choose values.
     fn change_members(members: BTreeSet<NodeId>) -> Self::Command;
 
-    /// Says that `state` is a snapshot of the state machine, which includes the log up to `slot`.
-    /// `None` if this node no longer knows that slot.
+    /// The notice that `state` is a snapshot of the state machine, which includes the log up to
+    /// `slot`. `None` if this node no longer knows that slot.
     fn compact(&self, slot: Slot, state: &Bytes) -> Option<Self::Command>;
 
-    /// What a reply says.
+    /// The meaning of a reply.
     fn answer(reply: &Self::Reply) -> Answer;
 
-    /// What an event reports to the state machine, if it does.
+    /// An event's report to the state machine, if it has one.
     fn report(event: &Self::Event) -> Option<Report>;
 
     /// The leader that this node knows, which may be itself.

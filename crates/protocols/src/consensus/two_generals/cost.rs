@@ -1,4 +1,4 @@
-//! What a protocol costs, and what can be had for it.
+//! The cost of a protocol, and the probability that it works.
 
 use libm::pow;
 

@@ -1,4 +1,4 @@
-//! What the generals want.
+//! The goal of the generals.
 
 use alloc::format;
 
@@ -10,7 +10,7 @@ use crate::BrokenInvariant;
 /// Coordination (Gray 1978): once it has dawned for both, both have attacked or neither has.
 ///
 /// # Errors
-/// Who attacked alone, as a sentence.
+/// When one general attacked alone.
 pub fn coordination<'a>(
     generals: impl Iterator<Item = (NodeId, &'a General)>,
 ) -> Result<(), BrokenInvariant> {

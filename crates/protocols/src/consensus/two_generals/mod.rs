@@ -10,8 +10,8 @@
 //!
 //! Any protocol of at most k messages, which both know beforehand:
 //!
-//! 1. The first general sends message 1, *attack*. Whoever receives message i < k sends message
-//!    i + 1, which says that i has arrived.
+//! 1. The first general sends message 1, *attack*. The receiver of message i < k sends message i +
+//!    1, which says that i has arrived.
 //! 2. Each message goes by m messengers, each with a copy.
 //! 3. At dawn a general attacks if it has received enough messages. How many are enough is part of
 //!    the protocol, and may differ between the two. The second general needs at least one, since it
@@ -22,13 +22,13 @@
 //! Suppose that both attack if no message is lost. Take away the last message. Its sender cannot
 //! tell, so it attacks. So its receiver must attack as well, and the protocol did not need the last
 //! message. Nor the one before, and so on, until the second general attacks without any message.
-//! The first to tell this were Akkoyunlu, Ekanadham and Huber (SOSP 1975); the generals are Gray's
-//! ("Notes on Data Base Operating Systems", 1978).
+//! The argument was first published by Akkoyunlu, Ekanadham and Huber (SOSP 1975); the generals are
+//! Gray's ("Notes on Data Base Operating Systems", 1978).
 //!
-//! With the protocols above one can count it. Messages are answered one by one, so a run is given by
-//! the number of messages that arrived. The first general's mind changes after an even number, the
-//! second's after an odd one. Between the two, one attacks alone. The laboratory's explorer finds
-//! this run in each of the protocols.
+//! In the protocols above, the failing run is easy to find. Messages are answered one by one, so a
+//! run is given by the number of messages that arrived. The first general's mind changes after an
+//! even number, the second's after an odd one. Between the two, one attacks alone. The laboratory's
+//! explorer finds this run in each of the protocols.
 //!
 //! # What is guaranteed
 //!
@@ -47,10 +47,10 @@
 //!
 //! # What is left out
 //!
-//! Protocols in which both send at the same time, and those that decide at random. The argument
-//! holds for the former, too. The latter can make the odds of a lone attack as small as one over
-//! the number of messages, but not zero (Varghese and Lynch, "A Tradeoff Between Safety and
-//! Liveness for Randomized Coordinated Attack Protocols", PODC 1992).
+//! The laboratory has no protocols in which both send at the same time, or that decide at random.
+//! The argument holds for the former, too. The latter can make the odds of a lone attack as small
+//! as one over the number of messages, but not zero (Varghese and Lynch, "A Tradeoff Between Safety
+//! and Liveness for Randomized Coordinated Attack Protocols", PODC 1992).
 
 use core::fmt;
 use core::time::Duration;
@@ -146,7 +146,7 @@ impl fmt::Debug for Command {
     }
 }
 
-/// What a general does at dawn.
+/// A general's action at dawn.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Event {
     /// It attacks.
@@ -183,7 +183,7 @@ pub struct General {
     has_decided: bool,
     /// How many different messages it has received.
     received: u32,
-    /// What it did at dawn.
+    /// Its action at dawn.
     done: Option<Event>,
 }
 
@@ -193,7 +193,7 @@ impl General {
         General { me, protocol, has_decided: false, received: 0, done: None }
     }
 
-    /// What it did at dawn, if that has come.
+    /// Its action, once dawn has come.
     pub fn done(&self) -> Option<Event> {
         self.done
     }
@@ -238,7 +238,7 @@ impl General {
             fx.note("generals.nonsense", 1);
             return;
         }
-        // Of several copies, the first counts.
+        // Only the first of several copies counts.
         if number == self.awaited() && self.done.is_none() {
             self.received += 1;
             self.send(number + 1, fx);
