@@ -1,4 +1,4 @@
-//! Writes the API's messages, services and clients in Rust, from the server's `.proto` files.
+//! Writes the API's messages and its table of methods in Rust, from the `.proto` files.
 //!
 //! `cargo xtask generate` runs it. The result is kept in the repository, so that nobody who builds
 //! Synod has to compile a generator. Every `bytes` field becomes `bytes::Bytes`: decoding a request
@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
+use std::sync::mpsc;
 
 use anyhow::{Context as _, ensure};
 use prost::Message as _;
+use prost_build::{Service, ServiceGenerator};
 
 const SOURCES: &[&str] = &[
     "kv.proto",
@@ -22,10 +24,9 @@ const SOURCES: &[&str] = &[
     "election.proto",
 ];
 /// Where the sources are, from the repository's root.
-const PROTO: &str = "crates/server/proto";
+const PROTO: &str = "crates/api/proto";
 /// Where the result is.
-const RUST: &str = "crates/server/src/proto";
-const DESCRIPTORS: &str = "descriptors.bin";
+const RUST: &str = "crates/api/src/generated";
 
 fn main() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the package is in a repository")?;
@@ -36,21 +37,60 @@ fn main() -> anyhow::Result<()> {
     let generated = tempfile::tempdir()?;
     generate(&proto, generated.path())?;
     let is_up_to_date = files(generated.path())? == files(&rust)?;
-    ensure!(is_up_to_date, "{RUST} is not what {PROTO} says: run `cargo xtask generate`");
+    ensure!(is_up_to_date, "{RUST} does not match {PROTO}: run `cargo xtask generate`");
     Ok(())
 }
 
-/// Writes one file a protocol package, and the descriptors, which the JSON gateway reads.
+/// Writes a file for each package, the table, and the descriptors, which the JSON gateway reads.
 fn generate(proto: &Path, folder: &Path) -> anyhow::Result<()> {
     let mut descriptors = protox::compile(SOURCES, [proto])?;
     let with_comments = descriptors.clone();
     descriptors.file.iter_mut().for_each(|file| file.source_code_info = None);
-    fs::write(folder.join(DESCRIPTORS), descriptors.encode_to_vec())?;
-    tonic_prost_build::configure()
-        .bytes(".")
+    fs::write(folder.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    let (rows, table) = mpsc::channel();
+    prost_build::Config::new()
+        .bytes(["."])
+        .service_generator(Box::new(Table(rows)))
         .out_dir(folder)
         .compile_fds(with_comments)
-        .with_context(|| format!("cannot write to {}", folder.display()))
+        .with_context(|| format!("cannot write to {}", folder.display()))?;
+    let table: String = table.try_iter().collect();
+    Ok(fs::write(folder.join("rpcs.rs"), format!("// This file is @generated.\nrpcs! {{\n{table}}}\n"))?)
+}
+
+/// Sends the rows of the table, in the form that the macro `rpcs!` of `synod-api` reads.
+struct Table(mpsc::Sender<String>);
+
+impl ServiceGenerator for Table {
+    fn generate(&mut self, service: Service, package_file: &mut String) {
+        let Service { name, proto_name, package, .. } = &service;
+        // The health protocol has a method `Watch` too, and dots in the name of its package.
+        let (module, prefix) = if name == "Health" { ("health", "Health") } else { (package.as_str(), "") };
+        let stem = name.to_lowercase();
+        *package_file += &format!("pub use crate::rpcs::{{{stem}_client, {stem}_server}};");
+        let mut rows = String::new();
+        service.comments.append_with_indent(1, &mut rows);
+        rows += &format!("    service \"{package}.{proto_name}\" in {module}: {name}, ");
+        rows += &format!("{stem}_client::{name}Client, {stem}_server::{name}Server {{\n");
+        for method in &service.methods {
+            let prost_build::Method { name, proto_name, input_type, output_type, .. } = method;
+            let variant: String = name.split('_').map(|word| word[..1].to_uppercase() + &word[1..]).collect();
+            let kind = match (method.client_streaming, method.server_streaming) {
+                (false, false) => "Unary",
+                (false, true) => "ServerStream",
+                (true, true) => "BidiStream",
+                (true, false) => {
+                    panic!("{proto_name}: the stubs have no form for a stream of requests alone")
+                }
+            };
+            let stream =
+                if method.server_streaming { format!(" as {proto_name}Stream") } else { String::new() };
+            method.comments.append_with_indent(2, &mut rows);
+            rows += &format!("        {prefix}{variant} = \"{proto_name}\", ");
+            rows += &format!("{kind} {name}({input_type}) -> {output_type}{stream};\n");
+        }
+        self.0.send(rows + "    }\n").expect("the receiver outlives the generator");
+    }
 }
 
 /// The files of a folder by their names.

@@ -4,7 +4,7 @@
 //! up to a [`Backend`], which knows no wire formats. So the same services run on a real node, and
 //! on a store in memory in the tests.
 //!
-//! - [`proto`]: the API's messages, services and clients, generated from `proto/`.
+//! - [`proto`]: the API's messages and stubs.
 //! - [`backend`]: the interface between the services and a node.
 //! - [`engine`]: the node: threads, queues, the log.
 //! - [`api`]: the services.

@@ -18,8 +18,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("transport", &[]),
     ("testing", &[]),
     ("grpc", &[]),
+    ("api", &[]),
     ("database", &["machine", "protocols", "storage"]),
-    ("server", &["machine", "protocols", "storage", "transport", "grpc", "database"]),
+    ("server", &["machine", "protocols", "storage", "transport", "grpc", "api", "database"]),
     ("lab", &["machine", "protocols", "sim", "check", "storage", "database"]),
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// What a generator writes follows no rules but its own.
-const GENERATED: &str = "crates/server/src/proto/";
+const GENERATED: &str = "crates/api/src/generated/";
 
 /// A file of the repository.
 pub struct Source {

@@ -12,10 +12,8 @@ use prost_reflect::{
     DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
 };
 use serde_json::Value;
+use synod_api::DESCRIPTORS;
 use tonic::Status;
-
-/// Written by `cargo xtask generate`.
-const DESCRIPTORS: &[u8] = include_bytes!("../../proto/descriptors.bin");
 
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));

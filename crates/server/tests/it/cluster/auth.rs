@@ -230,8 +230,7 @@ async fn each_method_is_for_whom_it_is() {
             assert!(is_expected, "{method} {body} by {caller:?}: expected {expected:?}, found {response}");
         }
     }
-    let descriptors = include_bytes!("../../../src/proto/descriptors.bin");
-    let pool = DescriptorPool::decode(&descriptors[..]).unwrap();
+    let pool = DescriptorPool::decode(synod_api::DESCRIPTORS).unwrap();
     let services = pool.services().filter(|service| service.package_name() == "etcdserverpb");
     let methods = services.flat_map(|service| {
         service.methods().map(|method| format!("{}/{}", service.name(), method.name())).collect::<Vec<_>>()

@@ -98,9 +98,9 @@ async fn an_unknown_service_or_method_is_unimplemented() {
         let mut grpc = tonic::client::Grpc::new(channel.clone());
         async move {
             grpc.ready().await.unwrap();
-            let codec = tonic_prost::ProstCodec::<pb::StatusRequest, pb::StatusResponse>::default();
+
             let path = tonic::codegen::http::uri::PathAndQuery::from_static(path);
-            grpc.unary(Request::new(pb::StatusRequest {}), path, codec).await.unwrap_err()
+            grpc.unary(Request::new(Bytes::new()), path, synod_api::Encoded).await.unwrap_err()
         }
     };
     let service = ask("/etcdserverpb.Proxy/Ask").await;

@@ -1,0 +1,42 @@
+//! The messages and methods of the etcd v3 API, compatible with etcd 3.5 field by field.
+//!
+//! `cargo xtask generate` writes `generated/` from the files in `proto/`: the messages of each
+//! package, and one table of all methods. The macro `rpcs!` turns the table into [`Method`], and
+//! into a client and a server for tonic, such as [`etcdserverpb::kv_client`].
+//!
+//! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
+
+mod client;
+mod rpcs;
+mod server;
+
+pub use client::Encoded;
+pub use rpcs::{Kind, Method};
+
+/// The encoded `FileDescriptorSet` of all packages, for reflection.
+pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");
+
+macro_rules! packages {
+    ($($(#[$doc:meta])* $package:ident = $file:literal;)*) => {$(
+        $(#[$doc])*
+        #[allow(missing_docs, clippy::all, reason = "generated")]
+        pub mod $package {
+            include!($file);
+        }
+    )*};
+}
+
+packages! {
+    /// Keys and events.
+    mvccpb = "generated/mvccpb.rs";
+    /// Permissions.
+    authpb = "generated/authpb.rs";
+    /// The services KV, Watch, Lease, Cluster, Maintenance and Auth with their messages.
+    etcdserverpb = "generated/etcdserverpb.rs";
+    /// The service Lock with its messages.
+    v3lockpb = "generated/v3lockpb.rs";
+    /// The service Election with its messages.
+    v3electionpb = "generated/v3electionpb.rs";
+    /// The gRPC health protocol.
+    health = "generated/grpc.health.v1.rs";
+}

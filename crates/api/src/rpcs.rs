@@ -1,0 +1,85 @@
+//! The table of all methods, and what is made of it.
+
+#![allow(missing_docs, reason = "the table has the comments of the protocol files")]
+
+/// Which sides of a call send a stream of messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// One request and one response.
+    Unary,
+    /// One request and a stream of responses.
+    ServerStream,
+    /// A stream in each direction.
+    BidiStream,
+}
+
+macro_rules! rpcs {
+    ($(
+        $(#[$doc:meta])*
+        service $service:literal in $package:ident: $Trait:ident, $client:ident::$Client:ident, $server:ident::$Server:ident {$(
+            $(#[$method_doc:meta])*
+            $Method:ident = $name:literal,
+                $Kind:ident $function:ident($Request:ident) -> $Response:ident $(as $Stream:ident)?;
+        )*}
+    )*) => {
+        /// A method of one of the services.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Method {$($(
+            $(#[$method_doc])*
+            $Method,
+        )*)*}
+
+        impl Method {
+            /// All methods, in the order of the variants. The most frequent ones come first.
+            pub const ALL: &[Method] = &[$($(Method::$Method,)*)*];
+
+            /// The path of its requests, such as `/etcdserverpb.KV/Range`.
+            pub const fn path(self) -> &'static str {
+                match self {
+                    $($(Method::$Method => concat!("/", $service, "/", $name),)*)*
+                }
+            }
+
+            /// Which sides send a stream.
+            pub const fn kind(self) -> Kind {
+                match self {
+                    $($(Method::$Method => Kind::$Kind,)*)*
+                }
+            }
+        }
+
+        $(
+            /// The client of the service.
+            pub mod $client {
+                use crate::$package as pb;
+
+                crate::client::client!($(#[$doc])* $Client {$(
+                    $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response;
+                )*});
+            }
+
+            /// The trait of the service, and a server for its implementations.
+            pub mod $server {
+                use crate::$package as pb;
+
+                crate::server::server!($(#[$doc])* $service $Trait $Server {$(
+                    $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response $(as $Stream)?;
+                )*});
+            }
+        )*
+    };
+}
+
+include!("generated/rpcs.rs");
+
+impl Method {
+    /// The method with this path.
+    pub fn from_path(path: &[u8]) -> Option<Method> {
+        Method::ALL.iter().copied().find(|method| method.path().as_bytes() == path)
+    }
+
+    /// The full name of its service, and its own name.
+    pub fn names(self) -> (&'static str, &'static str) {
+        self.path()[1..].split_once('/').expect("a path has a service and a method")
+    }
+}
