@@ -112,6 +112,18 @@ pub struct Cost {
     pub unit: &'static str,
 }
 
+impl Cost {
+    /// A cost.
+    pub const fn new(
+        name: &'static str,
+        formula: &'static str,
+        unit: &'static str,
+        value: fn(&Settings) -> f64,
+    ) -> Self {
+        Cost { name, formula, value, unit }
+    }
+}
+
 /// A figure of the survey, as a script with the resulting messages and states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figure {

@@ -14,6 +14,7 @@ mod family;
 mod parameter;
 mod sample;
 mod settings;
+mod tables;
 mod trial;
 mod weakness;
 
@@ -25,6 +26,7 @@ pub use family::Family;
 pub use parameter::{Domain, Parameter};
 pub use sample::{Measured, Sample};
 pub use settings::{SettingError, Settings};
+pub(crate) use tables::{figure, micros, ms, parameters, properties, secs};
 pub use trial::Trial;
 pub use weakness::{Origin, Weakness, nothing_more};
 

@@ -10,7 +10,7 @@ use synod_sim::{
     Violation,
 };
 
-use crate::entry::{Ensemble, Invariant, Nodes, Parameter, Property, Settings};
+use crate::entry::*;
 
 /// A failure detector. It has no clients: heartbeats come by themselves.
 pub trait Detector: Machine<Command = Never, Reply = Never, Job = Never> + Debug + 'static {
@@ -66,7 +66,7 @@ pub struct Detectors<D: Detector> {
 }
 
 /// The errors of two clocks, and a little for those that run too fast or too slow.
-const CLOCK_ERROR: Duration = Duration::from_millis(25);
+const CLOCK_ERROR: Duration = ms(25);
 
 impl<D: Detector> Detectors<D> {
     /// The detectors of a run.
@@ -189,7 +189,7 @@ impl<D: Detector> Ensemble for Detectors<D> {
 }
 
 /// Messages of a network that counts as timely take at most so long.
-const TIMELY: Duration = Duration::from_millis(10);
+const TIMELY: Duration = ms(10);
 
 /// Whether every message to a process that is up arrives soon: none is lost, and faults only end
 /// processes, or concern what heartbeats do not use.
@@ -218,37 +218,32 @@ pub(super) fn space<D: Detector>(settings: &Settings) -> Swarm {
     Swarm {
         needs: D::NEEDS,
         nodes: settings.sizes(&[3, 2, 5]),
-        safety: (Duration::from_secs(1), Duration::from_secs(10)),
+        safety: (secs(1), secs(10)),
         // A detector that learns from gaps may have learnt long ones.
-        heal: Duration::from_secs(180),
+        heal: secs(180),
         ..Swarm::default()
     }
 }
 
 /// The story of every detector: a process crashes, and the others notice.
 pub(super) fn story(plan: &mut Plan, noticed_within: Duration) {
-    let at = Duration::from_millis(150);
+    let at = ms(150);
     let what = FaultKind::Crash(NodeId(plan.nodes));
     plan.faults.faults = vec![Fault { at, what, lasts: None }];
     plan.safety = at + noticed_within;
 }
 
-pub(super) const NODES: Parameter =
-    Parameter::integer("nodes", 3, 2..=64, "Processes (N); a hunt draws 2, 3 or 5 if it is not set.");
-pub(super) const INTERVAL: Parameter = Parameter::duration(
-    "interval",
-    Duration::from_millis(100),
-    Duration::from_millis(1)..=Duration::from_secs(60),
-    "Time between two heartbeats (eta).",
-);
+parameters! {
+    /// Processes (N); a hunt draws 2, 3 or 5 if it is not set.
+    pub(super) const NODES = integer("nodes", 3, 2..=64);
+    /// Time between two heartbeats (eta).
+    pub(super) const INTERVAL = duration("interval", ms(100), ms(1)..=secs(60));
+}
 
-pub(super) const ACCURACY: Property = Property::new(
-    "accuracy",
-    "Where no message is lost or takes more than 10 ms, and nothing else goes wrong, nobody who is up is suspected.",
-    "Chandra and Toueg 1996: accuracy",
-);
-pub(super) const LIVENESS: Property = Property::new(
-    "liveness",
-    "Once the faults are over, all suspect who is down, and nobody else.",
-    "Chandra and Toueg 1996: strong completeness, eventual strong accuracy",
-);
+properties! {
+    /// Where no message is lost or takes more than 10 ms, and nothing else goes wrong, nobody who
+    /// is up is suspected.
+    pub(super) const ACCURACY = new("accuracy", "Chandra and Toueg 1996: accuracy");
+    /// Once the faults are over, all suspect who is down, and nobody else.
+    pub(super) const LIVENESS = new("liveness", "Chandra and Toueg 1996: strong completeness, eventual strong accuracy");
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_machine::{Machine, NodeId};
 use synod_sim::{Delay, Odds, Stream};
 
-use crate::entry::Trial;
+use crate::entry::*;
 use crate::lean_driver::{LeanDriver, Monitor};
 
 /// What an event of a detector says of the other process.

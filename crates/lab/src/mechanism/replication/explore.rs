@@ -8,7 +8,7 @@ use synod_protocols::replication::view_service::{
 };
 use synod_sim::explore::{Budgets, Observation, SmallWorld};
 
-use crate::entry::Exploration;
+use crate::entry::*;
 
 const SYNCHRONOUS: Arrangement = Arrangement::PrimaryBackup { synchronous: true };
 const ASYNCHRONOUS: Arrangement = Arrangement::PrimaryBackup { synchronous: false };

@@ -11,20 +11,18 @@ use synod_sim::manual::Cluster;
 use synod_sim::{Delay, Plan, PlanError, Stream, World};
 
 use super::servers::{Servers, Workload};
-use crate::entry::{
-    EnsembleSubject, Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial,
-};
+use crate::entry::*;
 
-const SERVERS: Parameter = Parameter::integer("servers", 3, 2..=32, "Servers (N).");
-const COST_PARAMETERS: &[Parameter] = &[
+parameters! {
+    /// Servers (N).
+    const SERVERS = integer("servers", 3, 2..=32);
+}
+const COST_PARAMETERS: &[Parameter] = parameters![
     SERVERS,
-    Parameter::duration(
-        "delay",
-        Duration::from_millis(1),
-        Duration::from_micros(10)..=Duration::from_millis(10),
-        "How long a message is under way (T).",
-    ),
-    Parameter::integer("writes", 200, 10..=100_000, "Writes a run, about."),
+    /// How long a message is under way (T).
+    duration("delay", ms(1), micros(10)..=ms(10)),
+    /// Writes a run, about.
+    integer("writes", 200, 10..=100_000),
 ];
 const ALL: &[(&str, &str)] = &[("servers", "*"), ("delay", "*"), ("writes", "*")];
 
@@ -88,7 +86,7 @@ pub(super) const CHAIN_COST: Experiment = cost(
 );
 
 /// By then the first view has begun.
-const WARM_UP: Duration = Duration::from_millis(100);
+const WARM_UP: Duration = ms(100);
 
 fn measure_cost(trial: &Trial<'_>, arrangement: Arrangement) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
@@ -124,35 +122,22 @@ pub(super) const LOST_WRITES: Experiment = Experiment {
     name: "lost-writes",
     sentence: "How many acknowledged writes are lost when the primary is killed again and again, at intervals of a Weibull distribution. The machines are \
                driven without clients' delays, and disks take no time.",
-    parameters: &[
-        Parameter::word("acknowledge", &["at-once", "when-all-have-it"], "When a write is acknowledged."),
+    parameters: parameters![
+        /// When a write is acknowledged.
+        word("acknowledge", &["at-once", "when-all-have-it"]),
         SERVERS,
-        Parameter::duration(
-            "delay",
-            Duration::from_millis(100),
-            Duration::ZERO..=Duration::from_millis(400),
-            "How long a message takes from server to server.",
-        ),
-        Parameter::number("shape", 1.5, 0.1..=10.0, "Shape of the intervals between kills."),
-        Parameter::duration(
-            "scale",
-            Duration::from_secs(60),
-            Duration::from_secs(1)..=Duration::from_secs(1_000_000),
-            "Scale of the intervals between kills.",
-        ),
-        Parameter::duration(
-            "away",
-            Duration::from_secs(10),
-            Duration::from_secs(1)..=Duration::from_secs(1_000),
-            "How long a killed server stays away.",
-        ),
-        Parameter::number("rate", 30.0, 1.0..=100_000.0, "Writes a second."),
-        Parameter::duration(
-            "length",
-            Duration::from_secs(300),
-            Duration::from_secs(1)..=Duration::from_secs(1_000_000),
-            "Simulated time of a run.",
-        ),
+        /// How long a message takes from server to server.
+        duration("delay", ms(100), ms(0)..=ms(400)),
+        /// Shape of the intervals between kills.
+        number("shape", 1.5, 0.1..=10.0),
+        /// Scale of the intervals between kills.
+        duration("scale", secs(60), secs(1)..=secs(1_000_000)),
+        /// How long a killed server stays away.
+        duration("away", secs(10), secs(1)..=secs(1_000)),
+        /// Writes a second.
+        number("rate", 30.0, 1.0..=100_000.0),
+        /// Simulated time of a run.
+        duration("length", secs(300), secs(1)..=secs(1_000_000)),
     ],
     runs: 200,
     rows: &[
@@ -201,7 +186,7 @@ fn lost_writes(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 }
 
 /// How long a message takes between a server and the view service.
-const TO_SERVICE: Duration = Duration::from_millis(1);
+const TO_SERVICE: Duration = ms(1);
 const SERVICE: NodeId = NodeId(1);
 
 /// A group of servers whose primary is killed now and then.

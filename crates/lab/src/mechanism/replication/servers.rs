@@ -16,14 +16,14 @@ use synod_protocols::replication::view_service::{
 use synod_sim::{ALL_STARTED, Boot, Clients, RoleNames, Step, Violation};
 
 use crate::client_history::{Asked as Question, ClientHistory};
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// After this time, a client gives up on a request, which may still take effect.
-const PATIENCE: Duration = Duration::from_millis(1_000);
+const PATIENCE: Duration = ms(1_000);
 /// By then the first view has begun, if nothing goes wrong.
-const FIRST_VIEW: Duration = Duration::from_millis(12);
+const FIRST_VIEW: Duration = ms(12);
 /// The longest pause of a client that was sent away.
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY: Duration = ms(20);
 /// After the heal, clients write so often, and then only read.
 const LAST_WRITES: u64 = 10;
 

@@ -1,13 +1,11 @@
 //! What the entries of primary-backup and chain replication have in common.
 
-use std::time::Duration;
-
 use synod_machine::{Machine, NodeId};
 use synod_protocols::replication::view_service::{Arrangement, Config, Node};
 use synod_sim::{Delay, Plan, Swarm, Tolerance};
 
 use super::servers::{Servers, Workload};
-use crate::entry::{EnsembleSubject, Origin, Parameter, Property, Settings, Weakness};
+use crate::entry::*;
 
 pub(super) const SURVIVES: &[&str] = &[
     "messages lost, repeated, late and out of order; partitions of any kind",
@@ -15,33 +13,20 @@ pub(super) const SURVIVES: &[&str] = &[
     "a view service that is away for a while: nobody is served meanwhile",
 ];
 
-pub(super) const NODES: Parameter = Parameter::integer(
-    "nodes",
-    4,
-    2..=64,
-    "The view service n1 and the servers; a hunt draws 3 to 5 if it is not set.",
-);
-pub(super) const CLIENTS: Parameter =
-    Parameter::integer("clients", 3, 1..=60, "Clients, each with one request at a time.");
-pub(super) const KEYS: Parameter =
-    Parameter::integer("keys", 2, 1..=26, "Registers that clients read and write.");
-pub(super) const THINK: Parameter = Parameter::duration(
-    "think",
-    Duration::from_millis(30),
-    Duration::ZERO..=Duration::from_secs(10),
-    "How long a client pauses between requests, at most.",
-);
-pub(super) const LEASE: Parameter = Parameter::switch(
-    "lease",
-    true,
-    "Servers stop answering when they have not heard from the view service for long.",
-);
-pub(super) const DELAY: Parameter = Parameter::duration(
-    "delay",
-    Duration::from_millis(1),
-    Duration::from_micros(1)..=Duration::from_secs(1),
-    "How long a message is under way (T), for the cost formulas.",
-);
+parameters! {
+    /// The view service n1 and the servers; a hunt draws 3 to 5 if it is not set.
+    pub(super) const NODES = integer("nodes", 4, 2..=64);
+    /// Clients, each with one request at a time.
+    pub(super) const CLIENTS = integer("clients", 3, 1..=60);
+    /// Registers that clients read and write.
+    pub(super) const KEYS = integer("keys", 2, 1..=26);
+    /// How long a client pauses between requests, at most.
+    pub(super) const THINK = duration("think", ms(30), ms(0)..=secs(10));
+    /// Servers stop answering when they have not heard from the view service for long.
+    pub(super) const LEASE = switch("lease", true);
+    /// How long a message is under way (T), for the cost formulas.
+    pub(super) const DELAY = duration("delay", ms(1), micros(1)..=secs(1));
+}
 
 pub(super) fn subject(
     arrangement: Arrangement,
@@ -70,7 +55,7 @@ pub(super) fn space(settings: &Settings) -> Swarm {
     Swarm {
         needs: Node::NEEDS,
         nodes: settings.sizes(&[3, 4, 5]),
-        safety: (Duration::from_secs(2), Duration::from_secs(10)),
+        safety: (secs(2), secs(10)),
         tolerance: Tolerance { wipes_max: 0, lost_max: 0 },
         without: vec!["wipe", "rot"],
         ..Swarm::default()
@@ -82,36 +67,27 @@ pub(super) fn shape(plan: &mut Plan) {
 }
 
 pub(super) fn stage(plan: &mut Plan) {
-    plan.safety = Duration::from_millis(60);
+    plan.safety = ms(60);
 }
 
-pub(super) const LINEARIZABILITY: Property = Property::new(
-    "linearizability",
-    "Each register behaves like a single copy: every operation takes effect at one instant between its invocation and its return.",
-    "Herlihy and Wing 1990",
-);
-pub(super) const NO_LOST_WRITE: Property = Property::new(
-    "no lost write",
-    "What a client was told is done stays in the log, at the position that it was told.",
-    "Alsberg and Day 1976",
-);
-pub(super) const UPDATE_PROPAGATION: Property = Property::new(
-    "update propagation",
-    "No server has an update that the server lacks which it gets updates from.",
-    "van Renesse and Schneider 2004, section 3",
-);
-pub(super) const LIVENESS: Property = Property::new(
-    "liveness",
-    "When faults pause, clients are answered, and every server comes back into the view.",
-    "Budhiraja, Marzullo, Schneider, Toueg 1993",
-);
+properties! {
+    /// Each register behaves like a single copy: every operation takes effect at one instant
+    /// between its invocation and its return.
+    pub(super) const LINEARIZABILITY = new("linearizability", "Herlihy and Wing 1990");
+    /// What a client was told is done stays in the log, at the position that it was told.
+    pub(super) const NO_LOST_WRITE = new("no lost write", "Alsberg and Day 1976");
+    /// No server has an update that the server lacks which it gets updates from.
+    pub(super) const UPDATE_PROPAGATION = new("update propagation", "van Renesse and Schneider 2004, section 3");
+    /// When faults pause, clients are answered, and every server comes back into the view.
+    pub(super) const LIVENESS = new("liveness", "Budhiraja, Marzullo, Schneider, Toueg 1993");
+}
 
 /// A plan in which one of the first view's three servers reaches its clients, but no other node.
 fn cut_off(plan: &mut Plan, server: u64) {
     let others: Vec<String> = (1..=4).filter(|node| *node != server).map(|node| format!("n{node}")).collect();
     let fault = format!("at 0.3s partition n{server} | {} for 2s", others.join(" "));
     plan.faults = fault.parse().expect("a fault line");
-    plan.safety = Duration::from_millis(2_500);
+    plan.safety = ms(2_500);
     plan.network.delay = Delay::micros(200, 2_000);
     plan.network.delay_bound = Some(plan.network.delay.most());
 }
@@ -148,7 +124,7 @@ fn forget(plan: &mut Plan) {
     plan.tolerance.wipes_max = plan.nodes;
     let lines = (2..=plan.nodes).map(|node| format!("at {:.1}s wipe n{node} for 0.05s", node as f64 / 5.0));
     plan.faults = lines.collect::<Vec<_>>().join("\n").parse().expect("fault lines");
-    plan.safety = plan.safety.max(Duration::from_secs(2));
+    plan.safety = plan.safety.max(secs(2));
 }
 
 /// The view service loses its disk and never returns; later a server is away for a while.

@@ -4,7 +4,7 @@
 use synod_machine::NodeId;
 use synod_protocols::routing::hash_ring::{BoundedLoads, Config, HashRing, Member, Slack, cost};
 
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Tolerance, Trial, Value};
+use crate::entry::*;
 
 const KARGER: &str = "Karger et al. 1997, section 4";
 
@@ -16,9 +16,12 @@ fn even(nodes: u64, points: u64, seed: u64) -> HashRing {
     ring
 }
 
-const NODES: Parameter = Parameter::integer("nodes", 1_000, 1..=1 << 20, "Nodes (n), the papers' buckets.");
-const POINTS: Parameter =
-    Parameter::integer("points", 1, 1..=100_000, "Points of each node on the ring (v): its virtual nodes.");
+parameters! {
+    /// Nodes (n), the papers' buckets.
+    const NODES = integer("nodes", 1_000, 1..=1 << 20);
+    /// Points of each node on the ring (v): its virtual nodes.
+    const POINTS = integer("points", 1, 1..=100_000);
+}
 
 pub(super) const BALANCE: Experiment = Experiment {
     name: "hash-ring-balance",
@@ -59,9 +62,11 @@ fn balance(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 pub(super) const JOIN: Experiment = Experiment {
     name: "hash-ring-join",
     sentence: "The share of all keys that move when one node joins, and where to.",
-    parameters: &[
-        Parameter::integer("nodes", 100, 1..=1 << 16, "Nodes before it joins (n)."),
-        Parameter::integer("points", 100, 1..=10_000, "Points of each node on the ring (v)."),
+    parameters: parameters![
+        /// Nodes before it joins (n).
+        integer("nodes", 100, 1..=1 << 16),
+        /// Points of each node on the ring (v).
+        integer("points", 100, 1..=10_000),
     ],
     runs: 100,
     rows: &[Row {
@@ -107,11 +112,15 @@ fn join(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 pub(super) const BOUNDED: Experiment = Experiment {
     name: "hash-ring-bounded",
     sentence: "The fullest node at any time while keys come and go, as a share of ceil((1 + epsilon) m / n), and what one key moves.",
-    parameters: &[
-        Parameter::integer("nodes", 100, 1..=10_000, "Nodes (n)."),
-        Parameter::integer("points", 10, 1..=1_000, "Points of each node on the ring (v)."),
-        Parameter::integer("keys", 10_000, 1..=10_000_000, "Keys (m)."),
-        Parameter::number("epsilon", 0.25, 0.0..=10.0, "How much more than its fair share a node may have."),
+    parameters: parameters![
+        /// Nodes (n).
+        integer("nodes", 100, 1..=10_000),
+        /// Points of each node on the ring (v).
+        integer("points", 10, 1..=1_000),
+        /// Keys (m).
+        integer("keys", 10_000, 1..=10_000_000),
+        /// How much more than its fair share a node may have.
+        number("epsilon", 0.25, 0.0..=10.0),
     ],
     runs: 4,
     rows: &[Row {

@@ -8,36 +8,27 @@ use synod_protocols::time_sync::{berkeley, cristian, ntp};
 use synod_sim::{Coverage, Delay, Plan};
 
 use super::ensemble::{Clocks, Timekeeper};
-use crate::entry::{
-    EnsembleSubject, Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial,
-};
+use crate::entry::*;
 
 /// Three servers, and the client that is measured.
 const NODES: u64 = 4;
 /// The clocks are looked at in the last minutes of a run.
-const MEASURED: Duration = Duration::from_secs(600);
+const MEASURED: Duration = secs(600);
 /// NTP has learned the frequency by then.
-const LENGTH: Duration = Duration::from_secs(6 * 3_600);
+const LENGTH: Duration = secs(6 * 3_600);
 const LOCAL: &str = "survey, 10.2: typical accuracy in a local network < 1 ms";
 
 /// One client under each mechanism.
 pub(super) const COMPARE: Experiment = Experiment {
     name: "clock-synchronization",
     sentence: "A client whose oscillator drifts, with Cristian's algorithm and one server, with NTP and three, and with the Berkeley algorithm; in the last ten minutes of six hours.",
-    parameters: &[
-        Parameter::integer("drift", 12, 0..=15, "The client's oscillator gains so many parts per million."),
-        Parameter::duration(
-            "jump",
-            Duration::ZERO,
-            Duration::ZERO..=Duration::from_secs(60),
-            "One server's clock is wrong by that for the second half.",
-        ),
-        Parameter::duration(
-            "alone",
-            Duration::ZERO,
-            Duration::ZERO..=Duration::from_secs(3 * 3_600),
-            "The client is cut off for so long at the end.",
-        ),
+    parameters: parameters![
+        /// The client's oscillator gains so many parts per million.
+        integer("drift", 12, 0..=15),
+        /// One server's clock is wrong by that for the second half.
+        duration("jump", ms(0), ms(0)..=secs(60)),
+        /// The client is cut off for so long at the end.
+        duration("alone", ms(0), ms(0)..=secs(3 * 3_600)),
     ],
     runs: 10,
     rows: &[
@@ -102,7 +93,7 @@ fn deviation() -> Duration {
 fn group() -> berkeley::Config {
     let members = (1..=NODES).map(NodeId).collect();
     // All messages of this network take up to 1 ms.
-    berkeley::Config { members, round_trip_max: Duration::from_millis(3), ..berkeley::Config::default() }
+    berkeley::Config { members, round_trip_max: ms(3), ..berkeley::Config::default() }
 }
 
 fn plan(seed: u64, settings: &Settings) -> Plan {
@@ -111,7 +102,7 @@ fn plan(seed: u64, settings: &Settings) -> Plan {
     plan.clock.drift_ppm_max = 0;
     plan.clock.drift_ppm_bound = 15;
     plan.clock.wall_offset_max = Duration::ZERO;
-    plan.clock.wall_error = Duration::from_micros(100);
+    plan.clock.wall_error = micros(100);
     plan.safety = LENGTH;
     let (jump, alone) = (settings.duration("jump"), settings.duration("alone"));
     let mut faults = format!("at 0s drift n{NODES} +{}ppm\n", settings.integer("drift"));
@@ -134,7 +125,7 @@ fn runs<M: Timekeeper>(
     config: impl Fn() -> M::Config + Sync,
 ) -> Result<Vec<Coverage>, String> {
     let runs = trial.collect(|run, _| {
-        let clocks = Clocks::<M>::new(config(), Duration::from_millis(100), trial.seed_of(run));
+        let clocks = Clocks::<M>::new(config(), ms(100), trial.seed_of(run));
         let clocks = clocks.measured_from(LENGTH - MEASURED).unjudged();
         synod_sim::run(plan(trial.seed_of(run), trial.settings), |_| EnsembleSubject::new(clocks))
     });

@@ -9,12 +9,12 @@ use synod_protocols::time_sync::ntp::invariants::{forward, within_its_bound};
 use synod_protocols::time_sync::ntp::{Offset, Reading, Timestamp};
 use synod_sim::{Boot, Clients, EPOCH, RoleNames, Step, Stream, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// The time that a clock has to become accurate after its first synchronization.
-const SETTLING: Duration = Duration::from_secs(60);
+const SETTLING: Duration = secs(60);
 /// The accuracy that it must reach if delays are symmetric.
-const ACCURACY: Duration = Duration::from_millis(3);
+const ACCURACY: Duration = ms(3);
 
 /// A node of a mechanism that synchronizes clocks.
 pub trait Timekeeper: Machine<Job = Never> + Sized + Debug + 'static {

@@ -6,23 +6,20 @@ use synod_machine::NodeId;
 use synod_protocols::failure::heartbeat::{Config, Detector, Freshness, State, Suspicions};
 use synod_sim::explore::{Budgets, Observation, SmallWorld};
 
-use crate::entry::{Exploration, Parameter, Settings};
+use crate::entry::*;
 
-static PARAMETERS: [Parameter; 2] = [
-    Parameter::integer("nodes", 3, 2..=4, "Processes."),
-    Parameter::integer(
-        "timeouts",
-        4,
-        1..=8,
-        "Timers that fire: heartbeats that are sent, and that are missed.",
-    ),
+static PARAMETERS: &[Parameter] = parameters![
+    /// Processes.
+    integer("nodes", 3, 2..=4),
+    /// Timers that fire: heartbeats that are sent, and that are missed.
+    integer("timeouts", 4, 1..=8),
 ];
 
 pub(super) static EXPLORATIONS: [Exploration; 2] = [
     Exploration {
         name: "small",
         sentence: "Any timer may fire at any time: nobody is taken for failed whom only one process has suspected.",
-        parameters: &PARAMETERS,
+        parameters: PARAMETERS,
         run: |settings, explore, progress| {
             let world = world(settings, Config::default())
                 .sometimes("somebody is taken for failed", |view| {
@@ -35,7 +32,7 @@ pub(super) static EXPLORATIONS: [Exploration; 2] = [
     Exploration {
         name: "repeated-source",
         sentence: "The same where three must suspect a process, and one that says so twice counts as two.",
-        parameters: &PARAMETERS,
+        parameters: PARAMETERS,
         violates: Some("confirmation"),
         run: |settings, explore, progress| {
             let config = Config { confirmations: 3, counts_repeats: true, ..Config::default() };

@@ -11,42 +11,33 @@ use synod_protocols::failure::heartbeat::{
 use synod_sim::{Delay, Odds};
 
 use super::{FRESHNESS, freshness};
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 use crate::mechanism::failure::mistakes::{Mistakes, Watch};
 
 const SOURCE: &str = "Chen, Toueg, Aguilera 2002";
 
-const LOSS: Parameter =
-    Parameter::number("loss", 0.01, 0.0..=1.0, "Probability that a message is lost (p_L).");
-const DELAY: Parameter = Parameter::duration(
-    "delay",
-    Duration::from_millis(20),
-    Duration::from_micros(1)..=Duration::from_secs(60),
-    "Mean delay of a message, which is distributed exponentially (E(D)).",
-);
+parameters! {
+    /// Probability that a message is lost (p_L).
+    const LOSS = number("loss", 0.01, 0.0..=1.0);
+    /// Mean delay of a message, which is distributed exponentially (E(D)).
+    const DELAY = duration("delay", ms(20), micros(1)..=secs(60));
+}
 
 /// How often and how long NFD-S is wrong, and how soon it notices a crash.
 pub(super) const QUALITY: Experiment = Experiment {
     name: "heartbeat-quality",
     sentence: "How often and for how long a process is suspected that is up, and the time until a crash is noticed, of two processes. Drives them without \
                the simulator's records.",
-    parameters: &[
-        Parameter::duration(
-            "eta",
-            Duration::from_secs(1),
-            Duration::from_millis(1)..=Duration::from_secs(3_600),
-            "Time between two heartbeats.",
-        ),
-        Parameter::duration(
-            "delta",
-            Duration::from_secs(1),
-            Duration::ZERO..=Duration::from_secs(3_600),
-            "How long after its time a heartbeat may come.",
-        ),
+    parameters: parameters![
+        /// Time between two heartbeats.
+        duration("eta", secs(1), ms(1)..=secs(3_600)),
+        /// How long after its time a heartbeat may come.
+        duration("delta", secs(1), ms(0)..=secs(3_600)),
         LOSS,
         DELAY,
         FRESHNESS,
-        Parameter::integer("heartbeats", 5_000, 100..=10_000_000, "Heartbeats of each process in a run."),
+        /// Heartbeats of each process in a run.
+        integer("heartbeats", 5_000, 100..=10_000_000),
     ],
     runs: 200,
     rows: &[
@@ -140,38 +131,19 @@ const WARM_UP: u32 = 50;
 pub(super) const CONFIGURATOR: Experiment = Experiment {
     name: "heartbeat-configurator",
     sentence: "The longest time between heartbeats that meets the demands, and the delta that goes with it. Computed, not measured.",
-    parameters: &[
-        Parameter::duration(
-            "detection-time",
-            Duration::from_secs(30),
-            Duration::from_millis(1)..=Duration::from_secs(86_400),
-            "A crash is noticed within this time (T_D).",
-        ),
-        Parameter::duration(
-            "mistake-recurrence",
-            Duration::from_secs(30 * 86_400),
-            Duration::from_millis(1)..=Duration::from_secs(1_000 * 86_400),
-            "Mean time from one mistake to the next, at least (T_MR).",
-        ),
-        Parameter::duration(
-            "mistake-duration",
-            Duration::from_secs(60),
-            Duration::from_millis(1)..=Duration::from_secs(86_400),
-            "Mean time until a mistake is corrected, at most (T_M).",
-        ),
+    parameters: parameters![
+        /// A crash is noticed within this time (T_D).
+        duration("detection-time", secs(30), ms(1)..=secs(86_400)),
+        /// Mean time from one mistake to the next, at least (T_MR).
+        duration("mistake-recurrence", secs(30 * 86_400), ms(1)..=secs(1_000 * 86_400)),
+        /// Mean time until a mistake is corrected, at most (T_M).
+        duration("mistake-duration", secs(60), ms(1)..=secs(86_400)),
         LOSS,
         DELAY,
-        Parameter::word(
-            "known",
-            &["distribution", "mean-and-variance"],
-            "What is known of the delays: that they are distributed exponentially, or less.",
-        ),
-        Parameter::number(
-            "variance",
-            0.02,
-            0.0..=1e6,
-            "Variance of the delays in s^2, if that is known (V(D)).",
-        ),
+        /// What is known of the delays: that they are distributed exponentially, or less.
+        word("known", &["distribution", "mean-and-variance"]),
+        /// Variance of the delays in s^2, if that is known (V(D)).
+        number("variance", 0.02, 0.0..=1e6),
     ],
     runs: 1,
     rows: &[

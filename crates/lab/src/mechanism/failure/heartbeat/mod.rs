@@ -11,9 +11,7 @@ use synod_sim::{Delay, EPOCH, Plan, Swarm};
 
 use super::detectors::{self, Detectors, calm};
 use super::mistakes::{Reports, Verdict};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod explore;
 mod measure;
@@ -108,11 +106,11 @@ fn freshness(settings: &Settings) -> Freshness {
 /// Heartbeats from which NFD-E estimates the next one, as in the paper's simulations.
 const WINDOW: usize = 32;
 
-const FRESHNESS: Parameter = Parameter::word(
-    "freshness",
-    &["nfd-s", "nfd-e", "common"],
-    "Until when a heartbeat is fresh: by synchronized clocks, by the mean delay, or by a timeout since the last one.",
-);
+parameters! {
+    /// Until when a heartbeat is fresh: by synchronized clocks, by the mean delay, or by a timeout
+    /// since the last one.
+    const FRESHNESS = word("freshness", &["nfd-s", "nfd-e", "common"]);
+}
 
 static ABOUT: About = About {
     name: "heartbeat",
@@ -125,64 +123,38 @@ static ABOUT: About = About {
         "crashes and restarts; pauses; slow, full and failing disks",
         "partitions, one-way cuts, links that come and go",
     ],
-    parameters: &[
+    parameters: parameters![
         detectors::NODES,
         detectors::INTERVAL,
-        Parameter::duration(
-            "shift",
-            Duration::from_millis(150),
-            Duration::ZERO..=Duration::from_secs(600),
-            "How long after its time a heartbeat may come (delta).",
-        ),
-        Parameter::integer(
-            "confirmations",
-            2,
-            1..=64,
-            "Processes that must suspect one before it is taken for failed.",
-        ),
+        /// How long after its time a heartbeat may come (delta).
+        duration("shift", ms(150), ms(0)..=secs(600)),
+        /// Processes that must suspect one before it is taken for failed.
+        integer("confirmations", 2, 1..=64),
         FRESHNESS,
-        Parameter::switch(
-            "counts-repeats",
-            false,
-            "Whether a process that suspects another in several heartbeats counts as several.",
-        ),
+        /// Whether a process that suspects another in several heartbeats counts as several.
+        switch("counts-repeats", false),
     ],
-    properties: &[
-        Property::new(
-            "detection time",
-            "A process that is down is suspected within delta + eta, and until it returns.",
-            "Chen, Toueg, Aguilera 2002: NFD-S",
-        ),
-        Property::new(
-            "confirmation",
-            "A process is taken for failed only when enough others have suspected it.",
-            "the survey's diagram, section 9.1",
-        ),
+    properties: properties![
+        /// A process that is down is suspected within delta + eta, and until it returns.
+        new("detection time", "Chen, Toueg, Aguilera 2002: NFD-S"),
+        /// A process is taken for failed only when enough others have suspected it.
+        new("confirmation", "the survey's diagram, section 9.1"),
         detectors::ACCURACY,
         detectors::LIVENESS,
     ],
     costs: &[
-        Cost {
-            name: "messages an interval",
-            formula: "N (N - 1)",
-            value: |settings| messages_per_interval(settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "detection time",
-            formula: "delta + eta",
-            value: |settings| detection_time_max(&config(settings)).as_secs_f64() * 1e3,
-            unit: "ms",
-        },
+        Cost::new("messages an interval", "N (N - 1)", "messages", |settings| {
+            messages_per_interval(settings.integer("nodes")) as f64
+        }),
+        Cost::new("detection time", "delta + eta", "ms", |settings| {
+            detection_time_max(&config(settings)).as_secs_f64() * 1e3
+        }),
     ],
     papers: &[
         "Chen, Toueg, Aguilera: On the Quality of Service of Failure Detectors. IEEE Transactions on Computers 51(5), 2002",
         "Chandra, Toueg: Unreliable Failure Detectors for Reliable Distributed Systems. Journal of the ACM 43(2), 1996",
     ],
-    figures: &[Figure {
-        name: "9.1 Heartbeat-Based Detectors",
-        script: include_str!("../../../../scripts/detectors/heartbeat_scripts/survey_9_1"),
-    }],
+    figures: &[figure!("9.1 Heartbeat-Based Detectors", "detectors/heartbeat_scripts/survey_9_1")],
     weaknesses: WEAKNESSES,
     explorations: &explore::EXPLORATIONS,
     experiments: &[measure::QUALITY, measure::CONFIGURATOR],
@@ -197,7 +169,7 @@ static WEAKNESSES: &[Weakness] = &[
         violates: &["accuracy"],
         plan: |plan| {
             calm(plan);
-            plan.clock.wall_offset_max = Duration::from_secs(10);
+            plan.clock.wall_offset_max = secs(10);
         },
         ..Weakness::EMPTY
     },

@@ -7,7 +7,7 @@ use synod_protocols::failure::phi_accrual::{Config, Detector, Fit, Phi};
 use synod_sim::{Delay, Odds};
 
 use super::{FIT, PAUSE, WINDOW, fit};
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 use crate::mechanism::failure::mistakes::Watch;
 
 const AKKA: &str = "Akka's test vectors";
@@ -22,19 +22,11 @@ const fn level(figure: &'static str, value: f64, tolerance: f64, source: &'stati
 pub(super) const LEVELS: Experiment = Experiment {
     name: "phi",
     sentence: "The level after some time without a heartbeat, by the mean and the standard deviation of the gaps. Computed, not measured.",
-    parameters: &[
-        Parameter::duration(
-            "mean",
-            Duration::from_secs(1),
-            Duration::from_micros(1)..=Duration::from_secs(3_600),
-            "Mean of the gaps.",
-        ),
-        Parameter::duration(
-            "deviation",
-            Duration::from_millis(100),
-            Duration::ZERO..=Duration::from_secs(3_600),
-            "Their standard deviation.",
-        ),
+    parameters: parameters![
+        /// Mean of the gaps.
+        duration("mean", secs(1), micros(1)..=secs(3_600)),
+        /// Their standard deviation.
+        duration("deviation", ms(100), ms(0)..=secs(3_600)),
         FIT,
     ],
     runs: 1,
@@ -84,30 +76,20 @@ pub(super) const THRESHOLDS: Experiment = Experiment {
     name: "phi-accrual-thresholds",
     sentence: "Mistakes a heartbeat, and the time until a crash is noticed, at four thresholds of one detector, on a link with jitter and loss. Drives two \
                processes without the simulator's records.",
-    parameters: &[
-        Parameter::duration(
-            "interval",
-            Duration::from_millis(100),
-            Duration::from_millis(1)..=Duration::from_secs(60),
-            "Time between two heartbeats.",
-        ),
-        Parameter::duration(
-            "delay",
-            Duration::from_millis(50),
-            Duration::from_micros(1)..=Duration::from_secs(10),
-            "Median delay of a message.",
-        ),
-        Parameter::number(
-            "jitter",
-            0.1,
-            0.0..=1.0,
-            "Standard deviation of the delay, as a share of it; above 0.2 its tail is long.",
-        ),
-        Parameter::number("loss", 0.0, 0.0..=1.0, "Probability that a message is lost."),
+    parameters: parameters![
+        /// Time between two heartbeats.
+        duration("interval", ms(100), ms(1)..=secs(60)),
+        /// Median delay of a message.
+        duration("delay", ms(50), micros(1)..=secs(10)),
+        /// Standard deviation of the delay, as a share of it; above 0.2 its tail is long.
+        number("jitter", 0.1, 0.0..=1.0),
+        /// Probability that a message is lost.
+        number("loss", 0.0, 0.0..=1.0),
         FIT,
         WINDOW,
         PAUSE,
-        Parameter::integer("heartbeats", 2_000, 100..=10_000_000, "Heartbeats of each process in a run."),
+        /// Heartbeats of each process in a run.
+        integer("heartbeats", 2_000, 100..=10_000_000),
     ],
     runs: 200,
     rows: &[

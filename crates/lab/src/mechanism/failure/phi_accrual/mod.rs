@@ -10,9 +10,7 @@ use synod_sim::{Plan, Swarm};
 
 use super::detectors::{self, Detectors, calm};
 use super::mistakes::{Reports, Verdict};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod measure;
 
@@ -115,19 +113,14 @@ fn patience(config: &Config) -> Duration {
     longest.max().unwrap_or_default()
 }
 
-const FIT: Parameter = Parameter::word(
-    "fit",
-    &["normal", "logistic", "exponential"],
-    "The distribution that is fitted to the gaps: the paper's, Akka's or Cassandra's.",
-);
-const WINDOW: Parameter =
-    Parameter::integer("window", 1_000, 2..=100_000, "Gaps to which it is fitted (WS).");
-const PAUSE: Parameter = Parameter::duration(
-    "pause",
-    Duration::ZERO,
-    Duration::ZERO..=Duration::from_secs(600),
-    "Added to the mean gap (Akka's acceptable pause).",
-);
+parameters! {
+    /// The distribution that is fitted to the gaps: the paper's, Akka's or Cassandra's.
+    const FIT = word("fit", &["normal", "logistic", "exponential"]);
+    /// Gaps to which it is fitted (WS).
+    const WINDOW = integer("window", 1_000, 2..=100_000);
+    /// Added to the mean gap (Akka's acceptable pause).
+    const PAUSE = duration("pause", ms(0), ms(0)..=secs(600));
+}
 
 static ABOUT: About = About {
     name: "phi-accrual",
@@ -141,70 +134,43 @@ static ABOUT: About = About {
         "partitions, one-way cuts, links that come and go",
         "clocks of any rate and wall clocks that jump",
     ],
-    parameters: &[
+    parameters: parameters![
         detectors::NODES,
         detectors::INTERVAL,
-        Parameter::number(
-            "threshold",
-            8.0,
-            0.001..=300.0,
-            "Level from which on a process is suspected (Phi).",
-        ),
+        /// Level from which on a process is suspected (Phi).
+        number("threshold", 8.0, 0.001..=300.0),
         FIT,
         WINDOW,
-        Parameter::duration(
-            "deviation-min",
-            Duration::from_millis(10),
-            Duration::ZERO..=Duration::from_secs(60),
-            "The least standard deviation that is believed.",
-        ),
+        /// The least standard deviation that is believed.
+        duration("deviation-min", ms(10), ms(0)..=secs(60)),
         PAUSE,
-        Parameter::switch(
-            "counts-downtime",
-            false,
-            "Whether the time that a process was down counts as a gap.",
-        ),
+        /// Whether the time that a process was down counts as a gap.
+        switch("counts-downtime", false),
     ],
-    properties: &[
-        Property::new(
-            "accruement",
-            "From one heartbeat to the next the level of suspicion only rises.",
-            "Hayashibara, Defago, Yared, Katayama 2004",
-        ),
-        Property::new(
-            "detection time",
-            "Where messages arrive within 10 ms, a process that is down is suspected within twice the time that the first estimate gives.",
-            "model: gaps that vary less than was expected",
-        ),
+    properties: properties![
+        /// From one heartbeat to the next the level of suspicion only rises.
+        new("accruement", "Hayashibara, Defago, Yared, Katayama 2004"),
+        /// Where messages arrive within 10 ms, a process that is down is suspected within twice the
+        /// time that the first estimate gives.
+        new("detection time", "model: gaps that vary less than was expected"),
         detectors::ACCURACY,
         detectors::LIVENESS,
     ],
     costs: &[
-        Cost {
-            name: "messages an interval",
-            formula: "N (N - 1)",
-            value: |settings| messages_per_interval(settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "first detection time",
-            formula: "F^-1(1 - 10^-Phi) - eta/2",
-            value: |settings| {
-                let config = config(settings);
-                let gaps = Gaps::expecting(config.interval);
-                detection_time(&config, config.thresholds[0], &gaps, Duration::ZERO).as_secs_f64() * 1e3
-            },
-            unit: "ms",
-        },
+        Cost::new("messages an interval", "N (N - 1)", "messages", |settings| {
+            messages_per_interval(settings.integer("nodes")) as f64
+        }),
+        Cost::new("first detection time", "F^-1(1 - 10^-Phi) - eta/2", "ms", |settings| {
+            let config = config(settings);
+            let gaps = Gaps::expecting(config.interval);
+            detection_time(&config, config.thresholds[0], &gaps, Duration::ZERO).as_secs_f64() * 1e3
+        }),
     ],
     papers: &[
         "Hayashibara, Defago, Yared, Katayama: The Phi Accrual Failure Detector. SRDS 2004",
         "Lakshman, Malik: Cassandra - A Decentralized Structured Storage System. LADIS 2009",
     ],
-    figures: &[Figure {
-        name: "9.1 Phi-Accrual Failure Detector",
-        script: include_str!("../../../../scripts/detectors/phi_accrual_scripts/survey_9_1"),
-    }],
+    figures: &[figure!("9.1 Phi-Accrual Failure Detector", "detectors/phi_accrual_scripts/survey_9_1")],
     weaknesses: &[
         Weakness {
             name: "like-clockwork",
@@ -223,7 +189,7 @@ static ABOUT: About = About {
             settings: &[("counts-downtime", "true")],
             plan: |plan| {
                 calm(plan);
-                plan.safety = Duration::from_secs(8);
+                plan.safety = secs(8);
                 plan.faults = "at 0.5s crash n1 for 2s\nat 3s crash n1 for 4s".parse().expect("fault lines");
             },
             ..Weakness::EMPTY

@@ -12,19 +12,17 @@ use synod_protocols::failure::swim::{Config, Message, ProbeOrder, Swim};
 use synod_sim::{Odds, Stream};
 
 use super::large_group::{Failures, Pings, members};
-use crate::entry::{
-    Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial, Value,
-};
+use crate::entry::*;
 use crate::lean_driver::Monitor;
 
-const MEMBERS: Parameter = Parameter::integer("members", 1_000, 2..=1_000_000, "Size of the group (n).");
-const ORDER: Parameter = Parameter::word("order", &["round-robin", "random"], "Who is probed next.");
-const PERIOD: Parameter = Parameter::duration(
-    "period",
-    Duration::from_secs(1),
-    Duration::from_millis(10)..=Duration::from_secs(60),
-    "Length of a protocol period (T').",
-);
+parameters! {
+    /// Size of the group (n).
+    const MEMBERS = integer("members", 1_000, 2..=1_000_000);
+    /// Who is probed next.
+    const ORDER = word("order", &["round-robin", "random"]);
+    /// Length of a protocol period (T').
+    const PERIOD = duration("period", secs(1), ms(10)..=secs(60));
+}
 
 fn config(settings: &Settings) -> Config {
     let period = settings.duration("period");
@@ -44,14 +42,10 @@ pub(super) const FIRST_DETECTION: Experiment = Experiment {
     name: "swim",
     sentence: "Periods from a failure until anybody pings the failed member, the one in which it does counted as one (timeouts come on top); messages \
                that a member sends and receives a period while all are up. Drives the members without the simulator's records.",
-    parameters: &[
+    parameters: parameters![
         MEMBERS,
-        Parameter::integer(
-            "failures",
-            0,
-            0..=10_000,
-            "Members that fail in the same period (f); 0 is one of a hundred.",
-        ),
+        /// Members that fail in the same period (f); 0 is one of a hundred.
+        integer("failures", 0, 0..=10_000),
         ORDER,
         PERIOD,
     ],
@@ -184,9 +178,11 @@ const PERIODS_MAX: u32 = 10_000;
 pub(super) const ROUND_ROBIN: Experiment = Experiment {
     name: "swim-round-robin",
     sentence: "Periods between two pings of one member by another, over several passes. Drives the members without the simulator's records.",
-    parameters: &[
-        Parameter::integer("members", 50, 3..=10_000, "Size of the group (n)."),
-        Parameter::integer("passes", 12, 2..=1_000, "Passes over all members."),
+    parameters: parameters![
+        /// Size of the group (n).
+        integer("members", 50, 3..=10_000),
+        /// Passes over all members.
+        integer("passes", 12, 2..=1_000),
         ORDER,
         PERIOD,
     ],
@@ -254,9 +250,10 @@ pub(super) const DISSEMINATION: Experiment = Experiment {
     name: "swim-dissemination",
     sentence: "Periods from the first report of a failure until every member has it, by piggybacking alone. Drives the members without the \
                simulator's records.",
-    parameters: &[
+    parameters: parameters![
         MEMBERS,
-        Parameter::integer("lambda", 4, 1..=100, "A rumour is passed on lambda log10(n + 1) times."),
+        /// A rumour is passed on lambda log10(n + 1) times.
+        integer("lambda", 4, 1..=100),
         ORDER,
         PERIOD,
     ],

@@ -11,10 +11,10 @@ use synod_protocols::failure::swim::{
 };
 use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// How often a client updates a member's metadata.
-const SAY: Duration = Duration::from_millis(1_700);
+const SAY: Duration = ms(1_700);
 /// The tokens of client timers.
 const SAY_TOKEN: u64 = 0;
 const LEAVE_TOKEN: u64 = 1;
@@ -95,7 +95,7 @@ impl Ensemble for Group {
     fn begin(&mut self, clients: &mut Clients<Swim>) {
         clients.after(SAY, SAY_TOKEN);
         if self.leaves {
-            let when = clients.draw.duration(Duration::from_secs(1), Duration::from_secs(5));
+            let when = clients.draw.duration(secs(1), secs(5));
             clients.after(when, LEAVE_TOKEN);
         }
     }

@@ -13,7 +13,7 @@ use synod_protocols::failure::swim::{Config, Lifeguard};
 use synod_sim::{Odds, Stream};
 
 use super::large_group::{Failures, members, thread};
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 
 const TABLE: &str = "Dadgar, Phillips, Currey 2018, table IV";
 const TUNING: &str = "Dadgar, Phillips, Currey 2018, section V-C";
@@ -40,48 +40,29 @@ pub(super) const LIFEGUARD: Experiment = Experiment {
     name: "lifeguard",
     sentence: "False positives (reports of failure of members that nothing is wrong with) while others neither send nor receive for a while, over and over, and the \
                time until a crashed member is first reported, for SWIM and each part of Lifeguard. Drives the members without the simulator's records.",
-    parameters: &[
-        Parameter::integer("members", 128, 8..=10_000, "Size of the group (n)."),
-        Parameter::integer("alpha", 5, 1..=100, "A suspect has alpha log10(n) periods."),
-        Parameter::integer("beta", 6, 1..=100, "LHA-Suspicion begins with beta times that."),
-        Parameter::integer(
-            "swim-alpha",
-            5,
-            1..=100,
-            "Alpha of the plain SWIM that the others are held against.",
-        ),
-        Parameter::integer("confirmations", 3, 0..=64, "Confirmations that end the longer wait (K)."),
-        Parameter::integer("health", 8, 0..=64, "Largest value of the local health counter (S)."),
-        Parameter::integer(
-            "concurrent",
-            0,
-            0..=10_000,
-            "Members that are blocked at once (C); 0 goes through the paper's 1 to 32.",
-        ),
-        Parameter::duration(
-            "anomaly",
-            Duration::ZERO,
-            Duration::ZERO..=Duration::from_secs(3_600),
-            "For how long (D); 0s goes through the paper's 128 ms to 32.8 s.",
-        ),
-        Parameter::duration(
-            "interval",
-            Duration::ZERO,
-            Duration::ZERO..=Duration::from_secs(3_600),
-            "How long they go on between (I); 0s goes through the paper's 1 ms to 16.4 s.",
-        ),
-        Parameter::duration(
-            "handling",
-            Duration::from_micros(100),
-            Duration::ZERO..=Duration::from_secs(1),
-            "How long a member that was blocked takes for each message that waits.",
-        ),
-        Parameter::duration(
-            "length",
-            Duration::from_secs(120),
-            Duration::from_secs(10)..=Duration::from_secs(36_000),
-            "Length of a run with anomalies.",
-        ),
+    parameters: parameters![
+        /// Size of the group (n).
+        integer("members", 128, 8..=10_000),
+        /// A suspect has alpha log10(n) periods.
+        integer("alpha", 5, 1..=100),
+        /// LHA-Suspicion begins with beta times that.
+        integer("beta", 6, 1..=100),
+        /// Alpha of the plain SWIM that the others are held against.
+        integer("swim-alpha", 5, 1..=100),
+        /// Confirmations that end the longer wait (K).
+        integer("confirmations", 3, 0..=64),
+        /// Largest value of the local health counter (S).
+        integer("health", 8, 0..=64),
+        /// Members that are blocked at once (C); 0 goes through the paper's 1 to 32.
+        integer("concurrent", 0, 0..=10_000),
+        /// For how long (D); 0s goes through the paper's 128 ms to 32.8 s.
+        duration("anomaly", ms(0), ms(0)..=secs(3_600)),
+        /// How long they go on between (I); 0s goes through the paper's 1 ms to 16.4 s.
+        duration("interval", ms(0), ms(0)..=secs(3_600)),
+        /// How long a member that was blocked takes for each message that waits.
+        duration("handling", micros(100), ms(0)..=secs(1)),
+        /// Length of a run with anomalies.
+        duration("length", secs(120), secs(10)..=secs(36_000)),
     ],
     runs: 96,
     rows: &[
@@ -152,7 +133,7 @@ impl Anomalies {
             from(&INTERVALS_MS, pair),
         );
         let given = |name: &str, drawn: u64| match settings.duration(name) {
-            Duration::ZERO => Duration::from_millis(drawn),
+            Duration::ZERO => ms(drawn),
             set => set,
         };
         let concurrent = match settings.integer("concurrent") {
@@ -168,7 +149,7 @@ impl Anomalies {
 }
 
 /// The time before the first anomaly.
-const QUIET: Duration = Duration::from_secs(2);
+const QUIET: Duration = secs(2);
 
 fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let results = trial.collect(|run, draw| {
@@ -236,11 +217,11 @@ fn first_detection(settings: &Settings, part: Lifeguard, seed: u64) -> Option<f6
     let mut draw = Stream::named(seed, "lifeguard.crash");
     let mut group = members(seed, count, &config(settings, part), Odds::NEVER);
     let victim = NodeId(draw.between(1, count));
-    let at = QUIET + draw.duration(Duration::ZERO, Duration::from_secs(1));
+    let at = QUIET + draw.duration(Duration::ZERO, secs(1));
     group.crash(victim, at);
     let mut failures = Failures::of([victim]);
     failures.enough = Some(1);
     group.start(&mut failures);
-    group.run(at + Duration::from_secs(600), &mut failures);
+    group.run(at + secs(600), &mut failures);
     Some(failures.disturbed[&victim].first?.saturating_sub(at).as_secs_f64())
 }

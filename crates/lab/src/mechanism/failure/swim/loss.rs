@@ -8,19 +8,24 @@ use synod_protocols::failure::swim::{Config, Event, Swim};
 use synod_sim::Odds;
 
 use super::large_group::members;
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 use crate::lean_driver::Monitor;
 
 pub(super) const FALSE_POSITIVES: Experiment = Experiment {
     name: "swim-false-positives",
     sentence: "Members that are all up, while messages are lost: the share of probes without an answer, and how often a member is taken for failed, with \
                and without suspicions. Drives the members without the simulator's records.",
-    parameters: &[
-        Parameter::integer("members", 100, 3..=10_000, "Size of the group (n)."),
-        Parameter::number("loss", 0.1, 0.0..=1.0, "Probability that a message is lost (1 - q_ml)."),
-        Parameter::integer("helpers", 3, 0..=16, "Members that are asked to ping in one's place (k)."),
-        Parameter::integer("alpha", 5, 1..=100, "A suspect has alpha log10(n) periods to refute."),
-        Parameter::integer("periods", 100, 1..=1_000_000, "Protocol periods in a run."),
+    parameters: parameters![
+        /// Size of the group (n).
+        integer("members", 100, 3..=10_000),
+        /// Probability that a message is lost (1 - q_ml).
+        number("loss", 0.1, 0.0..=1.0),
+        /// Members that are asked to ping in one's place (k).
+        integer("helpers", 3, 0..=16),
+        /// A suspect has alpha log10(n) periods to refute.
+        integer("alpha", 5, 1..=100),
+        /// Protocol periods in a run.
+        integer("periods", 100, 1..=1_000_000),
     ],
     runs: 20,
     rows: &[Row {

@@ -1,16 +1,12 @@
 //! SWIM and Lifeguard in the laboratory.
 
-use std::time::Duration;
-
 use synod_protocols::failure::swim::cost::{
     MESSAGES_PER_PERIOD, detection_periods_max, false_probe_probability, first_detection_periods,
 };
 use synod_protocols::failure::swim::{Config, Flaws, Lifeguard, ProbeOrder, SOURCE, Swim};
 use synod_sim::{Delay, Odds, Plan, Script, Swarm};
 
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod detection;
 mod ensemble;
@@ -46,8 +42,8 @@ impl Mechanism for SwimEntry {
         Swarm {
             needs: <Swim as synod_machine::Machine>::NEEDS,
             nodes: settings.sizes(&[2, 3, 5, 8]),
-            safety: (Duration::from_secs(2), Duration::from_secs(20)),
-            heal: Duration::from_secs(90),
+            safety: (secs(2), secs(20)),
+            heal: secs(90),
             ..Swarm::default()
         }
     }
@@ -101,36 +97,37 @@ fn config(plan: &Plan, settings: &Settings) -> Config {
     }
 }
 
-static PARAMETERS: &[Parameter] = &[
-    Parameter::integer("nodes", 5, 2..=64, "Members (n); a hunt draws 2 to 8 if it is not set."),
-    Parameter::duration(
-        "period",
-        Duration::from_millis(500),
-        Duration::from_millis(10)..=Duration::from_secs(60),
-        "Length of a protocol period (T'); a direct answer may take two fifths of it.",
-    ),
-    Parameter::integer("helpers", 3, 0..=16, "Members that are asked to ping in one's place (k)."),
-    Parameter::word("order", &["round-robin", "random"], "Who is probed next."),
-    Parameter::switch("suspicion", true, "Whether a member without answer is suspected before it failed."),
-    Parameter::integer("alpha", 5, 1..=100, "A suspect has alpha log10(n) periods to refute."),
-    Parameter::integer("beta", 6, 1..=100, "With LHA-Suspicion at first beta times that."),
-    Parameter::integer("confirmations", 3, 0..=64, "Independent confirmations that end the longer wait (K)."),
-    Parameter::integer("health", 8, 0..=64, "Largest value of the local health counter (S)."),
-    Parameter::integer("lambda", 4, 1..=100, "A rumour is passed on lambda ceil(log10(n + 1)) times."),
-    Parameter::word(
-        "lifeguard",
-        &["drawn", "all", "none", "probe", "suspicion", "buddy"],
-        "Which parts of Lifeguard are on; drawn from the seed if it is not set.",
-    ),
-    Parameter::duration(
-        "sync",
-        Duration::from_secs(5),
-        Duration::from_millis(100)..=Duration::from_secs(3_600),
-        "How often a member compares its table with another's.",
-    ),
-    Parameter::switch("incarnations", true, "Whether a refutation raises the incarnation."),
-    Parameter::switch("forgetful", false, "Whether a life begins with the incarnations of the former."),
-    Parameter::number("loss", 0.01, 0.0..=1.0, "Loss rate of a message, for the cost formulas (1 - p)."),
+static PARAMETERS: &[Parameter] = parameters![
+    /// Members (n); a hunt draws 2 to 8 if it is not set.
+    integer("nodes", 5, 2..=64),
+    /// Length of a protocol period (T'); a direct answer may take two fifths of it.
+    duration("period", ms(500), ms(10)..=secs(60)),
+    /// Members that are asked to ping in one's place (k).
+    integer("helpers", 3, 0..=16),
+    /// Who is probed next.
+    word("order", &["round-robin", "random"]),
+    /// Whether a member without answer is suspected before it failed.
+    switch("suspicion", true),
+    /// A suspect has alpha log10(n) periods to refute.
+    integer("alpha", 5, 1..=100),
+    /// With LHA-Suspicion at first beta times that.
+    integer("beta", 6, 1..=100),
+    /// Independent confirmations that end the longer wait (K).
+    integer("confirmations", 3, 0..=64),
+    /// Largest value of the local health counter (S).
+    integer("health", 8, 0..=64),
+    /// A rumour is passed on lambda ceil(log10(n + 1)) times.
+    integer("lambda", 4, 1..=100),
+    /// Which parts of Lifeguard are on; drawn from the seed if it is not set.
+    word("lifeguard", &["drawn", "all", "none", "probe", "suspicion", "buddy"]),
+    /// How often a member compares its table with another's.
+    duration("sync", secs(5), ms(100)..=secs(3_600)),
+    /// Whether a refutation raises the incarnation.
+    switch("incarnations", true),
+    /// Whether a life begins with the incarnations of the former.
+    switch("forgetful", false),
+    /// Loss rate of a message, for the cost formulas (1 - p).
+    number("loss", 0.01, 0.0..=1.0),
 ];
 
 static ABOUT: About = About {
@@ -148,42 +145,23 @@ static ABOUT: About = About {
     parameters: PARAMETERS,
     properties: PROPERTIES,
     costs: &[
-        Cost {
-            name: "messages a member and period",
-            formula: "2 sent, 2 received",
-            value: |_| MESSAGES_PER_PERIOD,
-            unit: "messages",
-        },
-        Cost {
-            name: "first detection",
-            formula: "1 / (1 - (1 - 1/(n-1))^(n-1)) -> e/(e-1)",
-            value: |settings| first_detection_periods(settings.integer("nodes"), 1),
-            unit: "periods",
-        },
-        Cost {
-            name: "detection by each",
-            formula: "2n - 1",
-            value: |settings| detection_periods_max(settings.integer("nodes")) as f64,
-            unit: "periods",
-        },
-        Cost {
-            name: "false probe",
-            formula: "(1 - p^2) (1 - p^4)^k",
-            value: |settings| {
-                let helpers = u32::try_from(settings.integer("helpers")).unwrap_or(u32::MAX);
-                false_probe_probability(settings.number("loss"), helpers)
-            },
-            unit: "probability",
-        },
+        Cost::new("messages a member and period", "2 sent, 2 received", "messages", |_| MESSAGES_PER_PERIOD),
+        Cost::new("first detection", "1 / (1 - (1 - 1/(n-1))^(n-1)) -> e/(e-1)", "periods", |settings| {
+            first_detection_periods(settings.integer("nodes"), 1)
+        }),
+        Cost::new("detection by each", "2n - 1", "periods", |settings| {
+            detection_periods_max(settings.integer("nodes")) as f64
+        }),
+        Cost::new("false probe", "(1 - p^2) (1 - p^4)^k", "probability", |settings| {
+            let helpers = u32::try_from(settings.integer("helpers")).unwrap_or(u32::MAX);
+            false_probe_probability(settings.number("loss"), helpers)
+        }),
     ],
     papers: &[
         "Das, Gupta, Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol. DSN 2002",
         "Dadgar, Phillips, Currey: Lifeguard: Local Health Awareness for More Accurate Failure Detection. DSN-W 2018",
     ],
-    figures: &[Figure {
-        name: "9.2 SWIM",
-        script: include_str!("../../../../scripts/swim/scripts/survey_9_2"),
-    }],
+    figures: &[figure!("9.2 SWIM", "swim/scripts/survey_9_2")],
     weaknesses: WEAKNESSES,
     explorations: &[],
     experiments: &[
@@ -203,42 +181,23 @@ static ABOUT: About = About {
     ],
 };
 
-static PROPERTIES: &[Property] = &[
-    Property::new(
-        "one metadata an incarnation",
-        "Over all lives of a member an incarnation stands for one announcement.",
-        "SWIM 2002, 4.2",
-    ),
-    Property::new(
-        "incarnations are their owners'",
-        "Nobody knows a member in an incarnation that it never announced.",
-        "SWIM 2002, 4.2",
-    ),
-    Property::new(
-        "knowledge never goes back",
-        "What a member knows of another is only ever replaced by what overrides it.",
-        "SWIM 2002, 4.2",
-    ),
-    Property::new(
-        "suspects have a deadline",
-        "A suspicion always ends: the suspect refutes, leaves or fails.",
-        "SWIM 2002, 4.2",
-    ),
-    Property::new(
-        "local health within bounds",
-        "The local health counter stays between 0 and S.",
-        "Lifeguard 2018, IV-A",
-    ),
-    Property::new(
-        "accuracy",
-        "Where nothing goes wrong but that a tenth of the messages are lost, no member that is up is taken for failed.",
-        "SWIM 2002, 4.2",
-    ),
-    Property::new(
-        "liveness",
-        "Once the faults are over everybody up knows who is up and what they say, and that the others are not.",
-        "SWIM 2002, 3: strong completeness; Chandra and Toueg 1996: eventual accuracy",
-    ),
+static PROPERTIES: &[Property] = properties![
+    /// Over all lives of a member an incarnation stands for one announcement.
+    new("one metadata an incarnation", "SWIM 2002, 4.2"),
+    /// Nobody knows a member in an incarnation that it never announced.
+    new("incarnations are their owners'", "SWIM 2002, 4.2"),
+    /// What a member knows of another is only ever replaced by what overrides it.
+    new("knowledge never goes back", "SWIM 2002, 4.2"),
+    /// A suspicion always ends: the suspect refutes, leaves or fails.
+    new("suspects have a deadline", "SWIM 2002, 4.2"),
+    /// The local health counter stays between 0 and S.
+    new("local health within bounds", "Lifeguard 2018, IV-A"),
+    /// Where nothing goes wrong but that a tenth of the messages are lost, no member that is up is
+    /// taken for failed.
+    new("accuracy", "SWIM 2002, 4.2"),
+    /// Once the faults are over everybody up knows who is up and what they say, and that the others
+    /// are not.
+    new("liveness", "SWIM 2002, 3: strong completeness; Chandra and Toueg 1996: eventual accuracy"),
 ];
 
 /// Makes lost messages the only fault, so that every reported failure is false.
@@ -246,7 +205,7 @@ fn only_loss(plan: &mut Plan, percent: u32) {
     plan.faults = Script::default();
     plan.network.delay = Delay::micros(200, 1_000);
     plan.network.loss = Odds::percent(percent);
-    plan.safety = Duration::from_secs(30);
+    plan.safety = secs(30);
     plan.workload |= 1;
 }
 
@@ -259,7 +218,7 @@ static WEAKNESSES: &[Weakness] = &[
         plan: |plan| {
             plan.faults = "at 2s wipe n2 for 0.5s".parse().expect("a fault line");
             plan.tolerance.wipes_max = 1;
-            plan.safety = Duration::from_secs(6);
+            plan.safety = secs(6);
         },
         ..Weakness::EMPTY
     },

@@ -12,7 +12,7 @@ use synod_protocols::kerberos::exchanges::{
 use synod_protocols::retry::RetryPolicy;
 use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 const CENTRE: NodeId = NodeId(1);
 /// The nodes of the services.
@@ -22,13 +22,13 @@ const ADVERSARY: NodeId = NodeId(4);
 pub(super) const FIRST_CLIENT: u64 = 5;
 
 /// The lifetime of tickets.
-const LIFETIME: Duration = Duration::from_secs(36_000);
+const LIFETIME: Duration = secs(36_000);
 /// How often clients without access ask again after the heal.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const ASK_AGAIN: Duration = secs(1);
 /// The token of that timer, which is not the number of a node.
 const ALL: u64 = 0;
 /// An accepted authenticator can be this much older than the skew, because clocks have errors.
-const CLOCKS: Duration = Duration::from_secs(1);
+const CLOCKS: Duration = secs(1);
 
 /// The configuration of the parties.
 #[derive(Clone, Debug)]
@@ -195,7 +195,7 @@ impl Ensemble for Parties {
 
     fn begin(&mut self, clients: &mut Clients<Party>) {
         for node in self.clients() {
-            clients.after(Duration::from_millis(50), node.0);
+            clients.after(ms(50), node.0);
         }
     }
 

@@ -11,16 +11,16 @@ use synod_protocols::kerberos::exchanges::{
 use synod_protocols::retry::RetryPolicy;
 use synod_sim::explore::{Budgets, Observation, SmallWorld};
 
-use crate::entry::{Exploration, Parameter};
+use crate::entry::*;
 
 /// The worlds.
 pub(super) static EXPLORATIONS: [Exploration; 3] = [
     Exploration {
         name: "adversary",
         sentence: "One access, and an adversary that may do this one thing to every packet. What repeats packets goes on for long: bound it by --states-max.",
-        parameters: &[Parameter::word(
-            "attack",
-            &[
+        parameters: parameters![
+            /// What it may do.
+            word("attack", &[
                 "damage",
                 "lose",
                 "hold-back",
@@ -30,9 +30,8 @@ pub(super) static EXPLORATIONS: [Exploration; 3] = [
                 "substitute",
                 "reflect",
                 "impersonate",
-            ],
-            "What it may do.",
-        )],
+            ]),
+        ],
         run: |settings, explore, progress| {
             let attack = attack(&settings.word("attack"));
             explore.run_with(&world(ReplayCache::Memory, &[attack], false), progress)
@@ -79,7 +78,7 @@ const ADVERSARY: NodeId = NodeId(3);
 const CLIENT: NodeId = NodeId(4);
 const ALICE: Principal = Principal(4);
 const FILES: Principal = Principal(2);
-const HOURS: Duration = Duration::from_secs(36_000);
+const HOURS: Duration = secs(36_000);
 /// The bound on the number of packets. An access without attacks takes six.
 const PACKETS_MAX: usize = 8;
 

@@ -9,16 +9,16 @@ use synod_protocols::kerberos::exchanges::{
 use synod_sim::Plan;
 
 use super::ensemble::{AccessConfig, FIRST_CLIENT, Parties};
-use crate::entry::{
-    EnsembleSubject, Expected, Experiment, Measured, Parameter, Row, Sample, Tolerance, Trial, Value,
-};
+use crate::entry::*;
 
 pub(super) const MESSAGES: Experiment = Experiment {
     name: "kerberos-messages",
     sentence: "Messages of so many accesses of a new client to one service, counted in the simulator.",
-    parameters: &[
-        Parameter::integer("accesses", 1, 1..=1_000, "Accesses, one after the other."),
-        Parameter::switch("mutual", true, "Whether the service shows who it is, too."),
+    parameters: parameters![
+        /// Accesses, one after the other.
+        integer("accesses", 1, 1..=1_000),
+        /// Whether the service shows who it is, too.
+        switch("mutual", true),
     ],
     runs: 3,
     rows: &[
@@ -76,20 +76,13 @@ pub(super) const VERDICTS: Experiment = Experiment {
     name: "kerberos-verdict",
     sentence: "What a service answers to an authenticator from a clock that is so far off, and to a copy of it: 0 for yes, or the error's \
                number. The service's checks alone, without a network.",
-    parameters: &[
-        Parameter::duration(
-            "offset",
-            Duration::ZERO,
-            Duration::ZERO..=Duration::from_secs(86_400),
-            "How far the client's clock is ahead or behind.",
-        ),
-        Parameter::duration(
-            "skew",
-            SKEW,
-            Duration::from_secs(1)..=Duration::from_secs(86_400),
-            "How far clocks may be apart.",
-        ),
-        Parameter::word("cache", &["memory", "none"], "Whether the service remembers authenticators."),
+    parameters: parameters![
+        /// How far the client's clock is ahead or behind.
+        duration("offset", ms(0), ms(0)..=secs(86_400)),
+        /// How far clocks may be apart.
+        duration("skew", SKEW, secs(1)..=secs(86_400)),
+        /// Whether the service remembers authenticators.
+        word("cache", &["memory", "none"]),
     ],
     runs: 1,
     rows: &[
@@ -125,7 +118,7 @@ fn judge(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         if settings.word("cache") == "none" {
             acceptor.cache = ReplayCache::None;
         }
-        let end = noon.plus(Duration::from_secs(864_000));
+        let end = noon.plus(secs(864_000));
         let ticket = Ticket { client, server: acceptor.me, session, start: noon, end };
         let ticket = Sealed::seal(acceptor.key(), Usage::Ticket, ticket);
         let authenticator = Authenticator { client, time, request: None };

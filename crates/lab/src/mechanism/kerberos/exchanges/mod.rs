@@ -1,15 +1,12 @@
 //! The exchanges of Kerberos in the laboratory.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use synod_machine::Machine;
 use synod_protocols::kerberos::exchanges::{AdversaryConfig, Attack, Party, ReplayCache, SOURCE, cost};
 use synod_sim::{Plan, Swarm, Tolerance};
 
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod ensemble;
 mod explore;
@@ -67,7 +64,7 @@ impl Mechanism for Exchanges {
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
         // Long enough to repeat what the adversary loses.
-        plan.safety = Duration::from_secs(2);
+        plan.safety = secs(2);
     }
 }
 
@@ -102,28 +99,17 @@ static ABOUT: About = About {
     parameters: PARAMETERS,
     properties: PROPERTIES,
     costs: &[
-        Cost {
-            name: "first access, mutual",
-            formula: "2 AS + 2 TGS + 2 AP",
-            value: |_| cost::first_access(true) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "next access, mutual",
-            formula: "2 AP",
-            value: |_| cost::access(true) as f64,
-            unit: "messages",
-        },
+        Cost::new("first access, mutual", "2 AS + 2 TGS + 2 AP", "messages", |_| {
+            cost::first_access(true) as f64
+        }),
+        Cost::new("next access, mutual", "2 AP", "messages", |_| cost::access(true) as f64),
     ],
     papers: &[
         "Neuman, Yu, Hartman, Raeburn: The Kerberos Network Authentication Service (V5). RFC 4120, 2005",
         "Dolev, Yao: On the Security of Public Key Protocols. IEEE Transactions on Information Theory 29(2), 1983",
         "Lowe: A Hierarchy of Authentication Specifications. 10th Computer Security Foundations Workshop, 1997",
     ],
-    figures: &[Figure {
-        name: "12.1 The authentication flow",
-        script: include_str!("../../../../scripts/kerberos/scripts/figure"),
-    }],
+    figures: &[figure!("12.1 The authentication flow", "kerberos/scripts/figure")],
     weaknesses: WEAKNESSES,
     explorations: &explore::EXPLORATIONS,
     experiments: &[measure::MESSAGES, measure::VERDICTS],
@@ -139,23 +125,16 @@ static ABOUT: About = About {
     ],
 };
 
-const PARAMETERS: &[Parameter] = &[
-    Parameter::integer(
-        "nodes",
-        FIRST_CLIENT,
-        FIRST_CLIENT..=32,
-        "A centre, two services, an adversary and clients; a hunt draws 1 to 3 clients if it is not set.",
-    ),
-    Parameter::duration(
-        "skew",
-        Duration::from_secs(300),
-        Duration::from_millis(100)..=Duration::from_secs(86_400),
-        "How far clocks may be apart.",
-    ),
-    Parameter::word("cache", &["durable", "memory", "none"], "How servers remember authenticators."),
-    Parameter::word(
-        "attack",
-        &[
+const PARAMETERS: &[Parameter] = parameters![
+    /// A centre, two services, an adversary and clients; a hunt draws 1 to 3 clients if it is not
+    /// set.
+    integer("nodes", FIRST_CLIENT, FIRST_CLIENT..=32),
+    /// How far clocks may be apart.
+    duration("skew", secs(300), ms(100)..=secs(86_400)),
+    /// How servers remember authenticators.
+    word("cache", &["durable", "memory", "none"]),
+    /// What the adversary does.
+    word("attack", &[
             "all",
             "none",
             "lose",
@@ -167,52 +146,30 @@ const PARAMETERS: &[Parameter] = &[
             "substitute",
             "reflect",
             "impersonate",
-        ],
-        "What the adversary does.",
-    ),
-    Parameter::integer("attacks-percent", 20, 0..=100, "To how many of a hundred packets it does something."),
-    Parameter::word("known-key", &["none", "service", "password"], "Whose long-term key the adversary has."),
-    Parameter::duration(
-        "hold-back",
-        Duration::from_secs(2),
-        Duration::from_millis(1)..=Duration::from_secs(86_400),
-        "For how long it holds a packet back.",
-    ),
-    Parameter::duration(
-        "think",
-        Duration::from_millis(500),
-        Duration::ZERO..=Duration::from_secs(60),
-        "How long a client pauses between accesses, at most.",
-    ),
+        ]),
+    /// To how many of a hundred packets it does something.
+    integer("attacks-percent", 20, 0..=100),
+    /// Whose long-term key the adversary has.
+    word("known-key", &["none", "service", "password"]),
+    /// For how long it holds a packet back.
+    duration("hold-back", secs(2), ms(1)..=secs(86_400)),
+    /// How long a client pauses between accesses, at most.
+    duration("think", ms(500), ms(0)..=secs(60)),
 ];
 
-const PROPERTIES: &[Property] = &[
-    Property::new(
-        "agreement",
-        "A service accepts a client only by an authenticator that this client made for it.",
-        "Lowe 1997, non-injective agreement; RFC 4120, section 1",
-    ),
-    Property::new(
-        "no replay",
-        "A service accepts an authenticator at most once.",
-        "Lowe 1997, injective agreement; RFC 4120, section 3.2.3",
-    ),
-    Property::new(
-        "mutual agreement",
-        "A client believes a service to be there only if the service has accepted it.",
-        "RFC 4120, section 3.2.4",
-    ),
-    Property::new("secrecy", "The adversary learns no key.", "RFC 4120, section 1; Dolev and Yao 1983"),
-    Property::new(
-        "freshness",
-        "An accepted authenticator is no older than the skew, but for what clocks are off by.",
-        "RFC 4120, section 3.2.3",
-    ),
-    Property::new(
-        "liveness",
-        "When all are up and in touch, whoever asks often enough is let in.",
-        "RFC 4120, section 1.6",
-    ),
+const PROPERTIES: &[Property] = properties![
+    /// A service accepts a client only by an authenticator that this client made for it.
+    new("agreement", "Lowe 1997, non-injective agreement; RFC 4120, section 1"),
+    /// A service accepts an authenticator at most once.
+    new("no replay", "Lowe 1997, injective agreement; RFC 4120, section 3.2.3"),
+    /// A client believes a service to be there only if the service has accepted it.
+    new("mutual agreement", "RFC 4120, section 3.2.4"),
+    /// The adversary learns no key.
+    new("secrecy", "RFC 4120, section 1; Dolev and Yao 1983"),
+    /// An accepted authenticator is no older than the skew, but for what clocks are off by.
+    new("freshness", "RFC 4120, section 3.2.3"),
+    /// When all are up and in touch, whoever asks often enough is let in.
+    new("liveness", "RFC 4120, section 1.6"),
 ];
 
 const WEAKNESSES: &[Weakness] = &[
@@ -247,7 +204,7 @@ const WEAKNESSES: &[Weakness] = &[
         violates: &["no replay", "freshness"],
         settings: &[("attack", "repeat"), ("attacks-percent", "60"), ("skew", "1s"), ("think", "1s")],
         plan: |plan| {
-            plan.safety = Duration::from_secs(15);
+            plan.safety = secs(15);
             plan.faults = "at 8s jump n2 -4s\nat 8s jump n3 -4s".parse().expect("fault lines");
         },
         ..Weakness::EMPTY
@@ -268,7 +225,7 @@ const WEAKNESSES: &[Weakness] = &[
         settings: &[("attack", "repeat"), ("attacks-percent", "60")],
         space: |space| space.tolerance.wipes_max = 2,
         plan: |plan| {
-            plan.safety = Duration::from_secs(8);
+            plan.safety = secs(8);
             plan.tolerance.wipes_max = 2;
             plan.faults = "at 3s wipe n2 for 0.1s".parse().expect("a fault line");
         },

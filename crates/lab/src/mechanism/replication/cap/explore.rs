@@ -6,7 +6,7 @@ use synod_machine::NodeId;
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Replica, Reply};
 use synod_sim::explore::{Budgets, Observation, SmallWorld};
 
-use crate::entry::Exploration;
+use crate::entry::*;
 use crate::mechanism::replication::consistency::explore::{asking, world};
 
 const X: Key = Key(0);

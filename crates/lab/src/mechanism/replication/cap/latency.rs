@@ -7,7 +7,7 @@ use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, R
 use synod_sim::manual::Cluster;
 use synod_sim::{Delay, Stream};
 
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 
 /// One-way delays between the three nodes, in microseconds: n1 and n2, n1 and n3, n2 and n3. n1 is
 /// the sequencer. The continents are America, Europe and Asia, about as public clouds measure them.
@@ -82,15 +82,13 @@ pub(super) const PACELC: Experiment = Experiment {
     name: "pacelc",
     sentence: "The longest read and the longest write at each level, without a partition. Each of three nodes writes, reads at once, and pauses; machines and \
                messages only, without the simulator's worlds.",
-    parameters: &[
-        Parameter::word("distance", &["rack", "region", "continents"], "Where the three nodes are."),
-        Parameter::number(
-            "uncertainty",
-            0.0,
-            0.0..=0.5,
-            "By which share of the longest delay of a link its delays vary (u).",
-        ),
-        Parameter::integer("operations", 30, 1..=10_000, "Writes of each node, and as many reads."),
+    parameters: parameters![
+        /// Where the three nodes are.
+        word("distance", &["rack", "region", "continents"]),
+        /// By which share of the longest delay of a link its delays vary (u).
+        number("uncertainty", 0.0, 0.0..=0.5),
+        /// Writes of each node, and as many reads.
+        integer("operations", 30, 1..=10_000),
     ],
     runs: 10,
     rows: &[
@@ -134,7 +132,7 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let mut figures = Vec::new();
     for (name, level, fast_writes) in STORES {
         // Nobody loses patience, and nothing is lost that would have to be sent again.
-        let never = Duration::from_secs(1_000_000);
+        let never = secs(1_000_000);
         let config = Config { level, fast_writes, patience: never, exchange_every: never };
         let (mut reads, mut writes) = (Sample::default(), Sample::default());
         trial.each(

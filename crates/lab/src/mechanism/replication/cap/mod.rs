@@ -46,17 +46,13 @@
 //! Stores that elect another sequencer on the larger side, as Raft does. They refuse on the smaller
 //! side all the same.
 
-use std::time::Duration;
-
 use synod_check::model::Model;
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level};
 use synod_sim::{Plan, Swarm};
 
 use super::memory::{self, Demand, Memories, Scene};
 use crate::client_history::ClientHistory;
-use crate::entry::{
-    About, EnsembleSubject, Family, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod explore;
 mod latency;
@@ -101,10 +97,6 @@ impl Mechanism for Cap {
 
 const X: Key = Key(0);
 
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
 /// Both sides of a partition write x and read it, and read it again when the copies are repaired.
 static SCENE: Scene = Scene {
     delay: ms(1),
@@ -137,34 +129,25 @@ static ABOUT: About = About {
     question: "What does a store give up when its nodes are parted, and what when they are not?",
     source: include_str!("mod.rs"),
     survives: &["partitions of any kind: each store gives up one wish, and keeps the other"],
-    parameters: &[
-        Parameter::integer("nodes", 2, 2..=9, "Nodes; a hunt draws 2 to 4 if it is not set."),
-        Parameter::word(
-            "gives-up",
-            &["either", "availability", "consistency"],
-            "What the store gives up; either: one store of each kind, side by side.",
-        ),
-        Parameter::switch("wants-both", false, "Every store must be consistent and available."),
+    parameters: parameters![
+        /// Nodes; a hunt draws 2 to 4 if it is not set.
+        integer("nodes", 2, 2..=9),
+        /// What the store gives up; either: one store of each kind, side by side.
+        word("gives-up", &["either", "availability", "consistency"]),
+        /// Every store must be consistent and available.
+        switch("wants-both", false),
         memory::KEYS,
         memory::THINK,
     ],
-    properties: &[
-        Property::new(
-            "linearizability",
-            "C: the store that gives up availability behaves as if there were one copy.",
-            GILBERT,
-        ),
-        Property::new(
-            "availability",
-            "A: the store that gives up consistency answers every request that a node receives.",
-            GILBERT,
-        ),
-        Property::new(
-            "eventual consistency",
-            "After a partition, the copies of an available store become equal.",
-            "Vogels 2009",
-        ),
-        Property::new("liveness", "When faults pause, both stores answer their clients.", GILBERT),
+    properties: properties![
+        /// C: the store that gives up availability behaves as if there were one copy.
+        new("linearizability", GILBERT),
+        /// A: the store that gives up consistency answers every request that a node receives.
+        new("availability", GILBERT),
+        /// After a partition, the copies of an available store become equal.
+        new("eventual consistency", "Vogels 2009"),
+        /// When faults pause, both stores answer their clients.
+        new("liveness", GILBERT),
     ],
     papers: &[
         "Gilbert, Lynch: Brewer's Conjecture and the Feasibility of Consistent, Available, Partition-Tolerant Web Services. SIGACT News 33(2), 2002",

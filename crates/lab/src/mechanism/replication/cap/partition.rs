@@ -9,7 +9,7 @@ use synod_protocols::replication::shared_memory::{
 use synod_sim::Delay;
 use synod_sim::manual::Cluster;
 
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 
 /// The sequencer and another node on one side, a third node on the other.
 const SEQUENCER: NodeId = NodeId(1);
@@ -36,13 +36,11 @@ pub(super) const PARTITION: Experiment = Experiment {
     name: "cap-partition",
     sentence: "Two nodes with the sequencer on one side of a partition and one on the other. On both sides clients write every key and read it; then the \
                partition ends. Machines and messages only, without the simulator's worlds.",
-    parameters: &[
-        Parameter::word(
-            "level",
-            &["linearizable", "sequential", "causal", "eventual"],
-            "What the store keeps.",
-        ),
-        Parameter::integer("keys", 10, 1..=1_000, "Keys, each of which both sides write once."),
+    parameters: parameters![
+        /// What the store keeps.
+        word("level", &["linearizable", "sequential", "causal", "eventual"]),
+        /// Keys, each of which both sides write once.
+        integer("keys", 10, 1..=1_000),
     ],
     runs: 10,
     rows: &[
@@ -145,7 +143,7 @@ fn play(settings: &Settings, seed: u64) -> Outcome {
     let config = Config { level, ..Config::default() };
     let nodes = [SEQUENCER, BESIDE, APART];
     let mut cluster = Cluster::new().seeded(seed);
-    cluster.delay = Delay::Constant(Duration::from_millis(1));
+    cluster.delay = Delay::Constant(ms(1));
     nodes.iter().for_each(|node| cluster.start(*node, Replica::new(*node, nodes, config.clone())));
     cluster.isolate(APART);
     let keys: Vec<Key> = (0..settings.integer("keys")).map(Key).collect();
@@ -178,7 +176,7 @@ impl Operations {
     fn of(key: Key, cluster: &mut Cluster<Replica>) -> Self {
         let mut ask = |node, command| {
             let id = cluster.command(node, command);
-            cluster.run(Duration::from_millis(5), |_| ());
+            cluster.run(ms(5), |_| ());
             id
         };
         let writes = [ask(SEQUENCER, Command::Write(key, 1)), ask(APART, Command::Write(key, 2))];

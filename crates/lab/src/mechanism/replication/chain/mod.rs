@@ -7,9 +7,7 @@ use synod_sim::{Plan, Swarm};
 use super::servers::Servers;
 use super::{explore, measure, shared};
 use crate::client_history::ClientHistory;
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 /// The catalogue entry.
 pub struct Chain;
@@ -56,55 +54,39 @@ static ABOUT: About = About {
     question: "How can servers share the work of a primary, and still behave like one?",
     source: SOURCE,
     survives: shared::SURVIVES,
-    parameters: &[
+    parameters: parameters![
         shared::NODES,
-        Parameter::word(
-            "reads",
-            &["any", "tail", "everywhere", "unchecked"],
-            "Who answers reads: the tail; all, who ask the tail if an update is under way (CRAQ); all, without asking; any: the first two, by the seed.",
-        ),
+        /// Who answers reads: the tail; all, who ask the tail if an update is under way (CRAQ);
+        /// all, without asking; any: the first two, by the seed.
+        word("reads", &["any", "tail", "everywhere", "unchecked"]),
         shared::CLIENTS,
         shared::KEYS,
         shared::THINK,
         shared::LEASE,
         shared::DELAY,
     ],
-    properties: &[
+    properties: properties![
         shared::LINEARIZABILITY,
         shared::NO_LOST_WRITE,
-        Property::new(
-            "one tail",
-            "When a tail has answered a client, no earlier one answers any more.",
-            "van Renesse and Schneider 2004, section 3",
-        ),
+        /// When a tail has answered a client, no earlier one answers any more.
+        new("one tail", "van Renesse and Schneider 2004, section 3"),
         shared::UPDATE_PROPAGATION,
         shared::LIVENESS,
     ],
     costs: &[
-        Cost {
-            name: "messages a write",
-            formula: "2 (N - 1)",
-            value: |settings| cost::update_messages(settings.integer("nodes") - 1) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "wait for the tail",
-            formula: "(N - 1) T",
-            value: |settings| {
-                let delays = cost::update_delays(settings.integer("nodes") - 1);
-                delays as f64 * settings.duration("delay").as_secs_f64() * 1_000.0
-            },
-            unit: "ms",
-        },
+        Cost::new("messages a write", "2 (N - 1)", "messages", |settings| {
+            cost::update_messages(settings.integer("nodes") - 1) as f64
+        }),
+        Cost::new("wait for the tail", "(N - 1) T", "ms", |settings| {
+            let delays = cost::update_delays(settings.integer("nodes") - 1);
+            delays as f64 * settings.duration("delay").as_secs_f64() * 1_000.0
+        }),
     ],
     papers: &[
         "van Renesse, Schneider: Chain Replication for Supporting High Throughput and Availability. OSDI 2004",
         "Terrace, Freedman: Object Storage on CRAQ. USENIX 2009",
     ],
-    figures: &[Figure {
-        name: "7.2 An update from the head to the tail",
-        script: include_str!("../../../../scripts/view_service/chain/update"),
-    }],
+    figures: &[figure!("7.2 An update from the head to the tail", "view_service/chain/update")],
     weaknesses: &[
         Weakness {
             name: "unchecked-reads",

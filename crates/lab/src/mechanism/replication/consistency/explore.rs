@@ -1,15 +1,13 @@
 //! Small worlds of one store with a few operations. Each shows the shortest history that keeps a
 //! model and breaks the next stronger one, or that a level keeps its own whatever happens.
 
-use std::time::Duration;
-
 use synod_check::history::{Client, OperationId, Recorder};
 use synod_check::model::Model;
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Replica, Reply, invariants};
 use synod_sim::explore::{History, Observation, SmallWorld};
 
-use crate::entry::{Exploration, Parameter};
+use crate::entry::*;
 use crate::mechanism::replication::memory::judge;
 
 const X: Key = Key(0);
@@ -38,10 +36,12 @@ const MIXED: Operations = &[
     (2, Command::Read(X)),
 ];
 
-const LEVEL: Parameter =
-    Parameter::word("level", &["linearizable", "sequential", "causal", "eventual"], "What the store keeps.");
-const FAST_WRITES: Parameter =
-    Parameter::switch("fast-writes", false, "The sequential store lets reads wait, and not writes.");
+parameters! {
+    /// What the store keeps.
+    const LEVEL = word("level", &["linearizable", "sequential", "causal", "eventual"]);
+    /// The sequential store lets reads wait, and not writes.
+    const FAST_WRITES = switch("fast-writes", false);
+}
 
 pub(super) static EXPLORATIONS: [Exploration; 5] = [
     Exploration {
@@ -130,7 +130,7 @@ impl Seen {
         let mut recorder = Recorder::new();
         let mut operations: Vec<(RequestId, OperationId)> = Vec::new();
         for (event, place) in self.events.iter().zip(0..) {
-            let now = Duration::from_millis(place);
+            let now = ms(place);
             match event {
                 Event::Asked(node, id, command) => {
                     let operation = recorder.invoke(Client(node.0), now, judge::asked(*command)).ok()?;

@@ -1,16 +1,12 @@
 //! The spectrum of consistency in the laboratory: the same clients, and a store for each level.
 
-use std::time::Duration;
-
 use synod_check::model::Model;
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, SOURCE, cost};
 use synod_sim::{Plan, Swarm};
 
 use super::memory::{self, Demand, Memories, Scene};
 use crate::client_history::ClientHistory;
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 pub(super) mod explore;
 
@@ -65,10 +61,6 @@ const X: Key = Key(0);
 const Y: Key = Key(1);
 const Z: Key = Key(2);
 
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
 /// Seven operations that every level answers in another way. What n1 says of y overtakes what it
 /// says of x.
 static SCENE: Scene = Scene {
@@ -96,15 +88,6 @@ fn flapping(plan: &mut Plan) {
     plan.faults = "at 0.02s flap 0.04s n1 | n2 for 1s".parse().expect("a fault line");
 }
 
-macro_rules! figure {
-    ($name:literal, $script:literal) => {
-        Figure {
-            name: $name,
-            script: include_str!(concat!("../../../../scripts/shared_memory/scripts/", $script)),
-        }
-    };
-}
-
 const HERLIHY: &str = "Herlihy and Wing 1990";
 
 static ABOUT: About = About {
@@ -117,64 +100,50 @@ static ABOUT: About = About {
         "messages lost, repeated, late and out of order; partitions of any kind",
         "pauses of nodes, and clocks of any rate",
     ],
-    parameters: &[
-        Parameter::integer("nodes", 2, 2..=9, "Nodes; a hunt draws 2 to 4 if it is not set."),
-        Parameter::word(
-            "level",
-            &["all", "linearizable", "sequential", "causal", "eventual"],
-            "The store; all: one of each, side by side. A history for `synod check` is that of the first.",
-        ),
-        Parameter::word(
-            "model",
-            &["promised", "linearizable", "sequential", "causal"],
-            "What every history is judged by, besides what its store promises.",
-        ),
-        Parameter::switch("fast-writes", false, "The sequential store lets reads wait, and not writes."),
+    parameters: parameters![
+        /// Nodes; a hunt draws 2 to 4 if it is not set.
+        integer("nodes", 2, 2..=9),
+        /// The store; all: one of each, side by side. A history for `synod check` is that of the
+        /// first.
+        word("level", &["all", "linearizable", "sequential", "causal", "eventual"]),
+        /// What every history is judged by, besides what its store promises.
+        word("model", &["promised", "linearizable", "sequential", "causal"]),
+        /// The sequential store lets reads wait, and not writes.
+        switch("fast-writes", false),
         memory::KEYS,
         memory::THINK,
     ],
-    properties: &[
-        Property::new(
-            "linearizability",
-            "The linearizable store: one order of all operations, which respects real time.",
-            HERLIHY,
-        ),
-        Property::new(
-            "sequential consistency",
-            "The sequential store: one order of all operations, which respects each client's own.",
-            "Lamport 1979",
-        ),
-        Property::new(
-            "causal consistency",
-            "The causal store: each client sees writes after those that they depend on.",
-            "Ahamad et al. 1995",
-        ),
-        Property::new(
-            "eventual consistency",
-            "The eventual store: when writes stop, copies become equal, and all reads agree.",
-            "Vogels 2009",
-        ),
-        Property::new("liveness", "When faults pause, every store answers its clients.", HERLIHY),
+    properties: properties![
+        /// The linearizable store: one order of all operations, which respects real time.
+        new("linearizability", HERLIHY),
+        /// The sequential store: one order of all operations, which respects each client's own.
+        new("sequential consistency", "Lamport 1979"),
+        /// The causal store: each client sees writes after those that they depend on.
+        new("causal consistency", "Ahamad et al. 1995"),
+        /// The eventual store: when writes stop, copies become equal, and all reads agree.
+        new("eventual consistency", "Vogels 2009"),
+        /// When faults pause, every store answers its clients.
+        new("liveness", HERLIHY),
     ],
     costs: &[
-        Cost {
-            name: "longest read",
-            formula: "linearizable 2d, others 0; sequential 2d with fast writes",
-            value: |settings| f64::from(cost::read_delays(level(settings), settings.switch("fast-writes"))),
-            unit: "message delays",
-        },
-        Cost {
-            name: "longest write",
-            formula: "linearizable and sequential 2d, others 0",
-            value: |settings| f64::from(cost::write_delays(level(settings), settings.switch("fast-writes"))),
-            unit: "message delays",
-        },
-        Cost {
-            name: "messages a write",
-            formula: "linearizable and sequential N, others N - 1",
-            value: |settings| cost::write_messages(level(settings), settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
+        Cost::new(
+            "longest read",
+            "linearizable 2d, others 0; sequential 2d with fast writes",
+            "message delays",
+            |settings| f64::from(cost::read_delays(level(settings), settings.switch("fast-writes"))),
+        ),
+        Cost::new(
+            "longest write",
+            "linearizable and sequential 2d, others 0",
+            "message delays",
+            |settings| f64::from(cost::write_delays(level(settings), settings.switch("fast-writes"))),
+        ),
+        Cost::new(
+            "messages a write",
+            "linearizable and sequential N, others N - 1",
+            "messages",
+            |settings| cost::write_messages(level(settings), settings.integer("nodes")) as f64,
+        ),
     ],
     papers: &[
         "Lamport: How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs. IEEE ToC C-28(9), 1979",
@@ -184,10 +153,10 @@ static ABOUT: About = About {
         "Vogels: Eventually Consistent. CACM 52(1), 2009",
     ],
     figures: &[
-        figure!("7.1 Sequential, not linearizable", "stale_read"),
-        figure!("7.1 Causal, not sequential", "two_orders"),
-        figure!("7.1 Eventual, not causal", "effect_before_cause"),
-        figure!("7.1 Causal, not eventual", "never_agree"),
+        figure!("7.1 Sequential, not linearizable", "shared_memory/scripts/stale_read"),
+        figure!("7.1 Causal, not sequential", "shared_memory/scripts/two_orders"),
+        figure!("7.1 Eventual, not causal", "shared_memory/scripts/effect_before_cause"),
+        figure!("7.1 Causal, not eventual", "shared_memory/scripts/never_agree"),
     ],
     weaknesses: &[
         Weakness {

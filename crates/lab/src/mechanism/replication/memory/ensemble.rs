@@ -13,7 +13,7 @@ use super::history::{Moment, StoreHistory};
 use super::judge;
 use super::side_by_side::{Answer, Message, SideBySide};
 use crate::client_history::ClientHistory;
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// What clients do.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +62,7 @@ pub struct Memories {
 }
 
 /// Commands that were sent before the heal have arrived after this time.
-const COMMANDS_ARRIVE: Duration = Duration::from_millis(100);
+const COMMANDS_ARRIVE: Duration = ms(100);
 /// Reads of each key at each node, about, that must agree in the end.
 const LAST_READS: u64 = 3;
 
@@ -281,4 +281,4 @@ impl Ensemble for Memories {
 }
 
 /// The shortest pause between two operations of a client, so that a run ends.
-const PAUSE_MIN: Duration = Duration::from_micros(100);
+const PAUSE_MIN: Duration = micros(100);

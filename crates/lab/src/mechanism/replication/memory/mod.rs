@@ -11,19 +11,16 @@ use std::time::Duration;
 use synod_protocols::replication::shared_memory::{Command, Config, Level};
 use synod_sim::{Delay, Fault, Odds, Plan, Swarm};
 
-use crate::entry::{Parameter, Settings};
+use crate::entry::*;
 
 pub(super) use ensemble::{Demand, Memories, Workload};
 
-/// The number of keys.
-pub(super) const KEYS: Parameter = Parameter::integer("keys", 2, 1..=10, "Keys that clients read and write.");
-/// The pause between two operations.
-pub(super) const THINK: Parameter = Parameter::duration(
-    "think",
-    Duration::from_millis(50),
-    Duration::ZERO..=Duration::from_secs(1),
-    "How long a client pauses between two operations, at most.",
-);
+parameters! {
+    /// Keys that clients read and write.
+    pub(super) const KEYS = integer("keys", 2, 1..=10);
+    /// How long a client pauses between two operations, at most.
+    pub(super) const THINK = duration("think", ms(50), ms(0)..=secs(1));
+}
 
 /// An operation of a written scene: when, at which node, and what.
 pub(super) type Step = (Duration, u64, Command);
@@ -79,14 +76,14 @@ pub(super) fn memories(
 }
 
 /// The shortest and the longest patience of a drawn run.
-const PATIENCE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
-const PATIENCE_WRITTEN: Duration = Duration::from_millis(20);
+const PATIENCE: (Duration, Duration) = (ms(100), secs(1));
+const PATIENCE_WRITTEN: Duration = ms(20);
 
 /// The plans of hunts. No node crashes, since copies are in memory only.
 pub(super) fn space(settings: &Settings) -> Swarm {
     Swarm {
         nodes: settings.sizes(&[2, 3, 4]),
-        safety: (Duration::from_millis(200), Duration::from_millis(1_200)),
+        safety: (ms(200), ms(1_200)),
         without: Swarm::CRASHES.to_vec(),
         ..Swarm::default()
     }
@@ -104,6 +101,6 @@ pub(super) fn without_faults(plan: &mut Plan) {
     plan.network.fifo = false;
     (plan.network.loss, plan.network.duplication) = (Odds::NEVER, Odds::NEVER);
     (plan.network.queue_bytes_max, plan.network.bytes_per_second) = (None, None);
-    plan.network.delay = Delay::Constant(Duration::from_millis(5));
+    plan.network.delay = Delay::Constant(ms(5));
     plan.network.delay_bound = Some(plan.network.delay.most());
 }

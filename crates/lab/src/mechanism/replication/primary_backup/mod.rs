@@ -7,9 +7,7 @@ use synod_sim::{Plan, Swarm};
 use super::servers::Servers;
 use super::{explore, measure, shared};
 use crate::client_history::ClientHistory;
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 /// The catalogue entry.
 pub struct PrimaryBackup;
@@ -54,46 +52,33 @@ static ABOUT: About = About {
     question: "When may a client be told that its write is safe, and who may say so?",
     source: SOURCE,
     survives: shared::SURVIVES,
-    parameters: &[
+    parameters: parameters![
         shared::NODES,
-        Parameter::word(
-            "acknowledge",
-            &["when-all-have-it", "at-once"],
-            "Synchronous: a write is done when all backups have it. Asynchronous: when the primary's disk has it.",
-        ),
+        /// Synchronous: a write is done when all backups have it. Asynchronous: when the primary's
+        /// disk has it.
+        word("acknowledge", &["when-all-have-it", "at-once"]),
         shared::CLIENTS,
         shared::KEYS,
         shared::THINK,
         shared::LEASE,
         shared::DELAY,
     ],
-    properties: &[
+    properties: properties![
         shared::LINEARIZABILITY,
         shared::NO_LOST_WRITE,
-        Property::new(
-            "one primary",
-            "When a primary has answered a client, no earlier one answers any more.",
-            "Budhiraja, Marzullo, Schneider, Toueg 1993, property Pb1",
-        ),
+        /// When a primary has answered a client, no earlier one answers any more.
+        new("one primary", "Budhiraja, Marzullo, Schneider, Toueg 1993, property Pb1"),
         shared::UPDATE_PROPAGATION,
         shared::LIVENESS,
     ],
     costs: &[
-        Cost {
-            name: "messages a write",
-            formula: "2 (N - 1)",
-            value: |settings| cost::update_messages(settings.integer("nodes") - 1) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "wait for the backups",
-            formula: "2 T, or 0 if it is acknowledged at once",
-            value: |settings| {
-                let delays = cost::update_delays(settings.integer("nodes") - 1, is_synchronous(settings));
-                delays as f64 * settings.duration("delay").as_secs_f64() * 1_000.0
-            },
-            unit: "ms",
-        },
+        Cost::new("messages a write", "2 (N - 1)", "messages", |settings| {
+            cost::update_messages(settings.integer("nodes") - 1) as f64
+        }),
+        Cost::new("wait for the backups", "2 T, or 0 if it is acknowledged at once", "ms", |settings| {
+            let delays = cost::update_delays(settings.integer("nodes") - 1, is_synchronous(settings));
+            delays as f64 * settings.duration("delay").as_secs_f64() * 1_000.0
+        }),
     ],
     papers: &[
         "Alsberg, Day: A Principle for Resilient Sharing of Distributed Resources. ICSE 1976",
@@ -101,10 +86,7 @@ static ABOUT: About = About {
         "Gray, Cheriton: Leases. SOSP 1989",
         "Schultz, Avitabile, Cabral: Tunable Consistency in MongoDB. VLDB 2019",
     ],
-    figures: &[Figure {
-        name: "7.2 A primary and two backups, lsn 42",
-        script: include_str!("../../../../scripts/view_service/primary_backup/figure_7_2"),
-    }],
+    figures: &[figure!("7.2 A primary and two backups, lsn 42", "view_service/primary_backup/figure_7_2")],
     weaknesses: &[
         Weakness {
             name: "asynchronous",

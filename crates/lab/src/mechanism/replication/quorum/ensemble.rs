@@ -18,12 +18,12 @@ use synod_protocols::routing::hash_ring::{self, HashRing, Member};
 use synod_sim::{ALL_STARTED, Boot, Clients, Violation};
 
 use crate::client_history::{Asked as Question, ClientHistory};
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// The number of clients, each with one request at a time.
 const CLIENTS: u64 = 5;
 /// After this time, a client gives up on a request, which may still take effect.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const PATIENCE: Duration = ms(1_500);
 
 /// All replicas of a run with their clients.
 #[derive(Debug)]
@@ -248,7 +248,7 @@ impl Ensemble for Replicas {
 
     fn begin(&mut self, clients: &mut Clients<Quorum>) {
         for client in 0..CLIENTS {
-            let pause = ALL_STARTED + clients.draw.duration(Duration::ZERO, Duration::from_millis(20));
+            let pause = ALL_STARTED + clients.draw.duration(Duration::ZERO, ms(20));
             clients.after(pause, client);
         }
     }

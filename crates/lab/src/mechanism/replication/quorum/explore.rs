@@ -8,7 +8,7 @@ use synod_protocols::replication::quorum::{Command, Config, Key, Quorum, Reply};
 use synod_protocols::routing::hash_ring::{self, HashRing, Member};
 use synod_sim::explore::{Observation, SmallWorld};
 
-use crate::entry::Exploration;
+use crate::entry::*;
 
 pub(super) static EXPLORATIONS: [Exploration; 2] = [
     Exploration {

@@ -5,13 +5,16 @@ use synod_protocols::replication::quorum::{Tag, VersionedValue, cost};
 use synod_sim::Stream;
 
 use super::delays::{FORM, Mixture};
-use crate::entry::{
-    Domain, Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial,
-};
+use crate::entry::*;
 
-const COPIES: Parameter = Parameter::integer("copies", 3, 1..=64, "Copies (N).");
-const READ: Parameter = Parameter::integer("read", 1, 1..=64, "Copies that a read waits for (R).");
-const WRITE: Parameter = Parameter::integer("write", 1, 1..=64, "Copies that a write reaches (W).");
+parameters! {
+    /// Copies (N).
+    const COPIES = integer("copies", 3, 1..=64);
+    /// Copies that a read waits for (R).
+    const READ = integer("read", 1, 1..=64);
+    /// Copies that a write reaches (W).
+    const WRITE = integer("write", 1, 1..=64);
+}
 
 const STALE: Expected =
     Expected::is("stale reads", 0.0, Tolerance::Exact, "Gifford 1979, section 2: R + W > N");
@@ -24,12 +27,14 @@ pub(super) const STALENESS: Experiment = Experiment {
     name: "quorum-staleness",
     sentence: "How often a read misses the latest complete write, where each reaches exactly W copies drawn at random and no others. The \
                mechanism's own copies and merges, without a network.",
-    parameters: &[
+    parameters: parameters![
         COPIES,
         READ,
         WRITE,
-        Parameter::integer("k", 1, 1..=1_000, "A read within k versions sees one of the last k writes."),
-        Parameter::integer("reads", 10_000, 1..=1_000_000_000, "Reads a run."),
+        /// A read within k versions sees one of the last k writes.
+        integer("k", 1, 1..=1_000),
+        /// Reads a run.
+        integer("reads", 10_000, 1..=1_000_000_000),
     ],
     runs: 100,
     rows: &[

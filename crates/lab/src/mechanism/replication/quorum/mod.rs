@@ -1,15 +1,11 @@
 //! Quorum replication in the laboratory: linearizable registers, and version vectors with siblings.
 
-use std::time::Duration;
-
 use synod_machine::Machine;
 use synod_protocols::replication::quorum::{Config, Quorum as Node, SOURCE, Versions, cost};
 use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod delays;
 mod ensemble;
@@ -63,7 +59,7 @@ impl Mechanism for Quorum {
         Swarm {
             needs: Node::NEEDS,
             nodes: settings.sizes(&[3, 5]),
-            safety: (Duration::from_secs(1), Duration::from_secs(8)),
+            safety: (secs(1), secs(8)),
             tolerance: Tolerance::default(),
             ..Swarm::default()
         }
@@ -77,7 +73,7 @@ impl Mechanism for Quorum {
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        plan.safety = Duration::from_millis(60);
+        plan.safety = ms(60);
     }
 }
 
@@ -86,11 +82,7 @@ fn forget(plan: &mut Plan) {
     plan.tolerance.wipes_max = plan.nodes;
     for (at, node) in [(600, 1), (900, 2), (1_200, 3)] {
         let what = FaultKind::Wipe(synod_machine::NodeId(node));
-        plan.faults.faults.push(Fault {
-            at: Duration::from_millis(at),
-            what,
-            lasts: Some(Duration::from_millis(100)),
-        });
+        plan.faults.faults.push(Fault { at: ms(at), what, lasts: Some(ms(100)) });
     }
     plan.faults.faults.sort_by_key(|fault| fault.at);
 }
@@ -106,81 +98,53 @@ static ABOUT: About = About {
         "crashes and power losses of any nodes at any time; progress needs max(R, W) of a key's nodes",
         "clocks of any rate",
     ],
-    parameters: &[
-        Parameter::integer("nodes", 3, 1..=64, "Nodes; a hunt draws 3 or 5 if it is not set."),
-        Parameter::integer("copies", 3, 1..=64, "Copies of each key (N)."),
-        Parameter::integer("read", 2, 1..=64, "Copies that a read waits for (R)."),
-        Parameter::integer("write", 2, 1..=64, "Copies that a write waits for (W)."),
-        Parameter::word(
-            "versions",
-            &["any", "tags", "vectors"],
-            "Registers, or siblings; any: every other seed.",
-        ),
-        Parameter::switch("write-back", true, "Reads of a register write back before they answer (ABD)."),
-        Parameter::switch("read-repair", true, "Copies that a read finds behind are sent what they lack."),
-        Parameter::integer("keys", 3, 1..=1_000, "Keys that clients read and write."),
-        Parameter::duration(
-            "think",
-            Duration::from_millis(30),
-            Duration::ZERO..=Duration::from_secs(10),
-            "How long a client pauses between requests, at most.",
-        ),
-        Parameter::switch(
-            "sloppy",
-            false,
-            "Other nodes stand in for those that are silent, with hints (Dynamo).",
-        ),
+    parameters: parameters![
+        /// Nodes; a hunt draws 3 or 5 if it is not set.
+        integer("nodes", 3, 1..=64),
+        /// Copies of each key (N).
+        integer("copies", 3, 1..=64),
+        /// Copies that a read waits for (R).
+        integer("read", 2, 1..=64),
+        /// Copies that a write waits for (W).
+        integer("write", 2, 1..=64),
+        /// Registers, or siblings; any: every other seed.
+        word("versions", &["any", "tags", "vectors"]),
+        /// Reads of a register write back before they answer (ABD).
+        switch("write-back", true),
+        /// Copies that a read finds behind are sent what they lack.
+        switch("read-repair", true),
+        /// Keys that clients read and write.
+        integer("keys", 3, 1..=1_000),
+        /// How long a client pauses between requests, at most.
+        duration("think", ms(30), ms(0)..=secs(10)),
+        /// Other nodes stand in for those that are silent, with hints (Dynamo).
+        switch("sloppy", false),
     ],
-    properties: &[
-        Property::new(
-            "linearizability",
-            "With tags each key is a register: every operation takes effect at one instant between its invocation and its return.",
-            "Attiya, Bar-Noy, Dolev 1995, section 4; Herlihy and Wing 1990",
-        ),
-        Property::new(
-            "no stale read",
-            "With vectors a read includes every write that was complete when it began.",
-            "Gifford 1979, section 2: R + W > N",
-        ),
-        Property::new(
-            "no lost write",
-            "With vectors a complete write is read until somebody who had seen it replaces it.",
-            "Preguiça et al. 2010; DeCandia et al. 2007, section 4.4",
-        ),
-        Property::new(
-            "liveness",
-            "When faults pause, requests are answered, hints are handed over and copies converge.",
-            "DeCandia et al. 2007, sections 4.6 and 5",
-        ),
+    properties: properties![
+        /// With tags each key is a register: every operation takes effect at one instant between
+        /// its invocation and its return.
+        new("linearizability", "Attiya, Bar-Noy, Dolev 1995, section 4; Herlihy and Wing 1990"),
+        /// With vectors a read includes every write that was complete when it began.
+        new("no stale read", "Gifford 1979, section 2: R + W > N"),
+        /// With vectors a complete write is read until somebody who had seen it replaces it.
+        new("no lost write", "Preguiça et al. 2010; DeCandia et al. 2007, section 4.4"),
+        /// When faults pause, requests are answered, hints are handed over and copies converge.
+        new("liveness", "DeCandia et al. 2007, sections 4.6 and 5"),
     ],
     costs: &[
-        Cost {
-            name: "messages a read of a register",
-            formula: "2N",
-            value: |settings| cost::read_messages(settings.integer("copies")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "messages a write of a register",
-            formula: "4N",
-            value: |settings| cost::write_messages(settings.integer("copies")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "messages a write with vectors",
-            formula: "2 (N - 1)",
-            value: |settings| cost::put_messages(settings.integer("copies")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "chance that quorums drawn at random meet",
-            formula: "1 - C(N - W, R) / C(N, R)",
-            value: |settings| {
-                let quorum = |name| settings.integer(name);
-                cost::within_versions(quorum("copies"), quorum("read"), quorum("write"), 1)
-            },
-            unit: "",
-        },
+        Cost::new("messages a read of a register", "2N", "messages", |settings| {
+            cost::read_messages(settings.integer("copies")) as f64
+        }),
+        Cost::new("messages a write of a register", "4N", "messages", |settings| {
+            cost::write_messages(settings.integer("copies")) as f64
+        }),
+        Cost::new("messages a write with vectors", "2 (N - 1)", "messages", |settings| {
+            cost::put_messages(settings.integer("copies")) as f64
+        }),
+        Cost::new("chance that quorums drawn at random meet", "1 - C(N - W, R) / C(N, R)", "", |settings| {
+            let quorum = |name| settings.integer(name);
+            cost::within_versions(quorum("copies"), quorum("read"), quorum("write"), 1)
+        }),
     ],
     papers: &[
         "Gifford: Weighted Voting for Replicated Data. SOSP 1979",
@@ -189,10 +153,7 @@ static ABOUT: About = About {
         "DeCandia et al.: Dynamo. SOSP 2007",
         "Bailis, Venkataraman, Franklin, Hellerstein, Stoica: Probabilistically Bounded Staleness. VLDB 2012",
     ],
-    figures: &[Figure {
-        name: "7.3 Five copies, W = 3, R = 3",
-        script: include_str!("../../../../scripts/quorum/scripts/survey_figure"),
-    }],
+    figures: &[figure!("7.3 Five copies, W = 3, R = 3", "quorum/scripts/survey_figure")],
     weaknesses: &[
         Weakness {
             name: "quorums-that-miss",

@@ -9,14 +9,14 @@ use synod_protocols::routing::chord::{
 };
 use synod_sim::{Delay, Odds, Stream};
 
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
 use crate::lean_driver::{LeanDriver, Monitor};
 
 const PAPER: &str = "Stoica et al. 2001, section 6.5: about 3 %, or slightly worse";
 
 /// Between nodes in a wide area.
 const DELAY: Delay = Delay::micros(10_000, 90_000);
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = ms(500);
 /// The number of members that a joining node knows.
 const CONTACTS: usize = 8;
 
@@ -24,18 +24,19 @@ pub(super) const CHURN: Experiment = Experiment {
     name: "chord-churn",
     sentence: "Lookups while nodes join and fail all the time. In the paper a lookup fails as soon as it meets a failed node; here it goes on. Drives \
                the nodes without the simulator's records.",
-    parameters: &[
-        Parameter::integer("nodes", 500, 10..=2_000, "Nodes at the beginning (N)."),
-        Parameter::number("rate", 0.1, 0.0..=10.0, "Nodes that join a second, and nodes that fail (R)."),
-        Parameter::integer("successors", 20, 1..=64, "Successors that a node knows (r)."),
-        Parameter::duration(
-            "stabilize",
-            Duration::from_secs(30),
-            Duration::from_secs(1)..=Duration::from_secs(3_600),
-            "Time between two rounds of stabilization, in which each finger is looked up once.",
-        ),
-        Parameter::integer("rounds", 40, 1..=10_000, "Rounds of stabilization in a run."),
-        Parameter::integer("lookups", 10_000, 1..=10_000_000, "Lookups in a run."),
+    parameters: parameters![
+        /// Nodes at the beginning (N).
+        integer("nodes", 500, 10..=2_000),
+        /// Nodes that join a second, and nodes that fail (R).
+        number("rate", 0.1, 0.0..=10.0),
+        /// Successors that a node knows (r).
+        integer("successors", 20, 1..=64),
+        /// Time between two rounds of stabilization, in which each finger is looked up once.
+        duration("stabilize", secs(30), secs(1)..=secs(3_600)),
+        /// Rounds of stabilization in a run.
+        integer("rounds", 40, 1..=10_000),
+        /// Lookups in a run.
+        integer("lookups", 10_000, 1..=10_000_000),
     ],
     runs: 2,
     rows: &[Row {

@@ -14,10 +14,10 @@ use synod_protocols::routing::chord::{
 use synod_sim::{ALL_STARTED, Boot, BootKind, Clients, InputKind, Plan, RoleNames, Step, Violation};
 
 use super::{BITS, FOUNDERS, QUIET};
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// By then all founders are up. No other node joins before.
-const FOUNDERS_UP: Duration = Duration::from_millis(15);
+const FOUNDERS_UP: Duration = ms(15);
 /// The number of keys. Each is written by one client, with the values 1, 2, 3 and so on.
 const KEYS: u64 = 12;
 /// The token of the timer that makes nodes join again. The other tokens are numbers of nodes.
@@ -76,7 +76,7 @@ impl ChordNodes {
             nodes: plan.nodes,
             successors,
             // A round trip, and some more for clock drift.
-            answer_timeout: bound * 2 + bound / 10 + Duration::from_micros(100),
+            answer_timeout: bound * 2 + bound / 10 + micros(100),
             flaws,
             went: Mono::ZERO,
             crashes: 0,
@@ -258,7 +258,7 @@ impl Ensemble for ChordNodes {
 
     fn begin(&mut self, clients: &mut Clients<Chord>) {
         for node in 1..=self.nodes {
-            let pause = ALL_STARTED + clients.draw.duration(Duration::ZERO, Duration::from_millis(30));
+            let pause = ALL_STARTED + clients.draw.duration(Duration::ZERO, ms(30));
             clients.after(pause, node);
         }
         clients.after(QUIET, REJOIN);
@@ -274,7 +274,7 @@ impl Ensemble for ChordNodes {
             return Ok(());
         }
         self.ask(NodeId(token), clients);
-        let pause = clients.draw.duration(Duration::from_millis(1), Duration::from_millis(60));
+        let pause = clients.draw.duration(ms(1), ms(60));
         clients.after(pause, token);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::measure::{Paths, figures};
 use super::tables::Tables;
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Tolerance, Trial};
+use crate::entry::*;
 
 const PAPER: &str = "Stoica et al. 2003, table II";
 
@@ -24,16 +24,15 @@ pub(super) const FAILURES: Experiment = Experiment {
     name: "chord-failures",
     sentence: "Path lengths and timeouts after a share of the nodes failed at once and before any stabilization. The mechanism's own lookup over \
                tables in memory.",
-    parameters: &[
-        Parameter::integer("nodes", 1_000, 2..=1 << 22, "Nodes (N)."),
-        Parameter::integer("successors", 20, 1..=64, "Successors that a node knows (r)."),
-        Parameter::number("failed", 0.1, 0.0..=0.9, "The share of the nodes that failed (p)."),
-        Parameter::integer(
-            "lookups",
-            2_000,
-            1..=100_000_000,
-            "Lookups a run; each run has a ring of its own.",
-        ),
+    parameters: parameters![
+        /// Nodes (N).
+        integer("nodes", 1_000, 2..=1 << 22),
+        /// Successors that a node knows (r).
+        integer("successors", 20, 1..=64),
+        /// The share of the nodes that failed (p).
+        number("failed", 0.1, 0.0..=0.9),
+        /// Lookups a run; each run has a ring of its own.
+        integer("lookups", 2_000, 1..=100_000_000),
     ],
     runs: 20,
     rows: &[row!("0", 3.84, 0.0), row!("0.1", 4.03, 0.60), row!("0.2", 4.22, 1.17), row!("0.3", 4.44, 2.02)],

@@ -4,7 +4,7 @@
 use synod_protocols::routing::chord::cost;
 
 use super::tables::{Tables, Walked};
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Tolerance, Trial};
+use crate::entry::*;
 
 const PAPER: &str = "Stoica et al. 2003, section 6.3 and figure 10";
 
@@ -12,15 +12,13 @@ pub(super) const LOOKUP: Experiment = Experiment {
     name: "chord-lookup",
     sentence: "Path lengths on an ideal ring, the asking node and the owner not counted. The mechanism's own lookup over tables in memory, \
                not the simulator: 2^20 nodes take seconds.",
-    parameters: &[
-        Parameter::integer("nodes", 1_024, 2..=1 << 22, "Nodes (N)."),
-        Parameter::integer("successors", 1, 1..=64, "Successors that a node knows beside its fingers (r)."),
-        Parameter::integer(
-            "lookups",
-            2_000,
-            1..=100_000_000,
-            "Lookups a run; each run has a ring of its own.",
-        ),
+    parameters: parameters![
+        /// Nodes (N).
+        integer("nodes", 1_024, 2..=1 << 22),
+        /// Successors that a node knows beside its fingers (r).
+        integer("successors", 1, 1..=64),
+        /// Lookups a run; each run has a ring of its own.
+        integer("lookups", 2_000, 1..=100_000_000),
     ],
     runs: 20,
     rows: &[
@@ -130,15 +128,13 @@ pub(super) fn figures(runs: Vec<Paths>) -> Vec<Measured> {
 pub(super) const KEYS: Experiment = Experiment {
     name: "chord-keys",
     sentence: "How many keys a node has, as a multiple of the mean, with any number of virtual nodes.",
-    parameters: &[
-        Parameter::integer("nodes", 10_000, 2..=1 << 20, "Nodes (N)."),
-        Parameter::integer("keys", 500_000, 1..=1_000_000_000, "Keys (K)."),
-        Parameter::integer(
-            "virtual-nodes",
-            1,
-            1..=1_000,
-            "Places of a node on the ring (r), each with an identifier of its own.",
-        ),
+    parameters: parameters![
+        /// Nodes (N).
+        integer("nodes", 10_000, 2..=1 << 20),
+        /// Keys (K).
+        integer("keys", 500_000, 1..=1_000_000_000),
+        /// Places of a node on the ring (r), each with an identifier of its own.
+        integer("virtual-nodes", 1, 1..=1_000),
     ],
     runs: 10,
     rows: &[

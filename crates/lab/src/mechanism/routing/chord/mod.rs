@@ -7,9 +7,7 @@ use synod_protocols::routing::chord::{Chord as Node, Flaws, Ring, SOURCE, cost};
 use synod_sim::{Delay, Fault, FaultKind, Plan, Swarm};
 
 use super::hash_ring;
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod churn;
 mod ensemble;
@@ -27,10 +25,10 @@ const BITS: u32 = 16;
 /// The number of nodes that found the ring: one more than the longest successor list.
 const FOUNDERS: u64 = 5;
 /// By then all founders are up and know each other.
-const FOUNDED: Duration = Duration::from_millis(200);
+const FOUNDED: Duration = ms(200);
 /// The least time between two departures, in which the other nodes notice the first. The mechanism
 /// assumes this.
-const QUIET: Duration = Duration::from_millis(900);
+const QUIET: Duration = ms(900);
 
 impl Mechanism for Chord {
     type Subject = EnsembleSubject<ChordNodes>;
@@ -52,7 +50,7 @@ impl Mechanism for Chord {
         Swarm {
             needs: Node::NEEDS,
             nodes: settings.sizes(&[6, 8, 12]),
-            safety: (Duration::from_secs(2), Duration::from_secs(8)),
+            safety: (secs(2), secs(8)),
             // Nodes store nothing on disk, so faults of disks are left out.
             without: vec!["crash-at-sync", "upgrade", "wipe", "fail-sync", "fill", "stall", "rot"],
             ..Swarm::default()
@@ -67,7 +65,7 @@ impl Mechanism for Chord {
     fn stage(&self, plan: &mut Plan, settings: &Settings) {
         // One node joins the others.
         plan.nodes = settings.sizes(&[FOUNDERS + 1])[0];
-        plan.safety = Duration::from_millis(30);
+        plan.safety = ms(30);
     }
 }
 
@@ -96,11 +94,7 @@ fn crash_successor_list(plan: &mut Plan) {
     let mut order: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
     order.sort_by_key(|node| ring.of_node(*node));
     for node in order.into_iter().take(SUCCESSORS as usize) {
-        plan.faults.faults.push(Fault {
-            at: Duration::from_millis(1_500),
-            what: FaultKind::Crash(node),
-            lasts: Some(Duration::from_secs(1)),
-        });
+        plan.faults.faults.push(Fault { at: ms(1_500), what: FaultKind::Crash(node), lasts: Some(secs(1)) });
     }
     plan.faults.faults.sort_by_key(|fault| fault.at);
 }
@@ -119,79 +113,48 @@ static ABOUT: About = About {
         "nodes that come back to their old place knowing nothing",
         "any order of messages within the bound on their delay",
     ],
-    parameters: &[
-        Parameter::integer(
-            "nodes",
-            8,
-            6..=64,
-            "Nodes; the first five found the ring. A hunt draws 6 to 12 if it is not set.",
-        ),
-        Parameter::integer("successors", SUCCESSORS, 1..=4, "Successors that a node keeps (r)."),
-        Parameter::switch("original-join", false, "Join, stabilize and notify as published in 2001."),
-        Parameter::switch("serve-at-once", false, "A node that joins serves its keys before it has them."),
+    parameters: parameters![
+        /// Nodes; the first five found the ring. A hunt draws 6 to 12 if it is not set.
+        integer("nodes", 8, 6..=64),
+        /// Successors that a node keeps (r).
+        integer("successors", SUCCESSORS, 1..=4),
+        /// Join, stabilize and notify as published in 2001.
+        switch("original-join", false),
+        /// A node that joins serves its keys before it has them.
+        switch("serve-at-once", false),
     ],
-    properties: &[
-        Property::new(
-            "one live successor",
-            "Every member has a live successor in its list.",
-            "Zave 2017, section 5: OneLiveSuccessor",
-        ),
-        Property::new(
-            "one ordered ring",
-            "Along first live successors all members come to one ring, in the order of identifiers.",
-            "Zave 2012, section 3: AtLeastOneRing, AtMostOneRing, OrderedRing, ConnectedAppendages",
-        ),
-        Property::new(
-            "ordered lists",
-            "A member's list goes round the ring at most once and names nobody twice.",
-            "Zave 2017, section 5: NoDuplicates, OrderedSuccessorLists",
-        ),
-        Property::new(
-            "right owner",
-            "A lookup names two nodes and its key lies between them; in an ideal ring, the first member at or after the key and the one before it.",
-            "Stoica et al. 2003, theorem 2, whose assumption is the ideal ring",
-        ),
-        Property::new(
-            "one owner",
-            "While nobody crashes no key is served by two members.",
-            "follows from granting ranges; Stoica et al. 2003, section 4.2",
-        ),
-        Property::new(
-            "latest value",
-            "While nobody crashes a read sees the last write that was complete when it began, or a later one.",
-            "follows from one owner",
-        ),
-        Property::new(
-            "liveness",
-            "When joins and failures pause, all who live are members of an ideal ring, and serve what is theirs.",
-            "Zave 2017, theorem 1",
-        ),
+    properties: properties![
+        /// Every member has a live successor in its list.
+        new("one live successor", "Zave 2017, section 5: OneLiveSuccessor"),
+        /// Along first live successors all members come to one ring, in the order of identifiers.
+        new("one ordered ring", "Zave 2012, section 3: AtLeastOneRing, AtMostOneRing, OrderedRing, ConnectedAppendages"),
+        /// A member's list goes round the ring at most once and names nobody twice.
+        new("ordered lists", "Zave 2017, section 5: NoDuplicates, OrderedSuccessorLists"),
+        /// A lookup names two nodes and its key lies between them; in an ideal ring, the first
+        /// member at or after the key and the one before it.
+        new("right owner", "Stoica et al. 2003, theorem 2, whose assumption is the ideal ring"),
+        /// While nobody crashes no key is served by two members.
+        new("one owner", "follows from granting ranges; Stoica et al. 2003, section 4.2"),
+        /// While nobody crashes a read sees the last write that was complete when it began, or a
+        /// later one.
+        new("latest value", "follows from one owner"),
+        /// When joins and failures pause, all who live are members of an ideal ring, and serve what
+        /// is theirs.
+        new("liveness", "Zave 2017, theorem 1"),
     ],
     costs: &[
-        Cost {
-            name: "mean path of a lookup",
-            formula: "log2(N) / 2",
-            value: |settings| cost::mean_path((settings.integer("nodes") as f64).log2()),
-            unit: "nodes",
-        },
-        Cost {
-            name: "messages of an iterative lookup",
-            formula: "log2(N)",
-            value: |settings| 2.0 * cost::mean_path((settings.integer("nodes") as f64).log2()),
-            unit: "messages",
-        },
-        Cost {
-            name: "messages of a round of stabilization",
-            formula: "3",
-            value: |_| cost::STABILIZE_MESSAGES as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "share of the keys that move to a joining node",
-            formula: "1 / (N + 1)",
-            value: |settings| cost::keys_moved(1.0, settings.integer("nodes")),
-            unit: "of all",
-        },
+        Cost::new("mean path of a lookup", "log2(N) / 2", "nodes", |settings| {
+            cost::mean_path((settings.integer("nodes") as f64).log2())
+        }),
+        Cost::new("messages of an iterative lookup", "log2(N)", "messages", |settings| {
+            2.0 * cost::mean_path((settings.integer("nodes") as f64).log2())
+        }),
+        Cost::new("messages of a round of stabilization", "3", "messages", |_| {
+            cost::STABILIZE_MESSAGES as f64
+        }),
+        Cost::new("share of the keys that move to a joining node", "1 / (N + 1)", "of all", |settings| {
+            cost::keys_moved(1.0, settings.integer("nodes"))
+        }),
     ],
     papers: &[
         "Stoica, Morris, Liben-Nowell, Karger, Kaashoek, Dabek, Balakrishnan: Chord. Transactions on Networking 11(1), 2003",
@@ -201,14 +164,8 @@ static ABOUT: About = About {
         "Mirrokni, Thorup, Zadimoghaddam: Consistent Hashing with Bounded Loads. SODA 2018",
     ],
     figures: &[
-        Figure {
-            name: "8.1 The ring 8, 14, 21, 42, 56 and key 50",
-            script: include_str!("../../../../scripts/chord/scripts/survey_figure"),
-        },
-        Figure {
-            name: "8.2 Virtual nodes",
-            script: include_str!("../../../../scripts/hash_ring/scripts/survey_figure"),
-        },
+        figure!("8.1 The ring 8, 14, 21, 42, 56 and key 50", "chord/scripts/survey_figure"),
+        figure!("8.2 Virtual nodes", "hash_ring/scripts/survey_figure"),
     ],
     weaknesses: &[
         Weakness {
@@ -221,7 +178,7 @@ static ABOUT: About = About {
             // n1 is the successor of n6. It leaves after n6 has joined, but before n6 has got n1's
             // successor list.
             plan: |plan| {
-                let slow = Duration::from_millis(10);
+                let slow = ms(10);
                 plan.network.delay = Delay::Constant(slow);
                 plan.network.delay_bound = Some(slow);
                 plan.faults = "at 0.06s crash n1 for 0.3s".parse().expect("a fault line");
@@ -256,7 +213,7 @@ static ABOUT: About = About {
             ],
             plan: |plan| {
                 plan.network.delay = Delay::micros(1_000, 30_000);
-                plan.network.delay_bound = Some(Duration::from_millis(2));
+                plan.network.delay_bound = Some(ms(2));
             },
             ..Weakness::EMPTY
         },

@@ -5,29 +5,31 @@ use synod_protocols::time_sync::berkeley::{Berkeley, Config, Role};
 use synod_sim::explore::{Budgets, SmallWorld};
 
 use super::timekeeper::ROLES;
-use crate::entry::{Exploration, Parameter, Settings};
+use crate::entry::*;
 
 /// The worlds.
 pub(super) static EXPLORATIONS: [Exploration; 2] = [
     Exploration {
         name: "election",
         sentence: "Members stand for election at any time; every answer arrives before a candidate counts them.",
-        parameters: &PARAMETERS,
+        parameters: PARAMETERS,
         run: |settings, explore, progress| explore.run_with(&world(settings).timers_wait(true), progress),
         ..Exploration::EMPTY
     },
     Exploration {
         name: "late-answers",
         sentence: "The same where a candidate may count before the answers arrive: there are two masters for a time.",
-        parameters: &PARAMETERS,
+        parameters: PARAMETERS,
         violates: Some("one master"),
         run: |settings, explore, progress| explore.run_with(&world(settings).timers_wait(false), progress),
     },
 ];
 
-static PARAMETERS: [Parameter; 2] = [
-    Parameter::integer("nodes", 3, 2..=4, "Members of the group."),
-    Parameter::integer("timeouts", 4, 1..=8, "How many timers fire."),
+static PARAMETERS: &[Parameter] = parameters![
+    /// Members of the group.
+    integer("nodes", 3, 2..=4),
+    /// How many timers fire.
+    integer("timeouts", 4, 1..=8),
 ];
 
 fn world(settings: &Settings) -> SmallWorld<Berkeley> {

@@ -10,9 +10,7 @@ use synod_sim::{Plan, Swarm};
 
 use super::ensemble::Clocks;
 use super::{INITIAL, calm};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod explore;
 mod timekeeper;
@@ -39,8 +37,8 @@ impl Mechanism for BerkeleyEntry {
         Swarm {
             needs: Berkeley::NEEDS,
             nodes: settings.sizes(&[2, 3, 5]),
-            safety: (Duration::from_secs(20), Duration::from_secs(120)),
-            heal: Duration::from_secs(240),
+            safety: (secs(20), secs(120)),
+            heal: secs(240),
             drift_ppm_bound: DRIFT_PPM,
             ..Swarm::default()
         }
@@ -72,26 +70,22 @@ fn config(nodes: u64, settings: &Settings) -> Config {
     }
 }
 
-const TIMES: std::ops::RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3_600);
+const TIMES: std::ops::RangeInclusive<Duration> = ms(1)..=secs(3_600);
 
-static PARAMETERS: &[Parameter] = &[
-    Parameter::integer("nodes", 4, 2..=64, "Members; a hunt draws 2 to 5 if it is not set."),
+static PARAMETERS: &[Parameter] = parameters![
+    /// Members; a hunt draws 2 to 5 if it is not set.
+    integer("nodes", 4, 2..=64),
     INITIAL,
-    Parameter::duration("interval", Duration::from_secs(2), TIMES, "Time between two rounds (T)."),
-    Parameter::duration("gamma", Duration::from_millis(20), TIMES, "Clocks further apart do not agree (γ)."),
-    Parameter::duration("round-trip", Duration::from_millis(50), TIMES, "Later answers do not count."),
-    Parameter::duration(
-        "min",
-        Duration::from_micros(100),
-        Duration::ZERO..=Duration::from_secs(1),
-        "No message is faster.",
-    ),
-    Parameter::duration(
-        "election",
-        Duration::from_secs(5),
-        TIMES,
-        "Who has not heard of a master for so long, or up to twice as long, stands for election.",
-    ),
+    /// Time between two rounds (T).
+    duration("interval", secs(2), TIMES),
+    /// Clocks further apart do not agree (γ).
+    duration("gamma", ms(20), TIMES),
+    /// Later answers do not count.
+    duration("round-trip", ms(50), TIMES),
+    /// No message is faster.
+    duration("min", micros(100), ms(0)..=secs(1)),
+    /// Who has not heard of a master for so long, or up to twice as long, stands for election.
+    duration("election", secs(5), TIMES),
 ];
 
 static ABOUT: About = About {
@@ -107,52 +101,36 @@ static ABOUT: About = About {
         "wall clocks that are wrong or jump",
     ],
     parameters: PARAMETERS,
-    properties: &[
-        Property::new(
-            "agreement",
-            "Clocks that were corrected in the same round differ by at most the errors of both measurements, and the drift since.",
-            "Gusella and Zatti 1989",
-        ),
-        Property::new("forward", "A clock does not go back, unless it is set.", "Gusella and Zatti 1989"),
-        Property::new(
-            "one master",
-            "There is at most one master. It holds only if no answer to a candidate is lost or late.",
-            "Gusella, Zatti and Bloom: The Berkeley UNIX Time Synchronization Protocol",
-        ),
-        Property::new(
-            "liveness",
-            "Once the faults are over there is one master, and it corrects all clocks.",
-            "Gusella, Zatti and Bloom: The Berkeley UNIX Time Synchronization Protocol",
-        ),
+    properties: properties![
+        /// Clocks that were corrected in the same round differ by at most the errors of both
+        /// measurements, and the drift since.
+        new("agreement", "Gusella and Zatti 1989"),
+        /// A clock does not go back, unless it is set.
+        new("forward", "Gusella and Zatti 1989"),
+        /// There is at most one master. It holds only if no answer to a candidate is lost or late.
+        new("one master", "Gusella, Zatti and Bloom: The Berkeley UNIX Time Synchronization Protocol"),
+        /// Once the faults are over there is one master, and it corrects all clocks.
+        new("liveness", "Gusella, Zatti and Bloom: The Berkeley UNIX Time Synchronization Protocol"),
     ],
     costs: &[
-        Cost {
-            name: "messages a round",
-            formula: "3 (N - 1)",
-            value: |settings| messages_per_round(settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "messages an election",
-            formula: "2 (N - 1)",
-            value: |settings| messages_per_election(settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "distance of two clocks, at most",
-            formula: "2ε + 2ρT",
-            value: |settings| precision(&config(settings.integer("nodes"), settings)).as_secs_f64() * 1e3,
-            unit: "ms",
-        },
+        Cost::new("messages a round", "3 (N - 1)", "messages", |settings| {
+            messages_per_round(settings.integer("nodes")) as f64
+        }),
+        Cost::new("messages an election", "2 (N - 1)", "messages", |settings| {
+            messages_per_election(settings.integer("nodes")) as f64
+        }),
+        Cost::new("distance of two clocks, at most", "2ε + 2ρT", "ms", |settings| {
+            precision(&config(settings.integer("nodes"), settings)).as_secs_f64() * 1e3
+        }),
     ],
     papers: &[
         "Gusella, Zatti: The Accuracy of the Clock Synchronization Achieved by TEMPO in Berkeley UNIX 4.3BSD. IEEE TSE 15(7), 1989",
         "Gusella, Zatti, Bloom: The Berkeley UNIX Time Synchronization Protocol. 4.3BSD System Manager's Manual, 1986",
     ],
-    figures: &[Figure {
-        name: "10 The master asks, and tells each what it lacks (Tanenbaum, van Steen)",
-        script: include_str!("../../../../scripts/time_sync/berkeley_scripts/figure"),
-    }],
+    figures: &[figure!(
+        "10 The master asks, and tells each what it lacks (Tanenbaum, van Steen)",
+        "time_sync/berkeley_scripts/figure"
+    )],
     weaknesses: &[
         Weakness {
             name: "drifting-oscillator",

@@ -5,27 +5,24 @@ use std::time::Duration;
 use synod_protocols::time_sync::cristian::{Config, Cristian, drift, messages_per_reading};
 use synod_sim::{Delay, Plan};
 
-use crate::entry::{
-    EnsembleSubject, Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial,
-};
+use crate::entry::*;
 use crate::mechanism::time_sync::ensemble::Clocks;
 
-const DELAYS: std::ops::RangeInclusive<Duration> = Duration::from_micros(1)..=Duration::from_millis(100);
+const DELAYS: std::ops::RangeInclusive<Duration> = micros(1)..=ms(100);
 
 /// Messages until a reading is good enough.
 pub(super) const ATTEMPTS: Experiment = Experiment {
     name: "cristian-attempts",
     sentence: "Messages until a reading is good enough, over two ways whose delays are drawn alike.",
-    parameters: &[
-        Parameter::duration(
-            "least",
-            Duration::from_micros(200),
-            DELAYS,
-            "A message takes at least that (min).",
-        ),
-        Parameter::duration("most", Duration::from_micros(1_000), DELAYS, "And at most that."),
-        Parameter::duration("error", Duration::from_micros(200), DELAYS, "Worse readings are discarded (ε)."),
-        Parameter::integer("seconds", 600, 10..=100_000, "Length of a run."),
+    parameters: parameters![
+        /// A message takes at least that (min).
+        duration("least", micros(200), DELAYS),
+        /// And at most that.
+        duration("most", micros(1_000), DELAYS),
+        /// Worse readings are discarded (ε).
+        duration("error", micros(200), DELAYS),
+        /// Length of a run.
+        integer("seconds", 600, 10..=100_000),
     ],
     runs: 20,
     rows: &[Row {
@@ -66,13 +63,13 @@ fn attempts(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         attempts_max: 1,
         ..Config::default()
     };
-    config.attempt_interval = config.round_trip_max().max(Duration::from_millis(100));
+    config.attempt_interval = config.round_trip_max().max(ms(100));
     config.deviation_max = config.error_max + drift(config.attempt_interval * 2, config.drift_ppb * 2);
     let results = trial.collect(|run, _| {
         let mut plan = Plan::calm(trial.seed_of(run), 2);
         plan.network.delay = Delay::Uniform { least, most };
         plan.network.delay_bound = Some(most);
-        plan.safety = Duration::from_secs(settings.integer("seconds"));
+        plan.safety = secs(settings.integer("seconds"));
         let clocks = Clocks::<Cristian>::new(config, Duration::ZERO, plan.workload);
         synod_sim::run(plan, |_| EnsembleSubject::new(clocks))
     });

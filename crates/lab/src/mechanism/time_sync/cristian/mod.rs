@@ -11,9 +11,7 @@ use synod_sim::{Plan, RoleNames, Step, Swarm};
 
 use super::ensemble::{Change, Clocks, Timekeeper};
 use super::{INITIAL, calm, compare};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod measure;
 
@@ -92,8 +90,8 @@ impl Mechanism for CristianEntry {
         Swarm {
             needs: Cristian::NEEDS,
             nodes: settings.sizes(&[2, 3, 5]),
-            safety: (Duration::from_secs(20), Duration::from_secs(120)),
-            heal: Duration::from_secs(240),
+            safety: (secs(20), secs(120)),
+            heal: secs(240),
             drift_ppm_bound: settings.integer("drift") as u32,
             ..Swarm::default()
         }
@@ -105,7 +103,7 @@ impl Mechanism for CristianEntry {
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        plan.safety = Duration::from_secs(2);
+        plan.safety = secs(2);
     }
 }
 
@@ -116,7 +114,7 @@ fn config(settings: &Settings) -> Config {
         error_max: settings.duration("error"),
         deviation_max: settings.duration("deviation"),
         attempts_max: settings.integer("attempts") as u32,
-        attempt_interval: Duration::from_millis(500),
+        attempt_interval: ms(500),
     };
     config.attempt_interval = config.attempt_interval.max(config.round_trip_max());
     // All attempts must fit in before the clock is too far off.
@@ -125,31 +123,22 @@ fn config(settings: &Settings) -> Config {
     config
 }
 
-const MILLISECONDS: std::ops::RangeInclusive<Duration> = Duration::from_micros(1)..=Duration::from_secs(1);
+const MILLISECONDS: std::ops::RangeInclusive<Duration> = micros(1)..=secs(1);
 
-static PARAMETERS: &[Parameter] = &[
-    Parameter::integer(
-        "nodes",
-        3,
-        2..=64,
-        "The server and its clients; a hunt draws 2 to 5 if it is not set.",
-    ),
+static PARAMETERS: &[Parameter] = parameters![
+    /// The server and its clients; a hunt draws 2 to 5 if it is not set.
+    integer("nodes", 3, 2..=64),
     INITIAL,
-    Parameter::duration(
-        "min",
-        Duration::from_micros(100),
-        Duration::ZERO..=Duration::from_secs(1),
-        "No message is faster (min).",
-    ),
-    Parameter::duration("error", Duration::from_millis(4), MILLISECONDS, "Worse readings are discarded (ε)."),
-    Parameter::duration(
-        "deviation",
-        Duration::from_millis(8),
-        MILLISECONDS,
-        "A client reads the server's clock again before its own can be so far off (ms).",
-    ),
-    Parameter::integer("attempts", 4, 1..=1_000, "After so many failed attempts the server is lost (k)."),
-    Parameter::integer("drift", 100, 1..=500, "Clocks drift by at most so many parts per million (ρ)."),
+    /// No message is faster (min).
+    duration("min", micros(100), ms(0)..=secs(1)),
+    /// Worse readings are discarded (ε).
+    duration("error", ms(4), MILLISECONDS),
+    /// A client reads the server's clock again before its own can be so far off (ms).
+    duration("deviation", ms(8), MILLISECONDS),
+    /// After so many failed attempts the server is lost (k).
+    integer("attempts", 4, 1..=1_000),
+    /// Clocks drift by at most so many parts per million (ρ).
+    integer("drift", 100, 1..=500),
 ];
 
 static ABOUT: About = About {
@@ -164,38 +153,30 @@ static ABOUT: About = About {
         "partitions: the stated error grows",
     ],
     parameters: PARAMETERS,
-    properties: &[
-        Property::new(
-            "within its bound",
-            "The true time is within the error that a client states.",
-            "Cristian 1989",
-        ),
-        Property::new("forward", "A clock does not go back, unless it is set.", "Cristian 1989"),
-        Property::new(
-            "liveness",
-            "Once the faults are over, every client is in rapport with its server, if that is up.",
-            "Cristian 1989",
-        ),
+    properties: properties![
+        /// The true time is within the error that a client states.
+        new("within its bound", "Cristian 1989"),
+        /// A clock does not go back, unless it is set.
+        new("forward", "Cristian 1989"),
+        /// Once the faults are over, every client is in rapport with its server, if that is up.
+        new("liveness", "Cristian 1989"),
     ],
     costs: &[
-        Cost {
-            name: "messages a reading, if half of all attempts fail",
-            formula: "2 / (1 - p)",
-            value: |_| messages_per_reading(0.5),
-            unit: "messages",
-        },
-        Cost {
-            name: "the server counts as lost, if half of all attempts fail",
-            formula: "p^k",
-            value: |settings| loss_of_contact(0.5, settings.integer("attempts") as u32),
-            unit: "of all readings",
-        },
+        Cost::new("messages a reading, if half of all attempts fail", "2 / (1 - p)", "messages", |_| {
+            messages_per_reading(0.5)
+        }),
+        Cost::new(
+            "the server counts as lost, if half of all attempts fail",
+            "p^k",
+            "of all readings",
+            |settings| loss_of_contact(0.5, settings.integer("attempts") as u32),
+        ),
     ],
     papers: &["Cristian: Probabilistic Clock Synchronization. Distributed Computing 3(3), 1989"],
-    figures: &[Figure {
-        name: "10 The best of three readings (Coulouris et al., exercise 14.4)",
-        script: include_str!("../../../../scripts/time_sync/cristian_scripts/exercise"),
-    }],
+    figures: &[figure!(
+        "10 The best of three readings (Coulouris et al., exercise 14.4)",
+        "time_sync/cristian_scripts/exercise"
+    )],
     weaknesses: &[
         Weakness {
             name: "wrong-server",

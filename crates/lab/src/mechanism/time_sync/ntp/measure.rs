@@ -7,15 +7,13 @@ use synod_protocols::time_sync::ntp::{Config, Exchange, Ntp, Offset, Timestamp};
 use synod_sim::{Delay, EPOCH, Plan};
 
 use super::Nodes;
-use crate::entry::{
-    EnsembleSubject, Expected, Experiment, Measured, Parameter, Row, Sample, Tolerance, Trial, Value,
-};
+use crate::entry::*;
 use crate::mechanism::time_sync::ensemble::Clocks;
 
 const RFC_8: &str = "RFC 5905, 8: an error of half the asymmetry, at most half the delay";
 
 const fn duration(name: &'static str, default: Duration, sentence: &'static str) -> Parameter {
-    Parameter::duration(name, default, Duration::ZERO..=Duration::from_secs(60), sentence)
+    Parameter::duration(name, default, ms(0)..=secs(60), sentence)
 }
 
 /// The error of the on-wire calculation over random paths.
@@ -23,14 +21,10 @@ pub(super) const EXCHANGE: Experiment = Experiment {
     name: "ntp-exchange",
     sentence: "One exchange over two ways of random length: how far the offset is from the true one. The calculation alone.",
     parameters: &[
-        duration("there", Duration::from_millis(50), "The way to the server takes at most that."),
-        duration("back", Duration::from_millis(200), "The way back takes at most that."),
-        duration("server", Duration::from_millis(10), "The server takes at most that."),
-        duration(
-            "offset",
-            Duration::from_secs(10),
-            "The server's clock is ahead by at most that, or behind.",
-        ),
+        duration("there", ms(50), "The way to the server takes at most that."),
+        duration("back", ms(200), "The way back takes at most that."),
+        duration("server", ms(10), "The server takes at most that."),
+        duration("offset", secs(10), "The server's clock is ahead by at most that, or behind."),
     ],
     runs: 100_000,
     rows: &[Row {
@@ -84,13 +78,10 @@ fn exchange(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 pub(super) const MARZULLO: Experiment = Experiment {
     name: "marzullo",
     sentence: "The interval that the most of the given intervals have in common.",
-    parameters: &[Parameter::text(
-        "intervals",
-        "8..12 11..13 14..15",
-        "low..high low..high, with low <= high",
-        |text| intervals(text).is_some(),
-        "What the servers claim.",
-    )],
+    parameters: parameters![
+        /// What the servers claim.
+        text("intervals", "8..12 11..13 14..15", "low..high low..high, with low <= high", |text| intervals(text).is_some()),
+    ],
     runs: 1,
     rows: &[Row {
         settings: &[],
@@ -129,13 +120,9 @@ pub(super) const ACCURACY: Experiment = Experiment {
     sentence: "How far a client's clock is off over hours, by true time, after a quarter of them; the parameters are the RFC's but for those given.",
     parameters: &[
         Parameter::integer("servers", 4, 1..=32, "Servers of stratum 1."),
-        duration("least", Duration::from_micros(200), "A message takes at least that."),
-        duration("most", Duration::from_micros(1_000), "And at most that, each way drawn alike."),
-        duration(
-            "initial",
-            Duration::from_secs(5),
-            "The client's clock is off by at most that when it starts.",
-        ),
+        duration("least", micros(200), "A message takes at least that."),
+        duration("most", micros(1_000), "And at most that, each way drawn alike."),
+        duration("initial", secs(5), "The client's clock is off by at most that when it starts."),
         Parameter::number("drift", 12.0, -500.0..=500.0, "Its oscillator gains so many parts per million."),
         Parameter::integer("max-poll", 6, 6..=17, "Servers are asked at least every 2^max-poll s (MAXPOLL)."),
         Parameter::integer("hours", 24, 2..=1_000, "Length of a run."),
@@ -191,7 +178,7 @@ fn accuracy(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     if least > most {
         return Err(format!("expected least <= most, found {least:?} and {most:?}"));
     }
-    let hour = Duration::from_secs(3_600);
+    let hour = secs(3_600);
     let hours = u32::try_from(settings.integer("hours")).map_err(|_| "too many hours".to_owned())?;
     let results = trial.collect(|run, _| {
         let mut plan = Plan::calm(trial.seed_of(run), servers + 1);
@@ -199,7 +186,7 @@ fn accuracy(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         plan.network.delay_bound = Some(most);
         plan.clock.drift_ppm_max = 0;
         plan.clock.wall_offset_max = Duration::ZERO;
-        plan.clock.wall_error = Duration::from_micros(100);
+        plan.clock.wall_error = micros(100);
         let ppm = settings.number("drift").round() as i32;
         plan.clock.drift_ppm_bound = ppm.unsigned_abs().max(15);
         let line = format!("at 0s drift n{} {ppm:+}ppm", servers + 1);

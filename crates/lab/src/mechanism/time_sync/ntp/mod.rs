@@ -1,15 +1,11 @@
 //! NTP in the laboratory.
 
-use std::time::Duration;
-
 use synod_protocols::time_sync::ntp::{Config, Flaws, Ntp, SOURCE};
 use synod_sim::{FaultKind, Plan, Swarm};
 
 use super::ensemble::Clocks;
 use super::{INITIAL, calm};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
 
 mod measure;
 mod timekeeper;
@@ -33,7 +29,7 @@ impl Mechanism for NtpEntry {
         let is_path = |what: &FaultKind| matches!(what, FaultKind::Slow { .. });
         let has_only_paths =
             plan.faults.faults.iter().all(|f| f.at.is_zero() && f.lasts.is_none() && is_path(&f.what));
-        let is_local = plan.network.delay.most() <= Duration::from_millis(1);
+        let is_local = plan.network.delay.most() <= ms(1);
         let primaries = settings.integer("primaries").clamp(1, plan.nodes - 1);
         let nodes = Nodes { nodes: plan.nodes, primaries, config: config(settings) };
         let clocks = Clocks::new(nodes, settings.duration("initial"), plan.workload);
@@ -44,8 +40,8 @@ impl Mechanism for NtpEntry {
         Swarm {
             needs: <Ntp as synod_machine::Machine>::NEEDS,
             nodes: settings.sizes(&[3, 4, 6]),
-            safety: (Duration::from_secs(20), Duration::from_secs(120)),
-            heal: Duration::from_secs(240),
+            safety: (secs(20), secs(120)),
+            heal: secs(240),
             // PHI, the largest drift of a free-running clock.
             drift_ppm_bound: 15,
             ..Swarm::default()
@@ -62,7 +58,7 @@ impl Mechanism for NtpEntry {
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
         // Clients first ask each server eight times. A minute later they must be accurate.
-        plan.safety = Duration::from_secs(90);
+        plan.safety = secs(90);
     }
 }
 
@@ -81,26 +77,24 @@ fn config(settings: &Settings) -> Config {
     }
 }
 
-static PARAMETERS: &[Parameter] = &[
-    Parameter::integer("nodes", 4, 2..=64, "Nodes; a hunt draws 3 to 6 if it is not set."),
-    Parameter::integer("primaries", 2, 1..=63, "The first so many have reference clocks (stratum 1)."),
-    Parameter::integer("min-poll", 0, 0..=17, "Servers are asked at most every 2^min-poll s (MINPOLL)."),
-    Parameter::integer("max-poll", 4, 0..=17, "And at least every 2^max-poll s (MAXPOLL)."),
-    Parameter::duration(
-        "step-threshold",
-        Duration::from_millis(128),
-        Duration::from_millis(1)..=Duration::from_secs(900),
-        "Larger offsets are stepped (STEPT).",
-    ),
-    Parameter::duration(
-        "stepout",
-        Duration::from_secs(15),
-        Duration::from_secs(1)..=Duration::from_secs(3_600),
-        "How long such an offset must last (WATCH; the RFC has 900 s).",
-    ),
+static PARAMETERS: &[Parameter] = parameters![
+    /// Nodes; a hunt draws 3 to 6 if it is not set.
+    integer("nodes", 4, 2..=64),
+    /// The first so many have reference clocks (stratum 1).
+    integer("primaries", 2, 1..=63),
+    /// Servers are asked at most every 2^min-poll s (MINPOLL).
+    integer("min-poll", 0, 0..=17),
+    /// And at least every 2^max-poll s (MAXPOLL).
+    integer("max-poll", 4, 0..=17),
+    /// Larger offsets are stepped (STEPT).
+    duration("step-threshold", ms(128), ms(1)..=secs(900)),
+    /// How long such an offset must last (WATCH; the RFC has 900 s).
+    duration("stepout", secs(15), secs(1)..=secs(3_600)),
     INITIAL,
-    Parameter::switch("selection", true, "Whether a majority must agree."),
-    Parameter::switch("loop-test", true, "Whether followers of this node are not followed."),
+    /// Whether a majority must agree.
+    switch("selection", true),
+    /// Whether followers of this node are not followed.
+    switch("loop-test", true),
 ];
 
 static ABOUT: About = About {
@@ -118,27 +112,18 @@ static ABOUT: About = About {
     parameters: PARAMETERS,
     properties: PROPERTIES,
     costs: &[
-        Cost { name: "messages a server and poll", formula: "2", value: |_| 2.0, unit: "messages" },
-        Cost {
-            name: "shortest poll interval",
-            formula: "2^min-poll",
-            value: |settings| (1_u64 << settings.integer("min-poll")) as f64,
-            unit: "s",
-        },
+        Cost::new("messages a server and poll", "2", "messages", |_| 2.0),
+        Cost::new("shortest poll interval", "2^min-poll", "s", |settings| {
+            (1_u64 << settings.integer("min-poll")) as f64
+        }),
     ],
     papers: &[
         "Mills, Martin, Burbank, Kasch: Network Time Protocol Version 4. RFC 5905, 2010",
         "Marzullo: Maintaining the Time in a Distributed System. PhD thesis, Stanford, 1984",
     ],
     figures: &[
-        Figure {
-            name: "10.1 Offset and delay",
-            script: include_str!("../../../../scripts/ntp/scripts/survey_10_1"),
-        },
-        Figure {
-            name: "10.2 Hierarchy",
-            script: include_str!("../../../../scripts/ntp/scripts/survey_10_2"),
-        },
+        figure!("10.1 Offset and delay", "ntp/scripts/survey_10_1"),
+        figure!("10.2 Hierarchy", "ntp/scripts/survey_10_2"),
     ],
     weaknesses: WEAKNESSES,
     explorations: &[],
@@ -146,29 +131,20 @@ static ABOUT: About = About {
     must_exercise: &["time.followed", "time.stepped", "time.ran on", "note.ntp slews", "note.ntp samples"],
 };
 
-static PROPERTIES: &[Property] = &[
-    Property::new(
-        "within its bound",
-        "The true time lies within the error that a synchronized clock states.",
-        "RFC 5905, 11.2; Marzullo 1984",
-    ),
-    Property::new("forward", "Between steps a clock does not go back.", "RFC 5905, 11.3"),
-    Property::new(
-        "stratum",
-        "A reference clock's server is stratum 1, others are 2 to 15, or 16 and unsynchronized.",
-        "RFC 5905, 7.3",
-    ),
-    Property::new("no loop", "Nobody follows a server that says that it follows him.", "RFC 5905, 11.1"),
-    Property::new(
-        "accuracy",
-        "Where both ways of a local network take about equally long, a clock is within 3 ms a minute after it synchronized.",
-        "RFC 5905, 4 and 8: errors are half the asymmetry of paths",
-    ),
-    Property::new(
-        "liveness",
-        "Once the faults are over every clock follows somebody, if a reference clock is up.",
-        "RFC 5905, 9",
-    ),
+static PROPERTIES: &[Property] = properties![
+    /// The true time lies within the error that a synchronized clock states.
+    new("within its bound", "RFC 5905, 11.2; Marzullo 1984"),
+    /// Between steps a clock does not go back.
+    new("forward", "RFC 5905, 11.3"),
+    /// A reference clock's server is stratum 1, others are 2 to 15, or 16 and unsynchronized.
+    new("stratum", "RFC 5905, 7.3"),
+    /// Nobody follows a server that says that it follows him.
+    new("no loop", "RFC 5905, 11.1"),
+    /// Where both ways of a local network take about equally long, a clock is within 3 ms a minute
+    /// after it synchronized.
+    new("accuracy", "RFC 5905, 4 and 8: errors are half the asymmetry of paths"),
+    /// Once the faults are over every clock follows somebody, if a reference clock is up.
+    new("liveness", "RFC 5905, 9"),
 ];
 
 static WEAKNESSES: &[Weakness] = &[
