@@ -241,9 +241,9 @@ parameters! {
 }
 
 properties! {
-    /// Where no message is lost or takes more than 10 ms, and nothing else goes wrong, nobody who
-    /// is up is suspected.
+    /// No live process is suspected if every message arrives within 10 ms and there is no other
+    /// fault.
     pub(super) const ACCURACY = new("accuracy", "Chandra and Toueg 1996: accuracy");
-    /// Once the faults are over, all suspect who is down, and nobody else.
+    /// Once the faults are over, every process suspects exactly the processes that are down.
     pub(super) const LIVENESS = new("liveness", "Chandra and Toueg 1996: strong completeness, eventual strong accuracy");
 }

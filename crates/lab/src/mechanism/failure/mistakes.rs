@@ -10,12 +10,13 @@ use synod_sim::{Delay, Odds, Stream};
 use crate::entry::*;
 use crate::lean_driver::{LeanDriver, Monitor};
 
-/// What an event of a detector says of the other process.
+/// The meaning of a detector's event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Who has this threshold suspects it; 0 for a detector that has none.
+    /// The other process is suspected at this threshold, which is 0 for a detector without
+    /// thresholds.
     Suspected(u32),
-    /// All trust it.
+    /// The other process is trusted at all thresholds.
     Trusted,
 }
 
@@ -40,7 +41,7 @@ pub(super) struct Watch {
     pub patience: Duration,
 }
 
-/// What came of it for one threshold.
+/// The result for one threshold.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Mistakes {
     pub count: u64,
@@ -85,7 +86,7 @@ impl<M: Reports> Monitor<M> for Verdicts {
 }
 
 impl Watch {
-    /// Makes all runs of a trial with new processes. Returns what came of it, by threshold.
+    /// Makes all runs of a trial with new processes. Returns the results by threshold.
     pub fn watch<M: Reports>(
         &self,
         trial: &Trial<'_>,

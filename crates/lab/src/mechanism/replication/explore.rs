@@ -17,7 +17,7 @@ const LINE: Arrangement = Arrangement::Chain { reads: Reads::Tail };
 pub(super) static PRIMARY_BACKUP: [Exploration; 3] = [
     Exploration {
         name: "takeover",
-        sentence: "A write at the primary and one at its backup. A server crashes, or the view service only takes it for dead.",
+        sentence: "A write at the primary and one at its backup. A server crashes, or the view service wrongly considers it dead.",
         run: |_, explore, progress| explore.run_with(&takeover(SYNCHRONOUS), progress),
         ..Exploration::EMPTY
     },
@@ -40,7 +40,7 @@ pub(super) static PRIMARY_BACKUP: [Exploration; 3] = [
 pub(super) static CHAIN: [Exploration; 2] = [
     Exploration {
         name: "takeover",
-        sentence: "A write at the head and one at the tail. A server crashes, or the view service only takes it for dead.",
+        sentence: "A write at the head and one at the tail. A server crashes, or the view service wrongly considers it dead.",
         run: |_, explore, progress| explore.run_with(&takeover(LINE), progress),
         ..Exploration::EMPTY
     },
@@ -59,7 +59,7 @@ const X: Key = Key('x');
 /// The first command of each world is a write, the second another one or a read.
 const WRITE: RequestId = RequestId(1);
 
-/// What the properties need.
+/// The history that the properties need.
 #[derive(Clone, Debug, Default, Hash)]
 struct Seen {
     history: invariants::History,
@@ -92,8 +92,8 @@ fn observe(seen: &mut Seen, observation: Observation<'_, Node>) {
     }
 }
 
-/// The clock of a node goes on by the time after which a server is taken for dead whenever its timer
-/// fires, and stands still otherwise.
+/// The clock of a node goes on by the time after which a server is considered dead whenever its
+/// timer fires, and stands still otherwise.
 fn world(arrangement: Arrangement, budgets: Budgets) -> SmallWorld<Node, Seen> {
     let config = Config::new(arrangement, [FIRST, SECOND]);
     let step: Duration = config.dead_after;
@@ -118,7 +118,7 @@ fn takeover(arrangement: Arrangement) -> SmallWorld<Node, Seen> {
         .command(SECOND, Command::Write(X, 2))
 }
 
-/// A write at the one server, and a read at the `old` one that is taken for dead.
+/// A write at the one server, and a read at the `old` one that is considered dead.
 fn stale_read(arrangement: Arrangement, old: NodeId) -> SmallWorld<Node, Seen> {
     let other = if old == FIRST { SECOND } else { FIRST };
     world(arrangement, Budgets { timeouts: 1, ..Budgets::NONE })

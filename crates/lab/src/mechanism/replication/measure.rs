@@ -19,9 +19,9 @@ parameters! {
 }
 const COST_PARAMETERS: &[Parameter] = parameters![
     SERVERS,
-    /// How long a message is under way (T).
+    /// The delay of a message (T).
     duration("delay", ms(1), micros(10)..=ms(10)),
-    /// Writes a run, about.
+    /// The approximate number of writes in a run.
     integer("writes", 200, 10..=100_000),
 ];
 const ALL: &[(&str, &str)] = &[("servers", "*"), ("delay", "*"), ("writes", "*")];
@@ -33,7 +33,7 @@ const fn cost(
 ) -> Experiment {
     Experiment {
         name,
-        sentence: "Messages between servers a write, and how long its client waits, with one client, messages of constant delay, and disks that take no time.",
+        sentence: "The messages between servers per write and the client's wait, with one client, messages of constant delay, and disks that take no time.",
         parameters: COST_PARAMETERS,
         runs: 5,
         rows,
@@ -134,7 +134,7 @@ pub(super) const LOST_WRITES: Experiment = Experiment {
         duration("scale", secs(60), secs(1)..=secs(1_000_000)),
         /// How long a killed server stays away.
         duration("away", secs(10), secs(1)..=secs(1_000)),
-        /// Writes a second.
+        /// Writes per second.
         number("rate", 30.0, 1.0..=100_000.0),
         /// Simulated time of a run.
         duration("length", secs(300), secs(1)..=secs(1_000_000)),
@@ -241,7 +241,7 @@ impl Group {
                 }
             }
         }
-        // Everybody returns, and what was acknowledged is committed or lost.
+        // All servers return, so every acknowledged write is committed or lost.
         self.pass(away);
         self.return_servers();
         self.pass(away);
@@ -251,7 +251,7 @@ impl Group {
         self.pass(away);
     }
 
-    /// The last server stays: there would be nobody to ask.
+    /// Kills the primary, unless it is the last server.
     fn kill_primary(&mut self, away: Duration) {
         if let Some(primary) = self.primary()
             && self.cluster.machine(primary).is_some()
@@ -275,12 +275,12 @@ impl Group {
         }
     }
 
-    /// Lets time pass, and takes down what was acknowledged and committed.
+    /// Lets time pass, and records the acknowledged and committed writes.
     fn pass(&mut self, time: Duration) {
         self.cluster.run(time, |_| {});
         for (_, _, request, reply) in self.cluster.replies.drain(..) {
             if let Reply::Written(lsn) = reply {
-                // What is lost is counted at the end.
+                // Lost writes are counted at the end.
                 let _ = self.history.acknowledged(lsn, request);
             }
         }

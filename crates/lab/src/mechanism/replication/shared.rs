@@ -10,7 +10,7 @@ use crate::entry::*;
 pub(super) const SURVIVES: &[&str] = &[
     "messages lost, repeated, late and out of order; partitions of any kind",
     "crashes and power losses of any nodes at any time; with f + 1 servers, f may stay away",
-    "a view service that is away for a while: nobody is served meanwhile",
+    "a view service that is down for a while: clients wait meanwhile",
 ];
 
 parameters! {
@@ -22,9 +22,9 @@ parameters! {
     pub(super) const KEYS = integer("keys", 2, 1..=26);
     /// How long a client pauses between requests, at most.
     pub(super) const THINK = duration("think", ms(30), ms(0)..=secs(10));
-    /// Servers stop answering when they have not heard from the view service for long.
+    /// Whether a server stops answering when the view service has not renewed its lease.
     pub(super) const LEASE = switch("lease", true);
-    /// How long a message is under way (T), for the cost formulas.
+    /// The delay of a message (T), for the cost formulas.
     pub(super) const DELAY = duration("delay", ms(1), micros(1)..=secs(1));
 }
 
@@ -50,7 +50,8 @@ pub(super) fn subject(
     EnsembleSubject::new(Servers::new(config, workload))
 }
 
-/// Nobody replaces the view service, and the last server of a view may be any. So all nodes return.
+/// All nodes return, because neither the view service nor the last server of a view can be
+/// replaced.
 pub(super) fn space(settings: &Settings) -> Swarm {
     Swarm {
         needs: Node::NEEDS,
@@ -74,9 +75,9 @@ properties! {
     /// Each register behaves like a single copy: every operation takes effect at one instant
     /// between its invocation and its return.
     pub(super) const LINEARIZABILITY = new("linearizability", "Herlihy and Wing 1990");
-    /// What a client was told is done stays in the log, at the position that it was told.
+    /// An acknowledged write stays in the log, at the position given in its acknowledgement.
     pub(super) const NO_LOST_WRITE = new("no lost write", "Alsberg and Day 1976");
-    /// No server has an update that the server lacks which it gets updates from.
+    /// Every update of a server is also at its upstream neighbour.
     pub(super) const UPDATE_PROPAGATION = new("update propagation", "van Renesse and Schneider 2004, section 3");
     /// When faults pause, clients are answered, and every server comes back into the view.
     pub(super) const LIVENESS = new("liveness", "Budhiraja, Marzullo, Schneider, Toueg 1993");
@@ -135,7 +136,7 @@ fn lose_service(plan: &mut Plan) {
 
 pub(super) const FORGOTTEN_LOGS: Weakness = Weakness {
     name: "forgotten-logs",
-    sentence: "Servers lose their disks and come back under their names. The first of a view has an empty log, and it counts.",
+    sentence: "Servers lose their disks and come back under their names. The empty log of a view's first server replaces the other logs.",
     origin: Origin::Need("stable_storage"),
     violates: &["linearizability", "no lost write", "update propagation"],
     plan: forget,
@@ -143,7 +144,7 @@ pub(super) const FORGOTTEN_LOGS: Weakness = Weakness {
 };
 pub(super) const VIEW_SERVICE_LOST: Weakness = Weakness {
     name: "view-service-lost",
-    sentence: "The view service is gone for good. It is a single point of failure: no view begins any more, and all leases end.",
+    sentence: "The view service is gone for good. It is a single point of failure: views stop changing, and all leases end.",
     origin: Origin::Need("stable_storage"),
     violates: &["liveness"],
     space: three_servers,
@@ -153,7 +154,7 @@ pub(super) const VIEW_SERVICE_LOST: Weakness = Weakness {
 pub(super) const TWO_PRIMARIES: Weakness = Weakness {
     name: "no-lease",
     sentence: "A primary that is cut off goes on to answer reads, while another one has taken over.",
-    origin: Origin::Known("a view service without leases: both sides of a partition think that they serve"),
+    origin: Origin::Known("a view service without leases: both sides of a partition serve clients"),
     violates: &["one primary", "linearizability"],
     settings: &[("lease", "false")],
     space: three_servers,
@@ -172,7 +173,7 @@ pub(super) const TWO_TAILS: Weakness = Weakness {
     name: "no-lease",
     sentence: "A tail that is cut off goes on to answer reads, while another one has taken over.",
     origin: Origin::Known(
-        "van Renesse and Schneider 2004 assume fail-stop servers: who is left out has stopped",
+        "van Renesse and Schneider 2004 assume fail-stop servers: a server that is left out has stopped",
     ),
     violates: &["one tail", "linearizability"],
     settings: &[("lease", "false")],

@@ -61,7 +61,7 @@ fn balance(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 
 pub(super) const JOIN: Experiment = Experiment {
     name: "hash-ring-join",
-    sentence: "The share of all keys that move when one node joins, and where to.",
+    sentence: "The share of all keys that move when one node joins: to the new node, and to other nodes.",
     parameters: parameters![
         /// Nodes before it joins (n).
         integer("nodes", 100, 1..=1 << 16),
@@ -111,7 +111,7 @@ fn join(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 
 pub(super) const BOUNDED: Experiment = Experiment {
     name: "hash-ring-bounded",
-    sentence: "The fullest node at any time while keys come and go, as a share of ceil((1 + epsilon) m / n), and what one key moves.",
+    sentence: "The fullest node at any time while keys come and go, as a share of ceil((1 + epsilon) m / n), and how many other keys each change moves.",
     parameters: parameters![
         /// Nodes (n).
         integer("nodes", 100, 1..=10_000),

@@ -16,18 +16,18 @@ const NODES: u64 = 4;
 const MEASURED: Duration = secs(600);
 /// NTP has learned the frequency by then.
 const LENGTH: Duration = secs(6 * 3_600);
-const LOCAL: &str = "survey, 10.2: typical accuracy in a local network < 1 ms";
+const LOCAL: &str = "RFC 5905, 1: typically better than 1 ms in a local network";
 
 /// One client under each mechanism.
 pub(super) const COMPARE: Experiment = Experiment {
     name: "clock-synchronization",
-    sentence: "A client whose oscillator drifts, with Cristian's algorithm and one server, with NTP and three, and with the Berkeley algorithm; in the last ten minutes of six hours.",
+    sentence: "The error of a drifting client in the last ten minutes of six hours: with Cristian's algorithm and one server, with NTP and three servers, and with the Berkeley algorithm.",
     parameters: parameters![
-        /// The client's oscillator gains so many parts per million.
+        /// The drift of the client's oscillator, in parts per million.
         integer("drift", 12, 0..=15),
-        /// One server's clock is wrong by that for the second half.
+        /// The error of one server's clock in the second half of a run.
         duration("jump", ms(0), ms(0)..=secs(60)),
-        /// The client is cut off for so long at the end.
+        /// How long the client is cut off at the end of a run.
         duration("alone", ms(0), ms(0)..=secs(3 * 3_600)),
     ],
     runs: 10,
@@ -52,7 +52,7 @@ pub(super) const COMPARE: Experiment = Experiment {
                     "Cristian: off by at most [ms]",
                     1_000.0,
                     Tolerance::Relative(0.01),
-                    "the only server is believed",
+                    "the client follows its only server",
                 ),
                 Expected::is("NTP: off, root mean square [ms]", 1.0, Tolerance::AtMost, LOCAL),
                 APART,

@@ -13,7 +13,7 @@ use synod_sim::{Delay, Plan};
 use crate::entry::*;
 
 parameters! {
-    /// How wrong clocks without a reference are at a start, at most.
+    /// The largest initial error of a clock without a reference.
     const INITIAL = duration("initial", secs(2), ms(0)..=secs(900));
 }
 

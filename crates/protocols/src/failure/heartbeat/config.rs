@@ -15,10 +15,9 @@ pub struct Config {
     pub freshness: Freshness,
     /// The wall-clock time from which heartbeats are numbered (`σ_0`).
     pub origin: Duration,
-    /// How many processes must suspect one before it is taken for failed.
+    /// How many processes must suspect one before it counts as failed.
     pub confirmations: u32,
-    /// A mistake, to show what comes of it: a process that suspects another in several heartbeats
-    /// counts as several.
+    /// A planted bug: a process that suspects another in several heartbeats counts as several.
     #[doc(hidden)]
     pub counts_repeats: bool,
 }
@@ -26,15 +25,16 @@ pub struct Config {
 /// How a process finds out until when a heartbeat is fresh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Freshness {
-    /// By synchronized clocks, which tell when it was sent (NFD-S).
+    /// Synchronized clocks show when it was sent (NFD-S).
     Synchronized,
-    /// By the mean delay of the last heartbeats (NFD-E). Clocks may differ by any offset.
+    /// The mean delay of the last heartbeats gives an estimate (NFD-E). Clocks may differ by any
+    /// offset.
     Estimated {
         /// The number of heartbeats in that mean.
         window: usize,
     },
-    /// By a timeout of `η + δ` from its receipt, as in what the paper calls the common algorithm.
-    /// So a heartbeat that was slow delays the detection of a crash.
+    /// A timeout of `η + δ` begins at its receipt, as in the paper's "common algorithm". So a
+    /// heartbeat that was slow delays the detection of a crash.
     SinceReceipt,
 }
 

@@ -1,4 +1,4 @@
-//! What heartbeats cost, and what they are worth.
+//! The cost of heartbeats and their detection time, as formulas.
 
 use core::time::Duration;
 

@@ -1,12 +1,12 @@
-//! Heartbeats: who is not heard from in time is suspected, and taken for failed when others suspect
-//! it too.
+//! Heartbeats: a process whose heartbeat does not arrive in time is suspected. It counts as failed
+//! when other processes suspect it too.
 //!
 //! # The problem
 //!
-//! A process that has crashed says nothing, and neither does one whose messages are slow or lost.
-//! So a detector can only wait, and every wait is a bargain: a short one suspects processes that
-//! are up, a long one trusts processes that are not. Chen, Toueg and Aguilera ("On the Quality of
-//! Service of Failure Detectors", 2002: *the paper*) say what is bargained for: the *detection
+//! A crashed process looks the same as one whose messages are slow or lost. So a detector can only
+//! wait, and every timeout is a trade-off: a short one suspects processes that are up, and a long
+//! one trusts processes that are down. Chen, Toueg and Aguilera ("On the Quality of Service of
+//! Failure Detectors", 2002: *the paper*) name the quantities in this trade-off: the *detection
 //! time* T_D from a crash until it is suspected for good, the *mistake recurrence time* T_MR from
 //! one wrong suspicion to the next, and the *mistake duration* T_M until it is corrected.
 //!
@@ -24,21 +24,21 @@
 //! did on average, and waits for `δ` more. [`Freshness::SinceReceipt`] is the algorithm that the
 //! paper calls common: each heartbeat starts a timeout.
 //!
-//! The survey's diagram goes on from there:
+//! Three more rules turn a suspicion into a verdict:
 //!
 //! 3. Each heartbeat names the processes that its sender suspects.
-//! 4. A suspect is taken for *failed* when enough processes suspect it: this one, and others that
-//!    it trusts ([`Config::confirmations`]).
-//! 5. A suspect that is heard from is *alive* again. So is one that was taken for failed.
+//! 4. A suspect counts as *failed* when enough processes suspect it: this one, and others that it
+//!    trusts ([`Config::confirmations`]).
+//! 5. A fresh heartbeat makes its sender *alive* again, even if it counted as failed.
 //!
 //! # What it guarantees
 //!
-//! A crashed process is suspected within `δ + η`, but for the error of the clocks, whatever the
-//! network does, and until it returns. With δ longer than any delay and no lost messages, nobody
-//! else is suspected. Where messages are
-//! lost with a known probability and take a time of a known distribution, [`Quality`] is how often
-//! and for how long a process is suspected wrongly, and [`configure`] finds the η and δ that meet
-//! given demands with the fewest heartbeats.
+//! A crashed process is suspected within `δ + η` plus the error of the clocks, whatever the network
+//! does, and stays suspected until it returns. If δ is longer than any delay and no message is
+//! lost, no other process is suspected. If messages are lost with a known probability and take a
+//! time of a known distribution, [`Quality`] gives how often and for how long a process is
+//! suspected wrongly, and [`configure`] finds the η and δ that meet given demands with the fewest
+//! heartbeats.
 //!
 //! # What it assumes
 //!
@@ -52,10 +52,10 @@
 //!
 //! # What is left out
 //!
-//! Agreement: each process judges for itself, and two can differ for a while. Who acts on a failure
-//! has to keep a process away that returns, as a membership service does with incarnations
-//! ([SWIM](super::swim)). All processes send at the same moments; where that is a burden, each
-//! takes an [`origin`](Config::origin) of its own, with NFD-E.
+//! Agreement: each process decides for itself, so two can differ for a while. A program that acts
+//! on a failure must exclude the process if it returns, as a membership service does with
+//! incarnations ([SWIM](super::swim)). All processes send at the same moments; to avoid such
+//! bursts, each can take an [`origin`](Config::origin) of its own, with NFD-E.
 //!
 //! # Example
 //!
@@ -128,7 +128,7 @@ impl Detector {
         Detector { config, peers: peers.map(|peer| (peer, Peer::default())).collect(), next: 0 }
     }
 
-    /// What it thinks of another process; `None` if it does not watch that one.
+    /// The state of another process; `None` if it does not watch that one.
     pub fn state(&self, node: NodeId) -> Option<State> {
         self.peers.get(&node).map(|peer| peer.state)
     }
@@ -143,7 +143,7 @@ impl Detector {
         &self.config
     }
 
-    /// Trusts everybody at first: a process that starts has heard from nobody.
+    /// Trusts all processes at first, because no heartbeat can have arrived yet.
     fn start(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Self>) {
         let patience = detection_time_max(&self.config);
         for (node, peer) in &mut self.peers {
@@ -159,7 +159,7 @@ impl Detector {
         fx.arm(Timer::Heartbeat, wait..=wait);
     }
 
-    /// Sends a heartbeat (rules 1 and 3). One that was missed is not made up for.
+    /// Sends a heartbeat (rules 1 and 3). Missed heartbeats are not sent later.
     fn beat(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Self>) {
         let number = self.next.max(self.config.number_at(cx.wall.since_epoch));
         let suspects = self.peers.iter().filter(|(_, peer)| peer.state != State::Alive);
@@ -186,8 +186,8 @@ impl Detector {
         self.confirm(fx);
     }
 
-    /// Suspects all whose latest heartbeat is not fresh any more (rule 2). Their timers would do,
-    /// but a process that was paused may get messages first.
+    /// Suspects every process whose latest heartbeat is stale (rule 2). The timers are not enough,
+    /// because a process that was paused may receive messages before they fire.
     fn expire(&mut self, now: Mono, fx: &mut Effects<'_, Self>) {
         let is_late = |peer: &Peer| peer.state == State::Alive && peer.fresh_until <= now;
         let late: Vec<NodeId> =
@@ -203,7 +203,7 @@ impl Detector {
         self.confirm(fx);
     }
 
-    /// Takes suspects for failed that enough others suspect as well (rule 4).
+    /// Marks a suspect as failed if enough other processes suspect it too (rule 4).
     fn confirm(&mut self, fx: &mut Effects<'_, Self>) {
         let is_confirmed = |node: &NodeId| self.sources(*node) >= self.config.confirmations;
         let failed: Vec<NodeId> = self.in_state(State::Suspected).filter(is_confirmed).collect();
@@ -216,8 +216,8 @@ impl Detector {
         }
     }
 
-    /// The number of processes that suspect `node`: this one, and those that it trusts and that say
-    /// so. What a suspect said last may be long out of date.
+    /// The number of processes that suspect `node`: this one, and the trusted ones that report a
+    /// suspicion. The last report of a suspect may be out of date.
     fn sources(&self, node: NodeId) -> u32 {
         let trusted = self.peers.values().filter(|peer| peer.state == State::Alive);
         1 + trusted.filter_map(|peer| peer.suspects.get(&node)).sum::<u32>()

@@ -1,4 +1,4 @@
-//! What a process knows of another, and until when that one's latest heartbeat is fresh.
+//! The state that a process keeps for another, and the freshness of its latest heartbeat.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -12,28 +12,28 @@ use super::{Config, Freshness, Message, State};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
     pub state: State,
-    /// Until then its latest heartbeat is fresh.
+    /// Its latest heartbeat is fresh until this time.
     pub fresh_until: Mono,
-    /// Whom it suspects, as it said last; each counts once.
+    /// The suspects in its latest heartbeat. Each counts once.
     pub suspects: BTreeMap<NodeId, u32>,
     /// The number of its latest heartbeat.
     latest: u64,
     offsets: Offsets,
 }
 
-/// What becomes of a heartbeat.
+/// The result of receiving a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Heard {
     /// The sender is trusted.
     Fresh,
     /// It came too late, or after a later one.
     Stale,
-    /// It has not been sent yet by its own number.
+    /// Its number lies in the future.
     Nonsense,
 }
 
 impl Peer {
-    /// Takes note of a heartbeat.
+    /// Processes a heartbeat.
     pub fn hear(&mut self, message: &Message, cx: &Context<'_>, config: &Config) -> Heard {
         let number = message.number;
         let fresh_until = match config.freshness {

@@ -1,5 +1,5 @@
-//! The quality of service of NFD-S: what it is for given parameters, and the parameters that reach
-//! a given one. All times are in seconds.
+//! The quality of service of NFD-S: its value for given parameters, and the parameters that meet
+//! given demands. All times are in seconds.
 
 /// A link: its losses and delays. Both are independent from message to message.
 #[derive(Clone, Copy, Debug)]
@@ -15,8 +15,8 @@ pub fn exponential(mean: f64) -> impl Fn(f64) -> f64 + Clone {
     move |time| libm::exp(-time / mean)
 }
 
-/// The worst that delays can be of which only mean and variance are known: by the one-sided
-/// inequality of Chebyshev, which the paper uses for unknown distributions.
+/// The worst case for delays of which only mean and variance are known. It follows from the
+/// one-sided inequality of Chebyshev, which the paper uses for unknown distributions.
 pub fn mean_and_variance(mean: f64, variance: f64) -> impl Fn(f64) -> f64 + Clone {
     move |time| {
         let beyond = time - mean;
@@ -25,8 +25,8 @@ pub fn mean_and_variance(mean: f64, variance: f64) -> impl Fn(f64) -> f64 + Clon
 }
 
 impl<D: Fn(f64) -> f64> Link<D> {
-    /// The probability that a message has not arrived so long after it was sent. At that moment and
-    /// before it, none has.
+    /// The probability that a message has not arrived this long after it was sent. It is 1 at zero
+    /// and below.
     fn is_missing(&self, after: f64) -> f64 {
         if after <= 0.0 { 1.0 } else { self.loss + (1.0 - self.loss) * (self.takes_longer)(after) }
     }
@@ -41,7 +41,7 @@ pub struct Parameters {
     pub shift: f64,
 }
 
-/// How often and for how long a process is suspected that is up.
+/// How often and for how long a live process is suspected.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Quality {
     /// The mean time from one mistake to the next (`E(T_MR)`).
@@ -85,14 +85,14 @@ fn sum(from: f64, to: f64, function: impl Fn(f64) -> f64) -> f64 {
     (0..PIECES).map(|place| function(from + (f64::from(place) + 0.5) * piece) * piece).sum()
 }
 
-/// What a detector must reach.
+/// The quality that a detector must reach.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Demands {
     /// A crash is detected within this time (`T_D`).
     pub detection_time_max: f64,
-    /// Mistakes are so far apart on average (`E(T_MR)`).
+    /// The least mean time between two mistakes (`E(T_MR)`).
     pub mistake_recurrence_min: f64,
-    /// Mistakes last at most so long on average (`E(T_M)`).
+    /// The longest mean duration of a mistake (`E(T_M)`).
     pub mistake_duration_max: f64,
 }
 
@@ -109,8 +109,8 @@ pub fn configure<D: Fn(f64) -> f64>(demands: &Demands, link: &Link<D>) -> Option
     let arrives = 1.0 - link.is_missing(detection);
     let longest = (arrives * demands.mistake_duration_max).min(detection);
     let is_rare = |interval: f64| {
-        // A mistake needs that all heartbeats are missing that could be there. The fewer it takes
-        // to be rare enough, the sooner this ends.
+        // A mistake needs every heartbeat that could be there to be missing. The loop ends as soon
+        // as that is rare enough.
         let (mut later, mut missing) = (1_u32, 1.0);
         loop {
             let after = detection - f64::from(later) * interval;

@@ -5,7 +5,7 @@ use core::fmt;
 
 use synod_machine::NodeId;
 
-/// What a process thinks of another: the states of the survey's diagram.
+/// The state of another process, as a detector sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum State {
     /// Its latest heartbeat is fresh.
@@ -22,7 +22,7 @@ pub enum State {
 pub struct Message {
     /// Its number, which says when it was sent.
     pub number: u64,
-    /// The processes that the sender suspects, or takes for failed.
+    /// The processes that are suspected or failed at the sender.
     pub suspects: BTreeSet<NodeId>,
 }
 
@@ -40,7 +40,7 @@ pub enum Timer {
 pub enum Event {
     /// No fresh heartbeat has come from this process.
     Suspected(NodeId),
-    /// A process that was suspected, or taken for failed, was heard from.
+    /// A fresh heartbeat has arrived from a suspected or failed process.
     Trusted(NodeId),
     /// Enough processes suspect this one.
     Failed(NodeId),

@@ -17,17 +17,17 @@ pub struct Config {
     pub fit: Fit,
     /// The number of gaps to which it is fitted.
     pub window: usize,
-    /// The least standard deviation that is believed (Akka's `min-std-deviation`). On a quiet
-    /// network it is so small that the slightest delay is suspicious.
+    /// The lower bound of the standard deviation (Akka's `min-std-deviation`). On a quiet network
+    /// the measured one is so small that the slightest delay is suspicious.
     pub deviation_min: Duration,
     /// Added to the mean gap, for pauses and lost messages (Akka's `acceptable-heartbeat-pause`).
     pub pause: Duration,
-    /// A mistake, to show what comes of it: the time that a process was down counts as a gap.
+    /// A planted bug: the time that a process was down counts as a gap.
     #[doc(hidden)]
     pub counts_downtime: bool,
 }
 
-/// The most gaps of a window. The sums of as many, of the longest kind, fit into their numbers.
+/// The most gaps of a window. The sums of this many gaps cannot overflow.
 const WINDOW_MAX: usize = 1 << 20;
 
 impl Default for Config {

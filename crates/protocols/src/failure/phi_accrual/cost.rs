@@ -1,4 +1,4 @@
-//! What a threshold costs in time.
+//! The detection time of a threshold, as a formula.
 
 use core::time::Duration;
 

@@ -13,7 +13,7 @@ pub struct Gaps {
 
 /// A longer gap counts as one of this length.
 const GAP_MAX: Duration = Duration::from_secs(3_600);
-/// A gap is expected to be off by one part in so many before any was seen, as in Akka.
+/// Before the first gap, the standard deviation is the interval divided by this, as in Akka.
 const FIRST_DEVIATION: u32 = 4;
 
 impl Gaps {
@@ -45,7 +45,7 @@ impl Gaps {
         self.nanoseconds.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no gaps.
     pub fn is_empty(&self) -> bool {
         self.nanoseconds.is_empty()
     }
@@ -58,7 +58,7 @@ impl Gaps {
     /// The standard deviation in seconds.
     pub fn deviation(&self) -> f64 {
         let count = self.count();
-        // Of whole numbers, which is never below zero.
+        // The variance is computed in integers, so it is never negative.
         let variance = count * self.squares - self.sum.pow(2);
         libm::sqrt(variance as f64) / count as f64 / 1e9
     }

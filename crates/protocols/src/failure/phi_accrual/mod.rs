@@ -1,13 +1,14 @@
-//! The φ accrual failure detector: not whether a process has failed, but how much speaks for it.
+//! The φ accrual failure detector: it reports a level of suspicion for each process instead of a
+//! verdict.
 //!
 //! # The problem
 //!
-//! How long to wait for a heartbeat depends on the network, which changes, and on what is done when
-//! none comes. To stop sending work to a process is cheap, to give its work to another is not. A
-//! detector that answers yes or no has one timeout for all. An *accrual* detector watches, and
-//! leaves the verdict to the applications: it gives each process a level of suspicion that rises
-//! until the next heartbeat, and each application acts at a threshold of its own (Hayashibara,
-//! Défago, Yared and Katayama, "The φ Accrual Failure Detector", 2004).
+//! How long to wait for a heartbeat depends on the network, which changes, and on the reaction to a
+//! missing heartbeat. It is cheap to stop sending work to a process, and expensive to give its work
+//! to another. A detector that answers yes or no has one timeout for all reactions. An *accrual*
+//! detector leaves the verdict to the applications: it gives each process a level of suspicion that
+//! rises until the next heartbeat, and each application acts at a threshold of its own
+//! (Hayashibara, Défago, Yared and Katayama, "The φ Accrual Failure Detector", 2004).
 //!
 //! # The rules
 //!
@@ -16,10 +17,10 @@
 //!    ([`Config::window`]), and fits a distribution to them ([`Fit`]).
 //! 3. The level is `φ(t) = -log10 P_later(t - t_last)`: `P_later` is the probability, by that
 //!    distribution, that a gap is longer than the time since the last arrival.
-//! 4. Each threshold Φ is reported when φ reaches it, and the next heartbeat takes all back.
+//! 4. Each threshold Φ is reported when φ reaches it, and the next heartbeat resets the level.
 //!
-//! A process that starts says so with its first message. It may have come back elsewhere, and the
-//! time that it was down is no gap between heartbeats: its gaps are collected anew.
+//! The first message after a start has a kind of its own. The process may have restarted on another
+//! host, and its downtime is not a gap between heartbeats, so the receiver collects its gaps anew.
 //!
 //! # What it guarantees
 //!
@@ -32,10 +33,10 @@
 //!
 //! The *number* rests on the fit, and that is an assumption about the network. φ = 8 does not mean
 //! that a process is up with a probability of 10^-8. A lost heartbeat makes a gap of two intervals,
-//! which a normal distribution takes for impossible. So where one message of a hundred is lost, one
-//! heartbeat of a hundred is a mistake, at nearly every threshold. [`Config::pause`] is the remedy
-//! in use: it is added to the mean gap. Beyond that nothing is assumed: messages may be lost, late,
-//! repeated and reordered.
+//! which is all but impossible in a normal distribution. So if one message of a hundred is lost,
+//! one heartbeat of a hundred is a mistake, at nearly every threshold. [`Config::pause`] is the
+//! remedy in use: it is added to the mean gap. Beyond that nothing is assumed: messages may be
+//! lost, late, repeated and reordered.
 //!
 //! # What it costs
 //!
@@ -44,7 +45,7 @@
 //!
 //! # What is left out
 //!
-//! The verdict: what is done at which threshold is up to the application. Confirmation by other
+//! The verdict: the application decides how to react at each threshold. Confirmation by other
 //! processes, as [heartbeats](super::heartbeat) have it.
 //!
 //! # Example
@@ -84,7 +85,7 @@ pub use types::{Event, Message, Phi, Timer};
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// A process that sends heartbeats, and says how suspicious others are.
+/// A process that sends heartbeats, and computes a level of suspicion for each other process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Detector {
     config: Config,
@@ -188,8 +189,8 @@ impl Detector {
         self.look_ahead(from, now, fx);
     }
 
-    /// Reports every threshold that was reached by now (rule 4). The timers would do, but a process
-    /// that was paused may get messages first.
+    /// Reports every threshold that was reached by now (rule 4). The timers are not enough, because
+    /// a process that was paused may receive messages before they fire.
     fn accrue(&mut self, now: Mono, fx: &mut Effects<'_, Self>) {
         let nodes: Vec<NodeId> =
             self.peers.iter().filter(|(_, peer)| peer.due <= now).map(|(node, _)| *node).collect();

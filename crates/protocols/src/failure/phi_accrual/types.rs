@@ -54,7 +54,7 @@ pub enum Timer {
 pub enum Event {
     /// The level of a process has reached this threshold.
     Reached(NodeId, Phi),
-    /// A process was heard from whose level had reached a threshold.
+    /// A heartbeat has arrived from a process whose level had reached a threshold.
     Trusted(NodeId),
 }
 

@@ -81,7 +81,7 @@ pub struct Lifeguard {
     /// LHA-Suspicion: a suspicion begins with a long timeout, which shrinks as more members share
     /// it.
     pub suspicion: bool,
-    /// Buddy System: a member that probes a suspect tells it of the suspicion.
+    /// Buddy System: a member that probes a suspect sends the suspicion with the ping.
     pub buddy: bool,
 }
 
@@ -165,7 +165,7 @@ impl Config {
         Ok(())
     }
 
-    /// How often each member sends a rumour in a group of `members`:
+    /// How often each member sends a rumour in a group of `members`.
     pub fn transmissions(&self, members: usize) -> u32 {
         self.lambda.saturating_mul(members.max(1).ilog10() + 1)
     }

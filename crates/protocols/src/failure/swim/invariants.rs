@@ -1,7 +1,7 @@
 //! What must hold in a group at every moment, whatever is lost, delayed or crashes.
 //!
-//! A [`History`] observes a member after each of its steps and must be told of restarts. The cost
-//! of an observation grows with the number of known members, so it is for small groups.
+//! A [`History`] observes a member after each of its steps and must be notified of restarts. The
+//! cost of an observation grows with the number of known members, so it is for small groups.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -12,7 +12,7 @@ use synod_machine::NodeId;
 
 use super::{Incarnation, Phase, State, Swim};
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
     /// The metadata that each member announced with each incarnation.
@@ -52,7 +52,7 @@ impl History {
             return Ok(());
         }
         Err(format!(
-            "{node} announced {first:?} under {incarnation}, and now {table:?} under the same: a later life gave the incarnation again"
+            "{node} announced {first:?} under {incarnation}, and now {table:?} under the same: it reused the incarnation after a restart"
         ))
     }
 
@@ -109,12 +109,12 @@ pub const HEALTH_WITHIN_BOUNDS: &str = "local health within bounds";
 
 /// The properties of [`History::observe`]: name, sentence, source.
 pub const PROPERTIES: &[(&str, &str, &str)] = &[
-    (ONE_METADATA, "over all lives of a member an incarnation stands for one announcement", "SWIM, 4.2"),
-    (OWNERS_ALONE, "nobody knows a member in an incarnation that it never announced", "SWIM, 4.2"),
-    (NEVER_BACK, "what a member knows of another is only ever replaced by what overrides it", "SWIM, 4.2"),
+    (ONE_METADATA, "an incarnation stands for one announcement, even across restarts", "SWIM, 4.2"),
+    (OWNERS_ALONE, "every incarnation in a table was announced by its owner", "SWIM, 4.2"),
+    (NEVER_BACK, "an entry of a table is replaced only by a claim that overrides it", "SWIM, 4.2"),
     (
         SUSPECTS_HAVE_A_DEADLINE,
-        "who is suspected refutes, leaves or fails: a suspicion always ends",
+        "a suspicion always ends: the suspect refutes it, leaves or fails",
         "SWIM, 4.2",
     ),
     (HEALTH_WITHIN_BOUNDS, "the local health counter stays between 0 and S", "Lifeguard, IV-A"),

@@ -28,11 +28,11 @@
 //!   is used again after a restart.
 //! - **Lifeguard**: a member with signs that it is slow itself waits longer for answers
 //!   (LHA-Probe): `health.rs`. A suspicion that no other member shares lasts longer
-//!   (LHA-Suspicion): `suspicion.rs`. A suspect is told of the suspicion when it is probed (Buddy System):
+//!   (LHA-Suspicion): `suspicion.rs`. A ping to a suspect carries the suspicion (Buddy System):
 //!   `probe.rs`. Each part can be switched off in [`Lifeguard`].
 //! - **Compare tables**: members exchange their whole tables when they join, and from time to time,
 //!   also with failed members. This repairs lost rumours and reunites a group after a partition. A
-//!   member that **leaves** says so: `sync.rs`.
+//!   member that **leaves** announces it: `sync.rs`.
 //!
 //! `table.rs` is the list of members, `invariants.rs` the properties that must hold, `cost.rs` the
 //! formulas.
@@ -75,8 +75,8 @@
 //!   position.
 //! - *Gossip besides probes* and *table comparison* are not in the paper. The implementation that
 //!   Lifeguard was measured in has both. They can be switched off.
-//! - *A member that is considered failed or left is told so when it pings*, or it would never learn
-//!   that it must refute this.
+//! - *The answer to a ping of a failed or departed member carries that claim*, or it would never
+//!   learn that it must refute this.
 //! - *A failure that is only known from another member's table raises a suspicion*: the table may
 //!   be old, and the member gets a chance to refute.
 //! - *Local health lengthens only periods without an answer.* Lifeguard's text lengthens all. The

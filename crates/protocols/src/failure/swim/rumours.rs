@@ -62,7 +62,7 @@ impl Rumours {
         for (rank, node) in chosen {
             self.order.remove(&(rank, node));
             let taken = (rank.0 + 1, rank.1);
-            let (known, rumour) = self.known.get_mut(&node).expect("what is ordered is known");
+            let (known, rumour) = self.known.get_mut(&node).expect("every rumour in the order is stored");
             out.push(rumour.clone());
             *known = taken;
             if taken.0 < transmissions {

@@ -74,7 +74,7 @@ mod tests {
         let seconds = Duration::from_secs;
         let mut suspicion = Suspicion::new(Some(NodeId(1)), Mono::ZERO, seconds(10), seconds(60), 3);
         let mut waits = alloc::vec![suspicion.wait().as_secs()];
-        assert!(!suspicion.confirm(NodeId(1)), "who raised it does not confirm it");
+        assert!(!suspicion.confirm(NodeId(1)), "the first accuser does not confirm it");
         for accuser in 2..=4 {
             assert!(suspicion.confirm(NodeId(accuser)));
             assert!(!suspicion.confirm(NodeId(accuser)));
@@ -96,7 +96,7 @@ mod tests {
     fn the_first_accuser_of_a_suspicion_from_a_table_does_not_confirm_it() {
         let seconds = Duration::from_secs;
         let mut suspicion = Suspicion::new(None, Mono::ZERO, seconds(10), seconds(60), 3);
-        assert!(suspicion.confirm(NodeId(2)), "the others need to hear of it");
+        assert!(suspicion.confirm(NodeId(2)), "the others must receive it");
         assert_eq!(suspicion.wait(), seconds(60), "one accuser leaves the longest timeout");
         assert!(suspicion.confirm(NodeId(3)));
         assert_eq!(suspicion.wait(), seconds(35));

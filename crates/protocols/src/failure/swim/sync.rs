@@ -81,8 +81,8 @@ impl Swim {
     fn on_sync_member(&mut self, from: NodeId, theirs: Member, cx: &Context<'_>, fx: &mut Fx) {
         let Member { node, state, incarnation, metadata } = theirs;
         let ours = self.table.get(node).map(|member| (member.incarnation, member.state));
-        // A table does not say who suspects a member. If its sender or this member counted as the
-        // accuser, hearsay would confirm a suspicion, and the suspect would have less time.
+        // A table does not name the accuser of a suspect. If its sender or this member counted as
+        // the accuser, hearsay would confirm a suspicion, and the suspect would have less time.
         let by = node;
         let mut hear = |claim: Claim| self.on_rumour(Rumour { node, incarnation, claim }, cx, fx);
         let is_ahead = |ours: Option<(Incarnation, State)>| ours.is_none_or(|(known, _)| incarnation > known);

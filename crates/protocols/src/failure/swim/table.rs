@@ -1,9 +1,9 @@
 //! The members that a member knows, with little memory and little work per change.
 //!
 //! All members of a group know nearly the same. So a table consists of a base, which several tables
-//! can share, and the differences from it. Whoever starts a group can give all members the same
-//! base. When there are many differences they are merged into a new base. So a change takes time
-//! proportional to the logarithm of the group, averaged over many changes.
+//! can share, and the differences from it. The program that starts a group can give all members the
+//! same base. When there are many differences they are merged into a new base. So a change takes
+//! time proportional to the logarithm of the group, averaged over many changes.
 //!
 //! Each member has a slot: first those of the base, then those that joined since. A slot number
 //! stays valid until the next merge.

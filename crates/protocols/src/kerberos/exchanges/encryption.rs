@@ -22,7 +22,7 @@ impl fmt::Debug for Principal {
     }
 }
 
-/// A key. Whoever has this value knows the key.
+/// A key. A party that has this value knows the key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
     /// Shared with the key distribution centre. A user's key is derived from the password, a

@@ -41,7 +41,7 @@ impl History {
                 self.keys.insert(session);
                 if !self.made.contains(&(client, server, time)) {
                     let sentence = format!(
-                        "{server:?} believes {client:?} to be there by an authenticator of {time} that {client:?} never made for it"
+                        "{server:?} accepts {client:?} by an authenticator of {time} that {client:?} never made for it"
                     );
                     return Err(("agreement", sentence));
                 }
@@ -56,7 +56,7 @@ impl History {
                 Ok(())
             }
             Event::Learnt(key) => {
-                Err(("secrecy", format!("expected the adversary to learn no key, it has learnt {key:?}")))
+                Err(("secrecy", format!("expected the adversary to learn no key, found that it has learnt {key:?}")))
             }
             Event::Refused(_) => Ok(()),
         }
@@ -74,7 +74,7 @@ impl History {
             return Ok(());
         }
         let sentence = format!(
-            "{client:?} believes a service to be there that never accepted its authenticator of {time}"
+            "{client:?} accepts a service that never accepted its authenticator of {time}"
         );
         Err(("mutual agreement", sentence))
     }

@@ -233,8 +233,9 @@ pub enum Command {
 /// The answer to a [`Command`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Reply {
-    /// With `mutual`, the service has accepted the client, and both know who the other is. Without
-    /// it the request was only sent: nobody knows whether it arrives and is accepted.
+    /// With `mutual`, the service has accepted the client, and each has authenticated the other.
+    /// Without it the request was only sent, and the client cannot know whether it arrives and is
+    /// accepted.
     Authenticated {
         /// The authenticator's time.
         time: Stamp,

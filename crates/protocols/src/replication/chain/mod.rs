@@ -1,4 +1,5 @@
-//! Chain replication: updates enter at the head and are done at the tail, which answers all reads.
+//! Chain replication: updates enter at the head and are committed at the tail, which answers all
+//! reads.
 //!
 //! # The problem
 //!
@@ -11,20 +12,20 @@
 //!
 //! - **The servers form a chain.** An update goes to the *head*, and from each server to the next,
 //!   in order. It is committed when the *tail* has it, and the tail answers the client.
-//! - **Reads go to the tail** alone, which has nothing that is not committed.
-//! - **Acknowledgements** go back up the chain. What a server has passed on and not heard of since
-//!   is its *sent list*, from which it repeats after a failure.
+//! - **Reads go to the tail** alone, which has only committed updates.
+//! - **Acknowledgements** go back up the chain. The updates that a server has passed on and that
+//!   are not acknowledged yet are its *sent list*. It sends them again after a failure.
 //! - **Head fails:** the next server becomes the head. Updates that only the old one had are gone;
-//!   no client was told of them.
-//! - **Tail fails:** the server before it becomes the tail. It has all that the old one had, and
-//!   what was on its way is committed at once.
-//! - **A server in between fails:** its neighbours join hands, and the upper one repeats what the
-//!   lower one has not received.
+//!   they were never acknowledged to a client.
+//! - **Tail fails:** the server before it becomes the tail. It has every update that the old one
+//!   had, and its further updates are committed at once.
+//! - **A server in between fails:** its neighbours connect, and the upper one repeats the updates
+//!   that the lower one lacks.
 //! - **A new server** becomes the tail when it has received everything from the old one.
 //!
-//! The [view service](super::view_service) is the paper's *master*: it sees failures and says who
-//! follows whom. [`place`] is all that differs from [primary-backup](super::primary_backup)
-//! replication.
+//! The [view service](super::view_service) is the paper's *master*: it detects failures and decides
+//! the order of the servers. [`place`] is all that differs from
+//! [primary-backup](super::primary_backup) replication.
 //!
 //! With [`Reads::Everywhere`](super::view_service::Reads::Everywhere) every server answers reads, as
 //! in CRAQ (Terrace and Freedman, "Object Storage on CRAQ", USENIX 2009): one that has no update
@@ -40,10 +41,11 @@
 //!
 //! # What it assumes
 //!
-//! The paper assumes *fail-stop* servers: who is taken for dead is dead. Here a server may only be
-//! cut off, so that an old tail could go on to answer reads. A lease prevents this if the rates of
-//! clocks differ little ([`Needs::bounded_drift`](synod_machine::Needs::bounded_drift)). Disks keep
-//! what they have. Links may lose, repeat and reorder messages, which the paper's do not.
+//! The paper assumes *fail-stop* servers: a server that is considered dead has really stopped. Here
+//! a server may only be cut off, so that an old tail could go on to answer reads. A lease prevents
+//! this if the rates of clocks differ little
+//! ([`Needs::bounded_drift`](synod_machine::Needs::bounded_drift)). Disks keep their data. Unlike
+//! in the paper, links may lose, repeat and reorder messages.
 //!
 //! # What it costs
 //!

@@ -6,33 +6,33 @@
 //! Data should survive the loss of servers, and behave as if there were only one copy. The simplest
 //! way is to have one server, the *primary*, do everything, and to keep the others, the *backups*,
 //! up to date (Alsberg and Day, "A Principle for Resilient Sharing of Distributed Resources", ICSE
-//! 1976). Then two questions remain: when does a client hear that its update is done, and who is the
-//! primary?
+//! 1976). Then two questions remain: when is an update acknowledged to its client, and which server
+//! is the primary?
 //!
 //! # The rules
 //!
 //! - **An update** goes to the primary, which gives it the next position in the log (*lsn*) and sends
 //!   it to all backups. A backup acknowledges it when its disk has it.
-//! - **Synchronous:** the update is committed, and the client told, when all backups have
-//!   acknowledged it. Reads return what is committed.
-//! - **Asynchronous:** the client is told as soon as the primary's own disk has the update. Backups
-//!   get what has gathered when they have acknowledged what came before. Reads return the newest
-//!   value.
-//! - **Who is the primary** is said by a [view service](super::view_service), which also says how a
-//!   backup takes over, how a server comes back, and how long a primary may act without hearing from
-//!   the service. [`place`] is all that differs from a [chain](super::chain).
+//! - **Synchronous:** the update is committed and the client gets its answer when all backups have
+//!   acknowledged it. Reads return committed values.
+//! - **Asynchronous:** the client gets its answer as soon as the primary's own disk has the update.
+//!   Updates go to a backup in batches, each after the acknowledgement of the previous one. Reads
+//!   return the newest value.
+//! - **The primary** is chosen by a [view service](super::view_service). It also determines how a
+//!   backup takes over, how a server comes back, and how long a primary may act without a message
+//!   from the service. [`place`] is all that differs from a [chain](super::chain).
 //!
 //! # What it guarantees
 //!
 //! Budhiraja, Marzullo, Schneider and Toueg ("The Primary-Backup Approach", in Mullender,
 //! *Distributed Systems*, 1993) define it by properties. The first is that there is at most one
 //! primary at a time. Synchronous replication loses no acknowledged update as long as one server of
-//! the view remains, and each register is linearizable. Asynchronous replication loses what the
-//! primary had acknowledged and no backup received.
+//! the view remains, and each register is linearizable. Asynchronous replication loses acknowledged
+//! updates that had reached no backup.
 //!
 //! # What it assumes
 //!
-//! What the view service does: clocks whose rates differ little, and disks that keep what they have.
+//! The same as the view service: clocks whose rates differ little, and disks that keep their data.
 //! Processes and machines stop when they fail; links may lose, repeat and reorder messages.
 //!
 //! # What it costs

@@ -34,7 +34,7 @@ pub struct Config {
     /// Time until nodes that have not answered are asked again and, with sloppy quorums, others in
     /// their place.
     pub again_after: Duration,
-    /// Time until a client is told that too few nodes answered.
+    /// Time after which a request fails because too few nodes answered.
     pub give_up_after: Duration,
     /// The shortest time between two offers of hints; the longest is twice as much.
     pub offer_every: Duration,

@@ -1,4 +1,5 @@
-//! The node that a client talks to: it asks all nodes of a key and waits for enough answers.
+//! The coordinator of a client's request: it sends it to all nodes of a key and waits for enough
+//! answers.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -33,7 +34,7 @@ enum Phase {
     Repair { copy: VersionedValue, copies: BTreeSet<NodeId> },
 }
 
-/// What the R copies are read for.
+/// The purpose of reading R copies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Purpose {
     Read,

@@ -25,14 +25,14 @@
 //!   write goes through one of the key's own nodes. The new value replaces those that its writer
 //!   had seen and stands beside the others. The node sends the result to the other nodes. A read
 //!   returns all values that were not replaced, and a context for the next write.
-//! - **Read repair** (Dynamo, section 5): copies that turn out to be outdated are sent what they
-//!   lack.
+//! - **Read repair** (Dynamo, section 5): nodes whose copies turn out to be outdated receive the
+//!   newer copy.
 //! - **Sloppy quorum and hinted hand-off** (Dynamo, section 4.6): if some of the `N` nodes do not
 //!   answer, the next nodes on the ring take their place and count for `R` and `W`. They keep the
 //!   copy with a hint for its owner, and hand it over when the owner is back: `hints.rs`.
 //!
-//! `coordinator.rs` is the node that a client talks to, `replica.rs` the node that has a copy,
-//! `invariants.rs` the properties below, `cost.rs` the formulas.
+//! `coordinator.rs` is the node that receives a client's request, `replica.rs` the node that has a
+//! copy, `invariants.rs` the properties below, `cost.rs` the formulas.
 //!
 //! # What is guaranteed
 //!

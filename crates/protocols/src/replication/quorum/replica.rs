@@ -1,4 +1,5 @@
-//! A node that has copies: it merges what it is sent, and acknowledges it once it is durable.
+//! A node that has copies: it merges the copies that it receives, and acknowledges them once they
+//! are durable.
 
 use synod_machine::{NodeId, Ticket};
 

@@ -10,7 +10,7 @@ use crate::clocks::VersionVector;
 pub(super) struct Update {
     key: Key,
     value: Value,
-    /// What its node had applied before, by writer.
+    /// The writes that its node had applied before, by writer.
     seen: VersionVector,
 }
 
@@ -41,7 +41,7 @@ impl Replica {
         }
     }
 
-    /// Applies what depends on nothing that is missing.
+    /// Applies every waiting write whose dependencies are all applied.
     fn apply_delayed(&mut self) {
         while let Some(writer) = self.next_writer() {
             let Some(writes) = self.delayed.get_mut(&writer) else { return };

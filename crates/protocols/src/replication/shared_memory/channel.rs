@@ -1,8 +1,8 @@
-//! A channel that loses nothing and keeps its order, over a link that does neither.
+//! A reliable, ordered channel over a link that loses and reorders messages.
 //!
-//! Packets have consecutive numbers. The receiver waits for its turn with those that come early,
-//! and reports now and then how many it has. The sender keeps a packet until it is reported, and
-//! sends again what is missing.
+//! Packets have consecutive numbers. The receiver buffers packets that arrive early, and regularly
+//! reports how many it has in order. The sender keeps a packet until it is reported, and sends
+//! missing ones again.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ const RESENT_MAX: usize = 100;
 pub(super) struct Channel {
     /// How many packets the other node has reported.
     confirmed: u64,
-    /// Those after them, oldest first.
+    /// The packets that it has not reported, oldest first.
     unconfirmed: VecDeque<Body>,
     /// How many packets were received in order.
     received: u64,

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-/// What clients can rely on, the strongest first.
+/// The consistency levels, the strongest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
     /// One order of all operations, which respects real time.
@@ -46,14 +46,14 @@ impl fmt::Debug for Level {
 /// Options of a replica. All replicas must have the same.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// What it promises.
+    /// The level of consistency.
     pub level: Level,
     /// Sequential only: writes are answered at once, and reads wait. Otherwise the other way round.
     pub fast_writes: bool,
-    /// Time until a client is told that its operation did not get its place in the total order.
+    /// Time after which an operation fails that the sequencer has not ordered.
     pub patience: Duration,
-    /// The shortest time between two messages with which a node tells another what it has; the
-    /// longest is twice as much.
+    /// The shortest time between two reports of a node's state to another; the longest is twice as
+    /// much.
     pub exchange_every: Duration,
 }
 

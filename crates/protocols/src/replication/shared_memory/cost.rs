@@ -1,4 +1,4 @@
-//! What an operation costs at each level, and what the papers say that it must cost.
+//! The cost of an operation at each level, and the papers' lower bounds.
 
 use core::time::Duration;
 

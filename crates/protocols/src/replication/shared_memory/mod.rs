@@ -28,11 +28,11 @@
 //!   with the later stamp stays: *last writer wins* (Johnson and Thomas, "The Maintenance of
 //!   Duplicate Databases", RFC 677, 1975). A write is mailed to the others once. Now and then a
 //!   node sends all its copies to another: *anti-entropy* (Demers et al., "Epidemic Algorithms for
-//!   Replicated Database Maintenance", PODC 1987) finds what the mail has lost (`eventual.rs`).
+//!   Replicated Database Maintenance", PODC 1987) repairs lost mail (`eventual.rs`).
 //!
-//! The first three levels need channels that lose nothing and keep their order. `channel.rs` makes
-//! them of links that lose, repeat and reorder: packets have numbers, and each node tells the
-//! others now and then how many it has received.
+//! The first three levels need channels that lose nothing and keep their order. `channel.rs` builds
+//! them on links that lose, repeat and reorder: packets have numbers, and each node regularly
+//! reports how many it has received.
 //!
 //! # What is guaranteed
 //!
@@ -41,16 +41,16 @@
 //! they can differ for good. So the eventual level is not simply weaker; it gives up the order of
 //! writes, and promises that the copies converge when writes stop.
 //!
-//! While a partition lasts, the last two levels answer every request. The first two refuse, on the
-//! side without the sequencer, what has to wait for the order. That is the choice of Gilbert and
-//! Lynch ("Brewer's Conjecture and the Feasibility of Consistent, Available, Partition-Tolerant Web
-//! Services", SIGACT News 2002).
+//! While a partition lasts, the last two levels answer every request. On the side without the
+//! sequencer, the first two refuse every operation that needs the total order. That is the choice
+//! of Gilbert and Lynch ("Brewer's Conjecture and the Feasibility of Consistent, Available,
+//! Partition-Tolerant Web Services", SIGACT News 2002).
 //!
 //! # What is assumed
 //!
-//! Nodes do not crash: a copy, and what waits in a channel, is in memory only. Messages may have
-//! any fate, as long as some arrive. All nodes have the same configuration. A client stays at its
-//! node.
+//! Nodes do not crash: a copy, and what waits in a channel, is in memory only. Messages may be
+//! lost, repeated and reordered, as long as some arrive. All nodes have the same configuration. A
+//! client stays at its node.
 //!
 //! # What it costs
 //!
@@ -69,9 +69,9 @@
 //!
 //! # What is left out
 //!
-//! Crashes: another sequencer would have to be elected, which is consensus (`crate::consensus`).
-//! A bound on what waits for a node that cannot be reached. Writes that are merged instead of
-//! overwritten, as the siblings of [`quorum`](super::quorum) are. Clients that move from node to
+//! Crashes: another sequencer would have to be elected, which is consensus (`crate::consensus`). A
+//! bound on the packets that wait for a node that cannot be reached. Writes that are merged instead
+//! of overwritten, as the siblings of [`quorum`](super::quorum) are. Clients that move from node to
 //! node, which need session guarantees.
 //!
 //! # Example
@@ -188,7 +188,7 @@ impl Replica {
         self.copies.iter().map(|(key, version)| (*key, version.value))
     }
 
-    /// What it promises.
+    /// The level of consistency.
     pub fn level(&self) -> Level {
         self.config.level
     }
@@ -245,7 +245,7 @@ impl Replica {
         }
     }
 
-    /// Handles what came over a channel, in the order in which it was sent.
+    /// Handles the next packet of a channel.
     fn take(&mut self, from: NodeId, body: Body, fx: &mut Fx<'_>) {
         let (is_causal, sequencer) = (self.config.level == Level::Causal, self.sequencer());
         match body {
@@ -258,7 +258,8 @@ impl Replica {
         }
     }
 
-    /// Tells others what this node has, so that they send what it lacks, or learn what they lack.
+    /// Reports this node's state, so that the others can repeat lost packets or update their
+    /// copies.
     fn exchange(&mut self, fx: &mut Fx<'_>) {
         if self.config.level == Level::Eventual && !self.peers.is_empty() {
             let peer = self.peers[fx.choose("memory.peer", self.peers.len() as u32) as usize];

@@ -10,7 +10,7 @@ use super::{Body, Command, Fx, Level, Replica, Reply, Timer};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Waiting {
     serial: u64,
-    /// Who waits for the answer; nobody if it was given already.
+    /// The request to answer; `None` if it was answered already.
     client: Option<RequestId>,
     command: Command,
     /// A read that gets no place in the order, but waits for the writes before it.
@@ -41,8 +41,8 @@ impl Replica {
         }
     }
 
-    /// The sequencer's part: this operation is the next. Writes concern everybody, a read only the
-    /// node that asked.
+    /// The sequencer's part: this operation is the next. A write goes to all nodes, and a read only
+    /// to its origin.
     pub(super) fn sequence(&mut self, origin: NodeId, command: Command, fx: &mut Fx<'_>) {
         let concerned = |node: NodeId| node == origin || !command.is_read();
         for peer in self.peers.clone().into_iter().filter(|peer| concerned(*peer)) {
@@ -86,7 +86,7 @@ impl Replica {
         }
     }
 
-    /// What the client is told of an operation that takes effect now.
+    /// The reply to an operation that takes effect now.
     fn result(&self, command: Command) -> Reply {
         match command {
             Command::Read(key) => Reply::Value(self.value(key)),

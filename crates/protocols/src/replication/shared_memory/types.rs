@@ -1,4 +1,4 @@
-//! Keys, values, and what nodes and clients say.
+//! Keys, values, commands, replies and messages.
 
 use alloc::collections::BTreeMap;
 use core::fmt;
@@ -81,11 +81,11 @@ pub enum Body {
 /// A message between nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Something on a channel that keeps its order.
+    /// A packet on a channel that keeps its order.
     Packet {
         /// Its number on this channel, from 1.
         number: u64,
-        /// What it says.
+        /// Its content.
         body: Body,
     },
     /// The sender has received so many packets from the receiver.
@@ -104,7 +104,7 @@ pub enum Message {
 /// The name of a timer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Tell others what this node has.
+    /// Report this node's state to the others.
     Exchange,
     /// The operation with this number has waited long enough.
     GiveUp(u64),

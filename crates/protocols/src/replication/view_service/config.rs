@@ -17,14 +17,14 @@ pub struct Config {
     pub service: NodeId,
     /// The servers, which are all in the first view.
     pub servers: Vec<NodeId>,
-    /// How often servers say that they are up.
+    /// The time between two heartbeats of a server.
     pub alive_every: Duration,
-    /// A server that was not heard of for so long is left out of the next view.
+    /// A server that sends no heartbeat for this long is left out of the next view.
     pub dead_after: Duration,
-    /// How long a server may answer clients after it said that it is up. It must be shorter than
+    /// How long a server may answer clients after it sent a heartbeat. It must be shorter than
     /// `dead_after`, by more than clocks drift apart meanwhile. `None`: for ever, which is unsafe.
     pub lease: Option<Duration>,
-    /// A server that has not acknowledged anything for so long is sent its updates again.
+    /// A server that has not acknowledged anything for this long receives its updates again.
     pub repeat_after: Duration,
     /// The highest number of updates that are not committed. Further ones are refused.
     pub pending_max: u64,
@@ -53,7 +53,7 @@ impl Config {
     }
 }
 
-/// How the servers of a view pass updates on, and who answers clients.
+/// How the servers of a view pass updates on, and which of them answers clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Arrangement {
     /// From the primary to all backups: [`primary_backup`].
@@ -89,7 +89,8 @@ pub struct Place {
     pub downstream: Vec<NodeId>,
     /// Whether it answers clients.
     pub answers: bool,
-    /// Whether it knows by itself what is committed. Otherwise the upstream neighbour says so.
+    /// Whether it knows by itself what is committed. Otherwise it learns that from the upstream
+    /// neighbour.
     pub decides: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What must hold for the servers of a view, and for what clients are told.
+//! What must hold for the servers of a view, and for their answers to clients.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -8,13 +8,13 @@ use synod_machine::{NodeId, RequestId};
 use super::{Lsn, Node, Update};
 use crate::BrokenInvariant;
 
-/// What was committed and acknowledged so far, which no server remembers for ever.
+/// All updates that were committed or acknowledged so far. No server keeps them for ever.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
     committed: BTreeMap<Lsn, RequestId>,
     /// Two at one position mean that one of them was lost.
     acknowledged: BTreeSet<(Lsn, RequestId)>,
-    /// The latest view in which a client was answered, and who answered.
+    /// The latest view in which a client was answered, and the server that answered.
     answered: Option<(u64, NodeId)>,
 }
 
@@ -31,7 +31,7 @@ impl History {
         lost.map_or(Ok(()), |request| Err(lost_write(update.lsn, request, update.request)))
     }
 
-    /// A client was told that its update is at this position.
+    /// An update was acknowledged to its client with this position.
     ///
     /// # Errors
     /// `no lost write`
@@ -50,8 +50,8 @@ impl History {
         here.map(|(_, other)| *other).find(|other| *other != request)
     }
 
-    /// A server of that view has answered a client. Nobody of an earlier view may do so from then
-    /// on: only one server at a time acts for all (Budhiraja et al. 1993, property Pb1).
+    /// A server of that view has answered a client. No server of an earlier view may do so from
+    /// then on: only one server at a time acts for all (Budhiraja et al. 1993, property Pb1).
     ///
     /// # Errors
     /// `one primary`

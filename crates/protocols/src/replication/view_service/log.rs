@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::{Key, Lsn, Update};
 
-/// A server's log. What is committed has been applied to the registers; the rest may still be
+/// A server's log. The committed updates have been applied to the registers; the rest may still be
 /// replaced when a new view begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Log {

@@ -1,34 +1,36 @@
-//! A view service: one node says which servers keep the data, and in which order. Primary-backup and
-//! chain replication are built on it.
+//! A view service: one node decides which servers keep the data, and in which order. Primary-backup
+//! and chain replication are built on it.
 //!
 //! # The problem
 //!
 //! If one server acts for all, two must never do so at once. But servers that cannot reach each
-//! other cannot agree on who it is: each side may take the other for dead. So somebody else has to
-//! decide. Alsberg and Day ("A Principle for Resilient Sharing of Distributed Resources", ICSE 1976)
-//! leave it to the servers, and van Renesse and Schneider ("Chain Replication for Supporting High
-//! Throughput and Availability", OSDI 2004) to a *master*. Here it is a node of its own.
+//! other cannot agree which one it is, because each side may consider the other dead. So a third
+//! party has to decide. Alsberg and Day ("A Principle for Resilient Sharing of Distributed
+//! Resources", ICSE 1976) leave it to the servers, and van Renesse and Schneider ("Chain
+//! Replication for Supporting High Throughput and Availability", OSDI 2004) to a *master*. Here it
+//! is a node of its own.
 //!
 //! # The rules
 //!
 //! - **A view** has a number and a list of servers, each of which has every committed update. The
 //!   order of the list gives each its [place](Place), by the [`Arrangement`].
-//! - **Servers say regularly that they are up.** One that is silent for too long is left out of the
-//!   next view. The last one stays, silent or not: nobody else has the data.
-//! - **A server that comes back joins.** It gets what it lacks from its upstream neighbour. When it
-//!   is up to date, nothing is committed without it any more, and the next view has it as a server.
+//! - **Servers send regular heartbeats.** One that is silent for too long is left out of the next
+//!   view. The last one stays even if it is silent, because no other server has the data.
+//! - **A server that comes back joins.** It gets the updates that it lacks from its upstream
+//!   neighbour. Once it is up to date, every commit needs its acknowledgement, and the next view
+//!   has it as a server.
 //! - **A restarted server cannot go on in its view**, because it may have lost updates that it had
 //!   passed on before its own disk had them. The service begins another view of the same servers.
-//! - **When a view begins**, the log of its first server counts. The others keep what is committed,
-//!   and replace the rest by what their upstream neighbours have. This happens in one step, so that
-//!   no server is ever without an update that others rely on it to have.
+//! - **When a view begins**, the log of its first server counts. The others keep their committed
+//!   updates, and replace the rest by those of their upstream neighbours. This happens in one step,
+//!   so that a server always has the updates that others rely on it to have.
 //! - **Servers ignore messages of other views.** So a server that was left out cannot commit
 //!   anything: the others no longer acknowledge its updates.
-//! - **A lease lets a server answer reads**, for which it asks nobody. It begins when the server
-//!   said that it is up, and ends before the service may leave it out (Gray and Cheriton, "Leases",
-//!   SOSP 1989).
+//! - **A lease lets a server answer reads** without any message. It begins when the server sent its
+//!   heartbeat, and ends before the service may leave it out (Gray and Cheriton, "Leases", SOSP
+//!   1989).
 //!
-//! `service.rs` is the view service, `server.rs` a server, `log.rs` its log, `invariants.rs` the
+//! `service.rs` is the view service, `server/` a server, `log.rs` its log, `invariants.rs` the
 //! properties below.
 //!
 //! # What is guaranteed
@@ -38,23 +40,23 @@
 //!
 //! # What is assumed
 //!
-//! [`Needs::bounded_drift`]: a lease is over when the service takes the server for dead.
-//! [`Needs::stable_storage`]: a server that restarts has what it acknowledged. Messages may be lost,
-//! repeated and reordered. No view begins without the view service, and after a while nobody
-//! answers clients: it is a single point of failure. Updates wait while two servers of a view cannot
-//! reach each other and the service still hears both.
+//! [`Needs::bounded_drift`]: a lease ends before the service considers the server dead.
+//! [`Needs::stable_storage`]: a server that restarts has the updates that it acknowledged. Messages
+//! may be lost, repeated and reordered. The view service is a single point of failure: without it
+//! no view begins, and the servers stop answering when their leases end. Updates wait while two
+//! servers of a view cannot reach each other and both still reach the service.
 //!
 //! # What it costs
 //!
-//! Two messages a server and period, and a record of each view at every server. After a failure
-//! nobody is served for up to the time after which a server is taken for dead. Between updates and
-//! reads of clients and their answers the service has no part.
+//! Two messages per server and period, and a record of each view at every server. After a failure,
+//! clients wait until the service considers the server dead. The service takes no part in updates
+//! and reads.
 //!
 //! # What is left out
 //!
-//! Replicas of the view service itself, which would agree on views as Raft or Paxos do. Clients that
-//! ask again after a timeout: a second request is a second update. Replacing the view service, or
-//! adding servers that nobody was told of.
+//! Replicas of the view service itself, which would agree on views as Raft or Paxos do. Clients
+//! that retry after a timeout: a second request is a second update. Replacing the view service, or
+//! adding servers that are not in the configuration.
 
 mod config;
 pub mod invariants;

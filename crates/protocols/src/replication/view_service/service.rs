@@ -1,4 +1,4 @@
-//! The view service: one node that decides who serves.
+//! The view service: one node that decides which servers keep the data.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,12 +12,12 @@ use super::{Command, Config, Fx, Lsn, Message, Node, Record, Reply, Tick, View};
 pub struct Service {
     config: Config,
     view: View,
-    /// The record of the view, which nobody hears of before it is durable.
+    /// The record of the view. The view is announced only once it is durable.
     written: Ticket,
     heard: BTreeMap<NodeId, LastWord>,
 }
 
-/// What a server said last.
+/// The last heartbeat of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct LastWord {
     at: Mono,
@@ -72,7 +72,7 @@ impl Service {
     }
 
     fn start(&mut self, now: Mono, saved: Vec<Record>, fx: &mut Fx<'_>) {
-        // Leases may have been granted just before the restart, so all servers count as heard of.
+        // Leases may have been granted just before the restart, so all servers count as alive.
         let word = LastWord { at: now, last: Lsn::default() };
         self.heard = self.config.servers.iter().map(|server| (*server, word)).collect();
         let newest = saved.into_iter().rev().find_map(|record| match record {
@@ -90,7 +90,7 @@ impl Service {
         fx.arm(Tick, self.config.alive_every..=self.config.alive_every);
     }
 
-    /// Begins another view if somebody fell silent or came back, or if a server of this one
+    /// Begins another view if a server fell silent or came back, or if a server of this one
     /// `cannot_go_on` in it.
     fn review(&mut self, now: Mono, cannot_go_on: bool, fx: &mut Fx<'_>) {
         let is_alive = |node: &NodeId| {
@@ -101,7 +101,8 @@ impl Service {
             next.servers.retain(is_alive);
         }
         if next.servers.first() != self.view.servers.first() {
-            // The next in line has most, unless the backups of an asynchronous primary differ.
+            // The next in line has the most updates, unless the backups of an asynchronous primary
+            // differ.
             let last = |node: &NodeId| self.heard.get(node).map(|word| word.last);
             let most = next.servers.iter().map(last).max().flatten();
             if let Some(place) = next.servers.iter().position(|node| last(node) == most) {
@@ -116,7 +117,7 @@ impl Service {
         }
     }
 
-    /// Begins a view. All hear of it, so that nobody waits for the next answer.
+    /// Begins a view. It is sent to all servers at once, so that none waits for its next heartbeat.
     fn begin(&mut self, view: View, fx: &mut Fx<'_>) {
         self.view = View { number: self.view.number + 1, ..view };
         fx.note("view_service.views", 1);

@@ -35,7 +35,7 @@ pub struct Update {
     pub value: u64,
 }
 
-/// Who serves.
+/// The servers that keep the data.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct View {
     /// Counts the views, from 1.
@@ -73,7 +73,7 @@ pub enum Reply {
     NotHere(Option<NodeId>),
 }
 
-/// What a node tells the code that embeds it.
+/// A report to the program that embeds the node.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Event {
     /// The server that answers clients has committed an update.
@@ -83,7 +83,7 @@ pub enum Event {
 /// A message between nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A server tells the view service that it is up.
+    /// The heartbeat of a server to the view service.
     Alive {
         /// The last view that it knows.
         view: u64,
@@ -94,7 +94,7 @@ pub enum Message {
         /// When it sent this, by its own clock.
         at: Mono,
     },
-    /// The view service says who serves.
+    /// The view service announces the current view.
     View {
         /// The current view.
         view: View,
@@ -139,7 +139,7 @@ pub enum Message {
         /// The last such update.
         lsn: Lsn,
     },
-    /// Tells the view service that the joining server is up to date.
+    /// Reports to the view service that the joining server is up to date.
     Ready {
         /// The view.
         view: u64,
@@ -174,8 +174,8 @@ impl Message {
     }
 }
 
-/// The timer of a node: the view service looks who is silent, a server says that it is up and
-/// repeats what was not answered.
+/// The timer of a node. The view service checks for silent servers. A server sends its heartbeat
+/// and repeats unanswered messages.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 

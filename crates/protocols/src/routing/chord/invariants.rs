@@ -88,7 +88,7 @@ impl<'a> Members<'a> {
             Some(chord) => {
                 let (me, list) = (chord.me(), &chord.table().successors);
                 let sentence =
-                    format!("expected a live successor of {me}, found nobody of {} alive", names(list));
+                    format!("expected a live successor of {me}, found that all of {} are dead", names(list));
                 Err(RingViolation::at([&me].into_iter().chain(list), sentence))
             }
         }
@@ -166,7 +166,7 @@ impl<'a> Members<'a> {
             let at = self.members.get(&last.node).and_then(|chord| self.best_successor(chord));
             let Some(next) = at else {
                 let me = chord.me();
-                let sentence = format!("expected a way round the ring from {me}, found it ends at {last}");
+                let sentence = format!("expected a way round the ring from {me}, found that it ends at {last}");
                 return Err(RingViolation::at(&walk, sentence));
             };
             if let Some(begin) = walk.iter().position(|peer| *peer == next) {

@@ -50,8 +50,8 @@ impl Chord {
 
     pub(super) fn arm_timers(&mut self, fx: &mut Fx<'_>) {
         let (round, finger) = (self.config.stabilize_every, self.config.fix_finger_every);
-        // Random, so that nodes do not act at the same time. The first round begins late enough for
-        // all founders to be up.
+        // The delay is random, so that nodes do not act at the same time. The first round begins
+        // late enough for all founders to be up.
         fx.arm(Timer::Stabilize, round / 2..=round + round / 2);
         fx.arm(Timer::FixFinger, finger / 2..=finger + finger / 2);
     }

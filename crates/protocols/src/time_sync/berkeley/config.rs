@@ -16,14 +16,14 @@ pub struct Config {
     pub interval: Duration,
     /// Clocks that differ by more than this do not agree (`γ`).
     pub gamma: Duration,
-    /// The shortest time that a message takes. Zero is always right.
+    /// The shortest time that a message takes. Zero is always safe.
     pub delay_min: Duration,
     /// An answer counts if it arrives within this time.
     pub round_trip_max: Duration,
     /// The highest drift of a clock, in parts per billion (`ρ`).
     pub drift_ppb: u32,
-    /// A member that does not hear of a master for this time, or up to twice as long, stands for
-    /// election.
+    /// A member that receives nothing from a master for this time, or up to twice as long, stands
+    /// for election.
     pub election_timeout: Duration,
 }
 

@@ -9,7 +9,7 @@ use synod_machine::NodeId;
 use super::Agreement;
 use crate::time_sync::ntp::Offset;
 
-/// A clock that was corrected, as somebody sees it who knows the true time.
+/// A corrected clock, compared with true time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Corrected {
     /// Its node.

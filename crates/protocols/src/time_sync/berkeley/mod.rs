@@ -1,11 +1,10 @@
-//! The Berkeley algorithm: a master asks all clocks for their time, and tells each how far it is
-//! from their average.
+//! The Berkeley algorithm: a master reads all clocks, and sends each its difference from their
+//! average.
 //!
 //! # The problem
 //!
-//! The machines of a network have no clock among them that is known to be right. It is enough if
-//! they agree. Some clocks are broken and must not spoil the average, and the machine that computes
-//! it can crash.
+//! The machines of a network have no reference clock. It is enough if they agree. Some clocks are
+//! broken and must not spoil the average, and the machine that computes it can crash.
 //!
 //! # The rules
 //!
@@ -20,9 +19,9 @@
 //!    difference does not age on the way, as a time would.
 //! 4. Corrections are gradual, so that clocks do not go back. Only a clock that was never
 //!    corrected, or is off by more than [`GRADUAL_MAX`], is set at once.
-//! 5. A member that has not heard of a master for its election timeout stands for election. Others
-//!    accept the first candidate that they hear of and refuse further ones, and a master tells it
-//!    to quit. If nobody objects, it is the master.
+//! 5. A member that receives nothing from a master for its election timeout stands for election.
+//!    The others accept the first candidate and refuse further ones, and a master answers with
+//!    `quit`. A candidate that gets no objection becomes the master.
 //! 6. Of two masters that meet, because they were separated or messages were lost, the one with the
 //!    higher node number quits.
 //!
@@ -47,9 +46,9 @@
 //!
 //! # What is left out
 //!
-//! Finding the master at a start: here a member waits to be asked. Gateways that are members of two
-//! networks, and an operator who sets the time of all. Measuring each difference several times in a
-//! round, which makes the error smaller.
+//! Finding the master at a start: here a member waits for the master's first request. Gateways that
+//! are members of two networks, and an operator who sets the time of all. Measuring each difference
+//! several times in a round, which makes the error smaller.
 //!
 //! # Example
 //!
@@ -115,7 +114,7 @@ pub enum Message {
     Correct {
         /// The round.
         round: u64,
-        /// What the clock lacks.
+        /// The correction.
         by: Offset,
         /// The error with which the master has measured that.
         error: Duration,
@@ -139,9 +138,9 @@ pub enum Timer {
     Round,
     /// The answers of the round are in.
     Average,
-    /// No master was heard of.
+    /// No message of a master has arrived.
     Election,
-    /// Nobody has objected to the candidate.
+    /// No member has objected to the candidate.
     Elected,
 }
 
@@ -150,7 +149,7 @@ pub enum Timer {
 pub enum Event {
     /// The node is the master from here on.
     Master,
-    /// The node is the master no more.
+    /// The node has stopped being the master.
     Quit,
     /// The clock was set by this offset, because it never was corrected before, or was far off.
     Set(Offset),
@@ -187,7 +186,7 @@ debug_words! {
     Timer { Round: "round", Average: "average", Election: "election", Elected: "elected" }
 }
 
-/// What a member is.
+/// The role of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
     /// It answers the master.
@@ -231,7 +230,7 @@ struct Measured {
 pub struct Berkeley {
     me: NodeId,
     config: Config,
-    /// What is added to the wall clock at the start.
+    /// The offset that is added to the wall clock at the start.
     initial: Offset,
     clock: AdjustableClock,
     role: Role,
@@ -278,7 +277,7 @@ impl Berkeley {
         self
     }
 
-    /// What it is.
+    /// Its role.
     pub fn role(&self) -> Role {
         self.role
     }
@@ -327,7 +326,7 @@ impl Berkeley {
 
     /// Asks all clocks (rule 1).
     fn begin_round(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        // Not a count, because an answer from before a restart must not fit.
+        // The number is random, so that an answer from before a restart cannot match it.
         let number = fx.entropy();
         self.round = Some(Round { number, began: cx.now, measured: BTreeMap::new() });
         self.broadcast(Message::Ask { round: number }, fx);
@@ -391,7 +390,7 @@ impl Berkeley {
 
     fn receive(&mut self, from: NodeId, message: Message, cx: &Context<'_>, fx: &mut Fx) {
         match message {
-            // Of two masters the one with the lower number stays (rule 6).
+            // When two masters meet, the one with the lower number stays (rule 6).
             Message::Ask { .. } if self.role == Role::Master && self.me < from => {
                 fx.send(from, Message::Quit)
             }

@@ -1,4 +1,4 @@
-//! A clock that is corrected gradually, on top of a hardware clock that nobody sets.
+//! A clock that is corrected gradually, on top of a hardware clock that is never set.
 //!
 //! A correction is amortized: the clock runs a little fast or slow until it is made, so that it
 //! never goes back and never leaves out a moment. The hardware clock is the wall clock at the start

@@ -5,10 +5,10 @@ use core::time::Duration;
 use super::estimate::drift;
 use crate::config_error::ConfigError;
 
-/// What is known of network and clocks, and what is wanted.
+/// The bounds of the network and the clocks, and the required precision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// The shortest time that a message takes (`min`). Zero is always right.
+    /// The shortest time that a message takes (`min`). Zero is always safe.
     pub delay_min: Duration,
     /// The highest drift of a clock, in parts per billion (`ρ`).
     pub drift_ppb: u32,

@@ -1,4 +1,4 @@
-//! What one question and its answer tell of another clock.
+//! The estimate of another clock from one request and its answer.
 
 use core::time::Duration;
 

@@ -3,7 +3,7 @@
 //!
 //! # The problem
 //!
-//! An answer with the current time is late when it arrives, and nobody knows by how much: messages
+//! An answer with the current time is late by an unknown amount when it arrives, because messages
 //! have no longest delay. So no protocol can promise to synchronize two clocks. But a client can
 //! measure how long question and answer took together, which bounds the error of this one reading.
 //!
@@ -163,7 +163,7 @@ pub struct Cristian {
     /// The server that is asked; `None` at the server.
     server: Option<NodeId>,
     config: Config,
-    /// What is added to the wall clock at the start.
+    /// The offset that is added to the wall clock at the start.
     initial: Offset,
     clock: AdjustableClock,
     /// The attempt under way, and when it began.
@@ -246,7 +246,7 @@ impl Cristian {
             self.is_in_rapport = false;
             fx.emit(Event::Lost);
         }
-        // Not a count, because an answer from before a restart must not fit.
+        // The number is random, so that an answer from before a restart cannot match it.
         let attempt = fx.entropy();
         self.asked = Some((attempt, cx.now));
         fx.send(server, Message::Ask { attempt });

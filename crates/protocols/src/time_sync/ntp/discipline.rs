@@ -2,8 +2,8 @@
 //!
 //! Small offsets are slewed. They also show the frequency error of the oscillator: with short poll
 //! intervals from the phase (phase-locked loop, PLL), with long ones from the change of the offset
-//! (frequency-locked loop, FLL). Large offsets are first treated as a spike. Only if they last the
-//! clock is stepped.
+//! (frequency-locked loop, FLL). Large offsets are first treated as a spike. The clock is stepped
+//! only if they last.
 
 use super::clock::SoftwareClock;
 use super::config::{Config, power_of_two};

@@ -1,5 +1,4 @@
-//! The on-wire calculation: offset and delay from four timestamps (RFC 5905, section 8; the
-//! survey's 10.1).
+//! The on-wire calculation: offset and delay from four timestamps (RFC 5905, section 8).
 
 use super::types::{Offset, Timestamp};
 

@@ -18,7 +18,7 @@ pub fn within_its_bound(node: NodeId, reading: &Reading, true_time: Timestamp) -
     if off.magnitude() <= error + core::time::Duration::from_nanos(10) {
         return Ok(());
     }
-    Err(format!("the clock of {node} is off by {off}, and says that it is off by at most {error:?}"))
+    Err(format!("the clock of {node} is off by {off}, but states an error of at most {error:?}"))
 }
 
 /// A clock never goes back, except by a step (RFC 5905, section 11.3: slews are slower than time).
@@ -43,7 +43,7 @@ pub fn stratum_in_range(ntp: &Ntp) -> Result<(), String> {
     if is_right {
         return Ok(());
     }
-    Err(format!("{} says that it is at stratum {stratum}", ntp.id()))
+    Err(format!("{} states the impossible stratum {stratum}", ntp.id()))
 }
 
 /// No node follows a server that, by its own answer, follows this node (RFC 5905, section 11.1:
@@ -58,5 +58,5 @@ pub fn no_loop(ntp: &Ntp) -> Result<(), String> {
     if reference != Some(me) {
         return Ok(());
     }
-    Err(format!("{me} follows {followed}, which says that it follows {me}"))
+    Err(format!("{me} follows {followed}, which in turn follows {me}"))
 }

@@ -177,7 +177,7 @@ pub struct Ntp {
     saved: Option<i32>,
 }
 
-/// What it tells other nodes (the system variables of section 11.1).
+/// The state that it sends to other nodes (the system variables of section 11.1).
 #[derive(Clone, Debug, Default, PartialEq)]
 struct System {
     follows: Option<NodeId>,

@@ -202,7 +202,7 @@ pub enum Event {
     Panicked(Offset),
 }
 
-/// What is kept over a restart.
+/// A record that survives a restart.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Write {
     /// The frequency correction in parts per billion: the drift file.

@@ -1,4 +1,4 @@
-//! Heartbeats in small worlds, for the model checker: who suspects whom, in any order.
+//! Heartbeats in small worlds for the model checker, with suspicions in any order.
 
 use std::time::Duration;
 
@@ -11,18 +11,18 @@ use crate::entry::*;
 static PARAMETERS: &[Parameter] = parameters![
     /// Processes.
     integer("nodes", 3, 2..=4),
-    /// Timers that fire: heartbeats that are sent, and that are missed.
+    /// The number of timers that fire. Each sends a heartbeat or notices a missing one.
     integer("timeouts", 4, 1..=8),
 ];
 
 pub(super) static EXPLORATIONS: [Exploration; 2] = [
     Exploration {
         name: "small",
-        sentence: "Any timer may fire at any time: nobody is taken for failed whom only one process has suspected.",
+        sentence: "Any timer may fire at any time. A process counts as failed only after two others have suspected it.",
         parameters: PARAMETERS,
         run: |settings, explore, progress| {
             let world = world(settings, Config::default())
-                .sometimes("somebody is taken for failed", |view| {
+                .sometimes("a process counts as failed", |view| {
                     view.machines().any(|(_, detector)| detector.in_state(State::Failed).next().is_some())
                 });
             explore.run_with(&world, progress)
@@ -31,7 +31,7 @@ pub(super) static EXPLORATIONS: [Exploration; 2] = [
     },
     Exploration {
         name: "repeated-source",
-        sentence: "The same where three must suspect a process, and one that says so twice counts as two.",
+        sentence: "The same world with three confirmations, where a repeated suspicion from one process counts twice.",
         parameters: PARAMETERS,
         violates: Some("confirmation"),
         run: |settings, explore, progress| {

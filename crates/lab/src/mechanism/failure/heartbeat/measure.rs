@@ -1,4 +1,4 @@
-//! Holds the measured quality of service against the paper's analysis, and the configurator against
+//! Compares the measured quality of service with the paper's analysis, and the configurator with
 //! its examples.
 
 use std::time::Duration;
@@ -26,12 +26,11 @@ parameters! {
 /// How often and how long NFD-S is wrong, and how soon it notices a crash.
 pub(super) const QUALITY: Experiment = Experiment {
     name: "heartbeat-quality",
-    sentence: "How often and for how long a process is suspected that is up, and the time until a crash is noticed, of two processes. Drives them without \
-               the simulator's records.",
+    sentence: "How often and for how long one of two live processes is suspected, and how soon a crash is noticed. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         /// Time between two heartbeats.
         duration("eta", secs(1), ms(1)..=secs(3_600)),
-        /// How long after its time a heartbeat may come.
+        /// How late a heartbeat may arrive.
         duration("delta", secs(1), ms(0)..=secs(3_600)),
         LOSS,
         DELAY,
@@ -109,7 +108,7 @@ fn quality(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let all = watch.watch(trial, |me| Detector::new(me, [NodeId(1), NodeId(2)], config));
     let Mistakes { count, suspected, watched, detection } = all.into_values().next().unwrap_or_default();
     let detection: Sample = detection.iter().map(Duration::as_secs_f64).collect();
-    // Without any mistake, the next one is at least as far away as was watched.
+    // Without any mistake, the watched time is a lower bound of the recurrence time.
     let (of_each, watched) = (1.0 / count.max(1) as f64, watched.as_secs_f64());
     let recurrence = watched * of_each;
     Ok(vec![
@@ -134,13 +133,14 @@ pub(super) const CONFIGURATOR: Experiment = Experiment {
     parameters: parameters![
         /// A crash is noticed within this time (T_D).
         duration("detection-time", secs(30), ms(1)..=secs(86_400)),
-        /// Mean time from one mistake to the next, at least (T_MR).
+        /// The least mean time between two mistakes (T_MR).
         duration("mistake-recurrence", secs(30 * 86_400), ms(1)..=secs(1_000 * 86_400)),
-        /// Mean time until a mistake is corrected, at most (T_M).
+        /// The longest mean time until a mistake is corrected (T_M).
         duration("mistake-duration", secs(60), ms(1)..=secs(86_400)),
         LOSS,
         DELAY,
-        /// What is known of the delays: that they are distributed exponentially, or less.
+        /// The knowledge about delays: their exponential distribution, or only their mean and
+        /// variance.
         word("known", &["distribution", "mean-and-variance"]),
         /// Variance of the delays in s^2, if that is known (V(D)).
         number("variance", 0.02, 0.0..=1e6),

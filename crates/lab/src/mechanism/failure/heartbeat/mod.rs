@@ -107,8 +107,8 @@ fn freshness(settings: &Settings) -> Freshness {
 const WINDOW: usize = 32;
 
 parameters! {
-    /// Until when a heartbeat is fresh: by synchronized clocks, by the mean delay, or by a timeout
-    /// since the last one.
+    /// The source of a heartbeat's deadline: synchronized clocks, the mean delay, or a timeout
+    /// since the last heartbeat.
     const FRESHNESS = word("freshness", &["nfd-s", "nfd-e", "common"]);
 }
 
@@ -116,29 +116,29 @@ static ABOUT: About = About {
     name: "heartbeat",
     family: Family::Failure,
     chapter: "9.1",
-    question: "Is a process down that says nothing, or only slow?",
+    question: "Is a silent process down, or only slow?",
     source: SOURCE,
     survives: &[
-        "lost, late, doubled and reordered messages, at any rate",
+        "lost, late, repeated and reordered messages, at any rate",
         "crashes and restarts; pauses; slow, full and failing disks",
         "partitions, one-way cuts, links that come and go",
     ],
     parameters: parameters![
         detectors::NODES,
         detectors::INTERVAL,
-        /// How long after its time a heartbeat may come (delta).
+        /// How late a heartbeat may arrive (delta).
         duration("shift", ms(150), ms(0)..=secs(600)),
-        /// Processes that must suspect one before it is taken for failed.
+        /// The number of processes that must suspect a process before it counts as failed.
         integer("confirmations", 2, 1..=64),
         FRESHNESS,
-        /// Whether a process that suspects another in several heartbeats counts as several.
+        /// Whether a suspicion counts again with each heartbeat that repeats it.
         switch("counts-repeats", false),
     ],
     properties: properties![
         /// A process that is down is suspected within delta + eta, and until it returns.
         new("detection time", "Chen, Toueg, Aguilera 2002: NFD-S"),
-        /// A process is taken for failed only when enough others have suspected it.
-        new("confirmation", "the survey's diagram, section 9.1"),
+        /// A process counts as failed only when enough others have suspected it.
+        new("confirmation", "follows from rule 4"),
         detectors::ACCURACY,
         detectors::LIVENESS,
     ],
@@ -175,7 +175,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "drifting-clock",
-        sentence: "A clock that is far too slow sends heartbeats late, and one that is far too fast takes them for late.",
+        sentence: "A very slow clock sends heartbeats late, and a very fast one considers punctual heartbeats late.",
         origin: Origin::Need("bounded_drift"),
         violates: &["accuracy"],
         plan: |plan| {
@@ -186,7 +186,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "hasty",
-        sentence: "With a delta below the delay of messages each heartbeat comes too late.",
+        sentence: "If delta is shorter than the message delay, every heartbeat arrives too late.",
         origin: Origin::Known("Chen, Toueg, Aguilera 2002: a short detection time is paid for with mistakes"),
         violates: &["accuracy"],
         settings: &[("shift", "0s")],
@@ -195,7 +195,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "late-heartbeat",
-        sentence: "A timeout that begins with the receipt of a heartbeat begins anew when one comes late, after its sender has crashed.",
+        sentence: "A late heartbeat restarts the timeout although its sender has already crashed.",
         origin: Origin::Known("Chen, Toueg, Aguilera 2002: the common algorithm"),
         violates: &["detection time"],
         settings: &[("freshness", "common")],
@@ -209,7 +209,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "repeated-source",
-        sentence: "A process that says twice whom it suspects is taken for two, and confirms what only two know.",
+        sentence: "A repeated suspicion counts twice, so two processes are enough where three are required.",
         origin: Origin::Planted,
         violates: &["confirmation"],
         settings: &[("counts-repeats", "true"), ("confirmations", "3")],

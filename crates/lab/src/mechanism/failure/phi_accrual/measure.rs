@@ -25,7 +25,7 @@ pub(super) const LEVELS: Experiment = Experiment {
     parameters: parameters![
         /// Mean of the gaps.
         duration("mean", secs(1), micros(1)..=secs(3_600)),
-        /// Their standard deviation.
+        /// Standard deviation of the gaps.
         duration("deviation", ms(100), ms(0)..=secs(3_600)),
         FIT,
     ],
@@ -74,8 +74,7 @@ const APPLICATIONS: [u32; 4] = [1, 2, 3, 8];
 /// How often each application is wrong, and how soon it notices a crash.
 pub(super) const THRESHOLDS: Experiment = Experiment {
     name: "phi-accrual-thresholds",
-    sentence: "Mistakes a heartbeat, and the time until a crash is noticed, at four thresholds of one detector, on a link with jitter and loss. Drives two \
-               processes without the simulator's records.",
+    sentence: "The mistakes per heartbeat and the time until a crash is noticed, at four thresholds of one detector, on a link with jitter and loss. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         /// Time between two heartbeats.
         duration("interval", ms(100), ms(1)..=secs(60)),
@@ -120,7 +119,7 @@ pub(super) const THRESHOLDS: Experiment = Experiment {
                 "mistakes a heartbeat, phi 8",
                 0.0005,
                 Tolerance::AtMost,
-                "model: only several lost heartbeats in a row are",
+                "model: a mistake needs several lost heartbeats in a row",
             )],
         },
     ],

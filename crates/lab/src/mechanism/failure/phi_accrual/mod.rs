@@ -116,9 +116,9 @@ fn patience(config: &Config) -> Duration {
 parameters! {
     /// The distribution that is fitted to the gaps: the paper's, Akka's or Cassandra's.
     const FIT = word("fit", &["normal", "logistic", "exponential"]);
-    /// Gaps to which it is fitted (WS).
+    /// The number of gaps to which the distribution is fitted (WS).
     const WINDOW = integer("window", 1_000, 2..=100_000);
-    /// Added to the mean gap (Akka's acceptable pause).
+    /// The time that is added to the mean gap (Akka's acceptable pause).
     const PAUSE = duration("pause", ms(0), ms(0)..=secs(600));
 }
 
@@ -126,10 +126,10 @@ static ABOUT: About = About {
     name: "phi-accrual",
     family: Family::Failure,
     chapter: "9.1",
-    question: "How sure is it that a process is down, and how sure must one be?",
+    question: "How likely is it that a process is down, and how sure must an application be?",
     source: SOURCE,
     survives: &[
-        "lost, late, doubled and reordered messages, at any rate",
+        "lost, late, repeated and reordered messages, at any rate",
         "crashes and restarts; pauses; slow, full and failing disks",
         "partitions, one-way cuts, links that come and go",
         "clocks of any rate and wall clocks that jump",
@@ -137,11 +137,11 @@ static ABOUT: About = About {
     parameters: parameters![
         detectors::NODES,
         detectors::INTERVAL,
-        /// Level from which on a process is suspected (Phi).
+        /// The level at which a process is suspected (Phi).
         number("threshold", 8.0, 0.001..=300.0),
         FIT,
         WINDOW,
-        /// The least standard deviation that is believed.
+        /// The lower bound of the standard deviation.
         duration("deviation-min", ms(10), ms(0)..=secs(60)),
         PAUSE,
         /// Whether the time that a process was down counts as a gap.
@@ -150,8 +150,8 @@ static ABOUT: About = About {
     properties: properties![
         /// From one heartbeat to the next the level of suspicion only rises.
         new("accruement", "Hayashibara, Defago, Yared, Katayama 2004"),
-        /// Where messages arrive within 10 ms, a process that is down is suspected within twice the
-        /// time that the first estimate gives.
+        /// If messages arrive within 10 ms, a crashed process is suspected within twice the time
+        /// that the first estimate gives.
         new("detection time", "model: gaps that vary less than was expected"),
         detectors::ACCURACY,
         detectors::LIVENESS,
@@ -174,7 +174,7 @@ static ABOUT: About = About {
     weaknesses: &[
         Weakness {
             name: "like-clockwork",
-            sentence: "Heartbeats that come like clockwork leave so small a deviation that the slightest delay is suspicious.",
+            sentence: "Very regular heartbeats have such a small deviation that the slightest delay raises a suspicion.",
             origin: Origin::Known("Akka: min-std-deviation"),
             violates: &["accuracy"],
             settings: &[("deviation-min", "0s"), ("window", "10"), ("threshold", "3")],
@@ -183,7 +183,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "downtime",
-            sentence: "The time that a process was down is taken for a gap, and its next crash is noticed late.",
+            sentence: "The downtime of a process counts as a gap, so its next crash is noticed late.",
             origin: Origin::Planted,
             violates: &["detection time"],
             settings: &[("counts-downtime", "true")],

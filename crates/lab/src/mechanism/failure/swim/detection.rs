@@ -18,7 +18,7 @@ use crate::lean_driver::Monitor;
 parameters! {
     /// Size of the group (n).
     const MEMBERS = integer("members", 1_000, 2..=1_000_000);
-    /// Who is probed next.
+    /// The order in which members are probed.
     const ORDER = word("order", &["round-robin", "random"]);
     /// Length of a protocol period (T').
     const PERIOD = duration("period", secs(1), ms(10)..=secs(60));
@@ -40,11 +40,10 @@ fn failures(settings: &Settings) -> u64 {
 /// The time until a failed member is first pinged, and the messages per member and period.
 pub(super) const FIRST_DETECTION: Experiment = Experiment {
     name: "swim",
-    sentence: "Periods from a failure until anybody pings the failed member, the one in which it does counted as one (timeouts come on top); messages \
-               that a member sends and receives a period while all are up. Drives the members without the simulator's records.",
+    sentence: "The periods from a failure to the first ping of the failed member, including the period of that ping but no timeouts. Also the messages per member and period while all are up. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         MEMBERS,
-        /// Members that fail in the same period (f); 0 is one of a hundred.
+        /// Members that fail in the same period (f); 0 means one in a hundred.
         integer("failures", 0, 0..=10_000),
         ORDER,
         PERIOD,
@@ -177,7 +176,7 @@ const PERIODS_MAX: u32 = 10_000;
 /// The bound of round-robin probing on the time between two probes of a member by another.
 pub(super) const ROUND_ROBIN: Experiment = Experiment {
     name: "swim-round-robin",
-    sentence: "Periods between two pings of one member by another, over several passes. Drives the members without the simulator's records.",
+    sentence: "Periods between two pings of one member by another, over several passes. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         /// Size of the group (n).
         integer("members", 50, 3..=10_000),
@@ -248,8 +247,7 @@ fn round_robin(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 /// The time until all members know of a failure.
 pub(super) const DISSEMINATION: Experiment = Experiment {
     name: "swim-dissemination",
-    sentence: "Periods from the first report of a failure until every member has it, by piggybacking alone. Drives the members without the \
-               simulator's records.",
+    sentence: "Periods from the first report of a failure until every member has it, by piggybacking alone. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         MEMBERS,
         /// A rumour is passed on lambda log10(n + 1) times.

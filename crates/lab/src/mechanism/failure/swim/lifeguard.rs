@@ -38,16 +38,15 @@ const fn share(figure: &'static str, share: f64, tolerance: f64) -> Expected {
 
 pub(super) const LIFEGUARD: Experiment = Experiment {
     name: "lifeguard",
-    sentence: "False positives (reports of failure of members that nothing is wrong with) while others neither send nor receive for a while, over and over, and the \
-               time until a crashed member is first reported, for SWIM and each part of Lifeguard. Drives the members without the simulator's records.",
+    sentence: "The false reports of failure while some members are blocked again and again, and the time until a crash is first reported, for SWIM and each part of Lifeguard. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         /// Size of the group (n).
         integer("members", 128, 8..=10_000),
         /// A suspect has alpha log10(n) periods.
         integer("alpha", 5, 1..=100),
-        /// LHA-Suspicion begins with beta times that.
+        /// With LHA-Suspicion, the timeout begins at beta times its minimum.
         integer("beta", 6, 1..=100),
-        /// Alpha of the plain SWIM that the others are held against.
+        /// The alpha of plain SWIM, with which the other variants are compared.
         integer("swim-alpha", 5, 1..=100),
         /// Confirmations that end the longer wait (K).
         integer("confirmations", 3, 0..=64),
@@ -55,9 +54,9 @@ pub(super) const LIFEGUARD: Experiment = Experiment {
         integer("health", 8, 0..=64),
         /// Members that are blocked at once (C); 0 goes through the paper's 1 to 32.
         integer("concurrent", 0, 0..=10_000),
-        /// For how long (D); 0s goes through the paper's 128 ms to 32.8 s.
+        /// The duration of a block (D); 0s goes through the paper's 128 ms to 32.8 s.
         duration("anomaly", ms(0), ms(0)..=secs(3_600)),
-        /// How long they go on between (I); 0s goes through the paper's 1 ms to 16.4 s.
+        /// The time between two blocks (I); 0s goes through the paper's 1 ms to 16.4 s.
         duration("interval", ms(0), ms(0)..=secs(3_600)),
         /// How long a member that was blocked takes for each message that waits.
         duration("handling", micros(100), ms(0)..=secs(1)),

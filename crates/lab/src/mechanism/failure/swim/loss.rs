@@ -13,14 +13,13 @@ use crate::lean_driver::Monitor;
 
 pub(super) const FALSE_POSITIVES: Experiment = Experiment {
     name: "swim-false-positives",
-    sentence: "Members that are all up, while messages are lost: the share of probes without an answer, and how often a member is taken for failed, with \
-               and without suspicions. Drives the members without the simulator's records.",
+    sentence: "The share of unanswered probes and the rate of false reports of failure while messages are lost, with and without suspicions. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         /// Size of the group (n).
         integer("members", 100, 3..=10_000),
         /// Probability that a message is lost (1 - q_ml).
         number("loss", 0.1, 0.0..=1.0),
-        /// Members that are asked to ping in one's place (k).
+        /// The number of members that ping a silent member on request (k).
         integer("helpers", 3, 0..=16),
         /// A suspect has alpha log10(n) periods to refute.
         integer("alpha", 5, 1..=100),

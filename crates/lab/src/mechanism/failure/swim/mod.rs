@@ -102,15 +102,15 @@ static PARAMETERS: &[Parameter] = parameters![
     integer("nodes", 5, 2..=64),
     /// Length of a protocol period (T'); a direct answer may take two fifths of it.
     duration("period", ms(500), ms(10)..=secs(60)),
-    /// Members that are asked to ping in one's place (k).
+    /// The number of members that ping a silent member on request (k).
     integer("helpers", 3, 0..=16),
-    /// Who is probed next.
+    /// The order in which members are probed.
     word("order", &["round-robin", "random"]),
-    /// Whether a member without answer is suspected before it failed.
+    /// Whether a silent member is suspected before it counts as failed.
     switch("suspicion", true),
     /// A suspect has alpha log10(n) periods to refute.
     integer("alpha", 5, 1..=100),
-    /// With LHA-Suspicion at first beta times that.
+    /// With LHA-Suspicion, the timeout begins at beta times its minimum.
     integer("beta", 6, 1..=100),
     /// Independent confirmations that end the longer wait (K).
     integer("confirmations", 3, 0..=64),
@@ -124,7 +124,7 @@ static PARAMETERS: &[Parameter] = parameters![
     duration("sync", secs(5), ms(100)..=secs(3_600)),
     /// Whether a refutation raises the incarnation.
     switch("incarnations", true),
-    /// Whether a life begins with the incarnations of the former.
+    /// Whether a member reuses its incarnations after a restart.
     switch("forgetful", false),
     /// Loss rate of a message, for the cost formulas (1 - p).
     number("loss", 0.01, 0.0..=1.0),
@@ -134,10 +134,10 @@ static ABOUT: About = About {
     name: "swim",
     family: Family::Failure,
     chapter: "9.2",
-    question: "Who is up, in a group of any size, for two messages a period?",
+    question: "How can a group of any size find its failed members with two messages per member and period?",
     source: SOURCE,
     survives: &[
-        "lost, late, doubled and reordered messages, at any rate",
+        "lost, late, repeated and reordered messages, at any rate",
         "crashes and restarts; pauses; slow, full and failing disks",
         "partitions, one-way cuts, links that come and go: the halves find each other again",
         "clocks of any rate and wall clocks that jump",
@@ -182,21 +182,20 @@ static ABOUT: About = About {
 };
 
 static PROPERTIES: &[Property] = properties![
-    /// Over all lives of a member an incarnation stands for one announcement.
+    /// An incarnation stands for one announcement, even across restarts.
     new("one metadata an incarnation", "SWIM 2002, 4.2"),
-    /// Nobody knows a member in an incarnation that it never announced.
+    /// Every incarnation in a table was announced by its owner.
     new("incarnations are their owners'", "SWIM 2002, 4.2"),
-    /// What a member knows of another is only ever replaced by what overrides it.
+    /// An entry of a table is replaced only by a claim that overrides it.
     new("knowledge never goes back", "SWIM 2002, 4.2"),
     /// A suspicion always ends: the suspect refutes, leaves or fails.
     new("suspects have a deadline", "SWIM 2002, 4.2"),
     /// The local health counter stays between 0 and S.
     new("local health within bounds", "Lifeguard 2018, IV-A"),
-    /// Where nothing goes wrong but that a tenth of the messages are lost, no member that is up is
-    /// taken for failed.
+    /// No live member counts as failed if the only fault is the loss of a tenth of the messages.
     new("accuracy", "SWIM 2002, 4.2"),
-    /// Once the faults are over everybody up knows who is up and what they say, and that the others
-    /// are not.
+    /// Once the faults are over, every live member knows exactly the live members and their
+    /// metadata.
     new("liveness", "SWIM 2002, 3: strong completeness; Chandra and Toueg 1996: eventual accuracy"),
 ];
 
@@ -212,7 +211,7 @@ fn only_loss(plan: &mut Plan, percent: u32) {
 static WEAKNESSES: &[Weakness] = &[
     Weakness {
         name: "wiped-disk",
-        sentence: "A member whose disk was wiped begins with the incarnations of its former life, and says something else under one of them.",
+        sentence: "A member whose disk was wiped reuses an old incarnation for different metadata.",
         origin: Origin::Need("stable_storage"),
         violates: &["one metadata an incarnation", "incarnations are their owners'"],
         plan: |plan| {
@@ -224,7 +223,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "no-incarnations",
-        sentence: "A suspect's answer under the same incarnation does not count: a member that was suspected once is lost for ever.",
+        sentence: "A refutation with the same incarnation has no effect, so a member that was suspected once is lost for ever.",
         origin: Origin::Known("SWIM 2002, 4.2"),
         violates: &["liveness", "accuracy"],
         settings: &[("incarnations", "false")],
@@ -232,7 +231,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "no-suspicion",
-        sentence: "Without suspicion a few lost messages in one period are enough to take a live member for failed.",
+        sentence: "Without suspicion, a few lost messages in one period make a live member count as failed.",
         origin: Origin::Known("SWIM 2002, 4.2"),
         violates: &["accuracy"],
         settings: &[("suspicion", "false"), ("helpers", "1")],
@@ -241,7 +240,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "unreachable-by-loss",
-        sentence: "Where most messages are lost neither helpers nor the time to refute save a live member.",
+        sentence: "If most messages are lost, a live member counts as failed despite helpers and refutations.",
         origin: Origin::Known("SWIM 2002, 3.1: the probability of a false detection grows with loss"),
         violates: &["accuracy"],
         plan: |plan| only_loss(plan, 70),
@@ -249,7 +248,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "forgetful-incarnation",
-        sentence: "Incarnations are not written, so that each life gives the same ones again.",
+        sentence: "Incarnations are not written to disk, so a member reuses them after each restart.",
         origin: Origin::Planted,
         violates: &["one metadata an incarnation", "incarnations are their owners'"],
         settings: &[("forgetful", "true")],

@@ -17,9 +17,9 @@ use crate::entry::*;
 pub(super) static EXPLORATIONS: [Exploration; 3] = [
     Exploration {
         name: "adversary",
-        sentence: "One access, and an adversary that may do this one thing to every packet. What repeats packets goes on for long: bound it by --states-max.",
+        sentence: "One access, with an adversary that may apply one attack to every packet. Attacks that repeat packets have very many states: limit them with --states-max.",
         parameters: parameters![
-            /// What it may do.
+            /// The attack that the adversary may use.
             word("attack", &[
                 "damage",
                 "lose",
@@ -49,7 +49,7 @@ pub(super) static EXPLORATIONS: [Exploration; 3] = [
     },
     Exploration {
         name: "no-replay-cache",
-        sentence: "One access, and an adversary that may repeat every packet, where services remember nothing.",
+        sentence: "One access, and an adversary that may repeat every packet, while services have no replay cache.",
         violates: Some("no replay"),
         run: |_, explore, progress| {
             explore.run_with(&world(ReplayCache::None, &[Attack::Repeat], false), progress)

@@ -13,11 +13,11 @@ use crate::entry::*;
 
 pub(super) const MESSAGES: Experiment = Experiment {
     name: "kerberos-messages",
-    sentence: "Messages of so many accesses of a new client to one service, counted in the simulator.",
+    sentence: "The messages that a new client needs for its accesses to one service, counted in the simulator.",
     parameters: parameters![
         /// Accesses, one after the other.
         integer("accesses", 1, 1..=1_000),
-        /// Whether the service shows who it is, too.
+        /// Whether the service authenticates itself, too.
         switch("mutual", true),
     ],
     runs: 3,
@@ -74,8 +74,7 @@ fn count_messages(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 
 pub(super) const VERDICTS: Experiment = Experiment {
     name: "kerberos-verdict",
-    sentence: "What a service answers to an authenticator from a clock that is so far off, and to a copy of it: 0 for yes, or the error's \
-               number. The service's checks alone, without a network.",
+    sentence: "A service's answer to an authenticator from a wrong clock, and to a copy of it: 0 if it accepts, otherwise the error's number. Only the service's checks run, without a network.",
     parameters: parameters![
         /// How far the client's clock is ahead or behind.
         duration("offset", ms(0), ms(0)..=secs(86_400)),

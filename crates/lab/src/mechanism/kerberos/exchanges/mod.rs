@@ -89,7 +89,7 @@ static ABOUT: About = About {
     name: "kerberos",
     family: Family::Kerberos,
     chapter: "12",
-    question: "Who is it really, when everybody on the wire can read, repeat and write?",
+    question: "How can a client prove its identity when an adversary can read, repeat and forge packets?",
     source: SOURCE,
     survives: &[
         "an adversary on the wire that loses, delays, repeats, damages, splices, redirects, substitutes, reflects and impersonates",
@@ -133,7 +133,7 @@ const PARAMETERS: &[Parameter] = parameters![
     duration("skew", secs(300), ms(100)..=secs(86_400)),
     /// How servers remember authenticators.
     word("cache", &["durable", "memory", "none"]),
-    /// What the adversary does.
+    /// The attacks that the adversary uses.
     word("attack", &[
             "all",
             "none",
@@ -147,11 +147,11 @@ const PARAMETERS: &[Parameter] = parameters![
             "reflect",
             "impersonate",
         ]),
-    /// To how many of a hundred packets it does something.
+    /// The percentage of packets that the adversary attacks.
     integer("attacks-percent", 20, 0..=100),
-    /// Whose long-term key the adversary has.
+    /// The long-term key that the adversary knows from the start.
     word("known-key", &["none", "service", "password"]),
-    /// For how long it holds a packet back.
+    /// How long the adversary holds a packet back.
     duration("hold-back", secs(2), ms(1)..=secs(86_400)),
     /// How long a client pauses between accesses, at most.
     duration("think", ms(500), ms(0)..=secs(60)),
@@ -162,20 +162,20 @@ const PROPERTIES: &[Property] = properties![
     new("agreement", "Lowe 1997, non-injective agreement; RFC 4120, section 1"),
     /// A service accepts an authenticator at most once.
     new("no replay", "Lowe 1997, injective agreement; RFC 4120, section 3.2.3"),
-    /// A client believes a service to be there only if the service has accepted it.
+    /// A client accepts a service only if the service has accepted it.
     new("mutual agreement", "RFC 4120, section 3.2.4"),
     /// The adversary learns no key.
     new("secrecy", "RFC 4120, section 1; Dolev and Yao 1983"),
-    /// An accepted authenticator is no older than the skew, but for what clocks are off by.
+    /// An accepted authenticator is no older than the skew plus the error of the clocks.
     new("freshness", "RFC 4120, section 3.2.3"),
-    /// When all are up and in touch, whoever asks often enough is let in.
+    /// When all nodes are up and connected, a client that keeps trying is accepted.
     new("liveness", "RFC 4120, section 1.6"),
 ];
 
 const WEAKNESSES: &[Weakness] = &[
     Weakness {
         name: "no-replay-cache",
-        sentence: "Services do not remember authenticators, and a recorded one lets somebody in a second time.",
+        sentence: "Services do not remember authenticators, so a recorded one is accepted a second time.",
         origin: Origin::Known("RFC 4120, section 3.2.3"),
         violates: &["no replay"],
         settings: &[("cache", "none"), ("attack", "repeat")],
@@ -183,7 +183,7 @@ const WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "service-key-known",
-        sentence: "Who has a service's key opens tickets, learns session keys, and comes as anybody.",
+        sentence: "With a service's key, the adversary decrypts tickets, learns session keys and impersonates any client.",
         origin: Origin::Known("RFC 4120, section 10"),
         violates: &["secrecy", "agreement", "mutual agreement"],
         settings: &[("known-key", "service")],
@@ -191,7 +191,7 @@ const WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "password-known",
-        sentence: "Who has a user's key reads the session keys that are sent to the user.",
+        sentence: "With a user's key, the adversary reads the session keys that are sent to the user.",
         origin: Origin::Known("RFC 4120, section 10"),
         violates: &["secrecy", "agreement", "mutual agreement"],
         settings: &[("known-key", "password")],
@@ -199,7 +199,7 @@ const WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "clock-set-back",
-        sentence: "A service's clock goes back by more than the skew: an old authenticator is fresh again, and the memory of it gone.",
+        sentence: "A service's clock goes back by more than the skew, so an authenticator that has left the replay cache is fresh again.",
         origin: Origin::Need("wall_clock"),
         violates: &["no replay", "freshness"],
         settings: &[("attack", "repeat"), ("attacks-percent", "60"), ("skew", "1s"), ("think", "1s")],
@@ -211,7 +211,7 @@ const WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "clock-beyond-skew",
-        sentence: "A user's clock is further off than the skew: error 37, and nobody is let in.",
+        sentence: "A user's clock is off by more than the skew, so every access fails with error 37.",
         origin: Origin::Need("wall_clock"),
         violates: &["liveness"],
         plan: |plan| plan.faults = "at 0.02s jump n5 +400s".parse().expect("a fault line"),
@@ -219,7 +219,7 @@ const WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "lost-replay-cache",
-        sentence: "A service loses its disk, comes back as if it had never lived, and accepts an authenticator again.",
+        sentence: "A service loses its disk, restarts as a new server, and accepts an authenticator again.",
         origin: Origin::Need("stable_storage"),
         violates: &["no replay"],
         settings: &[("attack", "repeat"), ("attacks-percent", "60")],

@@ -37,7 +37,7 @@ macro_rules! exactly {
     };
 }
 
-/// One of the two has to wait for a message.
+/// Either the read or the write has to wait for a message.
 const SUM: Expected = Expected::of(
     "sequential read + write [ms]",
     |settings| milliseconds(cost::sequential_bound(longest(settings))),
@@ -80,12 +80,11 @@ const BOUNDS: &[Expected] = &[
 
 pub(super) const PACELC: Experiment = Experiment {
     name: "pacelc",
-    sentence: "The longest read and the longest write at each level, without a partition. Each of three nodes writes, reads at once, and pauses; machines and \
-               messages only, without the simulator's worlds.",
+    sentence: "The longest read and the longest write at each level, without a partition. Each of three nodes writes, reads at once, and pauses. Only machines and messages run, without the simulator.",
     parameters: parameters![
         /// Where the three nodes are.
         word("distance", &["rack", "region", "continents"]),
-        /// By which share of the longest delay of a link its delays vary (u).
+        /// The variation of a link's delays, as a share of its longest delay (u).
         number("uncertainty", 0.0, 0.0..=0.5),
         /// Writes of each node, and as many reads.
         integer("operations", 30, 1..=10_000),
@@ -131,7 +130,7 @@ fn milliseconds(time: Duration) -> f64 {
 fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let mut figures = Vec::new();
     for (name, level, fast_writes) in STORES {
-        // Nobody loses patience, and nothing is lost that would have to be sent again.
+        // No request times out, and no message has to be sent again.
         let never = secs(1_000_000);
         let config = Config { level, fast_writes, patience: never, exchange_every: never };
         let (mut reads, mut writes) = (Sample::default(), Sample::default());

@@ -3,7 +3,7 @@
 //! # The problem
 //!
 //! A store has copies at several nodes, and the network between them fails now and then. Three
-//! wishes cannot be met together (Gilbert and Lynch, "Brewer's Conjecture and the Feasibility of
+//! properties cannot hold together (Gilbert and Lynch, "Brewer's Conjecture and the Feasibility of
 //! Consistent, Available, Partition-Tolerant Web Services", SIGACT News 2002):
 //!
 //! - *Consistency*: the copies behave as one. This is linearizability, and not the C of ACID.
@@ -12,20 +12,20 @@
 //!
 //! # The argument (theorem 1)
 //!
-//! Two nodes cannot reach each other. A client writes at one, which must answer although nobody
-//! else hears of the write. Then a client reads at the other, which must answer, and has the old
+//! Two nodes cannot reach each other. A client writes at one, which must answer although the other
+//! never receives the write. Then a client reads at the other, which must answer, and has the old
 //! value only. So one of the two answers has to be given up. The explorations `available` and
 //! `consistent` are this argument, one for each choice.
 //!
-//! A network does not ask whether it may fail. So "CA" is no choice: a store on one node has no
-//! copies, and one on several nodes gives up C or A when they are parted.
+//! Partitions cannot be ruled out, so "CA" is not an option: a store on one node has no copies, and
+//! one on several nodes gives up C or A during a partition.
 //!
 //! # Else: latency or consistency
 //!
 //! Partitions are rare, and the choice remains without them (Abadi, "Consistency Tradeoffs in
 //! Modern Distributed Database System Design", IEEE Computer 2012): *if Partition then Availability
-//! or Consistency, Else Latency or Consistency*. Who answers before others have heard of a write
-//! answers fast, and from a copy that may be old. `synod lab measure pacelc` has the times.
+//! or Consistency, Else Latency or Consistency*. A node that answers without waiting for the others
+//! is fast, but its copy may be stale. `synod lab measure pacelc` has the times.
 //!
 //! # What is run
 //!
@@ -37,9 +37,9 @@
 //! # Afterwards
 //!
 //! The linearizable store has nothing to repair, but refused writes may take effect late. The
-//! eventual store makes its copies equal again, and of two writes that did not know of each other
-//! one is lost. `synod lab measure cap-partition` counts them for each level. Other stores keep
-//! both for their clients to merge: `synod lab run quorum --set versions=vectors`.
+//! eventual store makes its copies equal again, and loses one of two concurrent writes.
+//! `synod lab measure cap-partition` counts them for each level. Other stores keep both for their
+//! clients to merge: `synod lab run quorum --set versions=vectors`.
 //!
 //! # What is left out
 //!
@@ -115,7 +115,7 @@ static SCENE: Scene = Scene {
 
 const GILBERT: &str = "Gilbert and Lynch 2002";
 
-/// The two nodes are parted for most of the run.
+/// The two nodes are partitioned for most of the run.
 fn parted(plan: &mut Plan) {
     memory::without_faults(plan);
     plan.faults = "at 0.05s partition n1 | n2 for 1s".parse().expect("a fault line");
@@ -126,15 +126,16 @@ static ABOUT: About = About {
     name: "cap",
     family: Family::Replication,
     chapter: "13",
-    question: "What does a store give up when its nodes are parted, and what when they are not?",
+    question: "What does a store give up during a partition, and what does it give up without one?",
     source: include_str!("mod.rs"),
-    survives: &["partitions of any kind: each store gives up one wish, and keeps the other"],
+    survives: &["partitions of any kind: each store gives up one property, and keeps the other"],
     parameters: parameters![
         /// Nodes; a hunt draws 2 to 4 if it is not set.
         integer("nodes", 2, 2..=9),
-        /// What the store gives up; either: one store of each kind, side by side.
+        /// The property that the store gives up. With either, one store of each kind runs side by
+        /// side.
         word("gives-up", &["either", "availability", "consistency"]),
-        /// Every store must be consistent and available.
+        /// Whether every store must be both consistent and available.
         switch("wants-both", false),
         memory::KEYS,
         memory::THINK,
@@ -158,7 +159,7 @@ static ABOUT: About = About {
     weaknesses: &[
         Weakness {
             name: "available-and-consistent",
-            sentence: "A store that answers on both sides of a partition is asked for consistency: one side reads what the other has overwritten.",
+            sentence: "A store that answers on both sides of a partition is not linearizable: one side reads a value that the other has overwritten.",
             origin: Origin::Known("Gilbert and Lynch 2002, theorem 1"),
             violates: &["linearizability"],
             settings: &[("gives-up", "consistency"), ("wants-both", "true")],
@@ -167,7 +168,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "consistent-and-available",
-            sentence: "A store that keeps one order is asked for availability: the side without the sequencer is refused.",
+            sentence: "A store that keeps one order is not available: it refuses requests on the side without the sequencer.",
             origin: Origin::Known("Gilbert and Lynch 2002, theorem 1"),
             violates: &["availability"],
             settings: &[("gives-up", "availability"), ("wants-both", "true")],

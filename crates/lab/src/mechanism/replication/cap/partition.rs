@@ -1,4 +1,4 @@
-//! CAP with a partition: what clients are told on each side, and what is left to repair.
+//! CAP with a partition: the answers on each side, and the differences that remain afterwards.
 
 use std::time::Duration;
 
@@ -35,9 +35,9 @@ const WITH: Expected = share("answered with sequencer [%]", 100.0, GILBERT);
 pub(super) const PARTITION: Experiment = Experiment {
     name: "cap-partition",
     sentence: "Two nodes with the sequencer on one side of a partition and one on the other. On both sides clients write every key and read it; then the \
-               partition ends. Machines and messages only, without the simulator's worlds.",
+               partition ends. Only machines and messages run, without the simulator.",
     parameters: parameters![
-        /// What the store keeps.
+        /// The consistency level of the store.
         word("level", &["linearizable", "sequential", "causal", "eventual"]),
         /// Keys, each of which both sides write once.
         integer("keys", 10, 1..=1_000),
@@ -90,7 +90,7 @@ pub(super) const PARTITION: Experiment = Experiment {
     run: measure,
 };
 
-/// What one run came to.
+/// The counts of one run.
 #[derive(Clone, Copy, Debug, Default)]
 struct Outcome {
     /// Operations and answers on the sequencer's side, then on the other.
@@ -148,7 +148,7 @@ fn play(settings: &Settings, seed: u64) -> Outcome {
     cluster.isolate(APART);
     let keys: Vec<Key> = (0..settings.integer("keys")).map(Key).collect();
     let operations: Vec<Operations> = keys.iter().map(|key| Operations::of(*key, &mut cluster)).collect();
-    // By then, who waits for the sequencer is refused.
+    // By then every request that waits for the sequencer is refused.
     cluster.run(config.patience * 2, |_| ());
     let mut outcome = Outcome::default();
     operations.iter().for_each(|key| key.count(&cluster, &mut outcome));
@@ -163,7 +163,7 @@ fn play(settings: &Settings, seed: u64) -> Outcome {
     outcome
 }
 
-/// What clients did with one key during the partition.
+/// The operations on one key during the partition.
 struct Operations {
     key: Key,
     /// With the sequencer, then without it.
@@ -184,7 +184,7 @@ impl Operations {
         Operations { key, writes, reads }
     }
 
-    /// Counts what clients were told.
+    /// Counts the answers to clients.
     fn count(&self, cluster: &Cluster<Replica>, outcome: &mut Outcome) {
         let is_answered = |id: RequestId| cluster.reply(id).is_some_and(|reply| *reply != Reply::Unavailable);
         let written = self.writes.map(is_answered);
@@ -201,7 +201,7 @@ impl Operations {
         outcome.conflicts += u64::from(written == [true; 2]);
     }
 
-    /// Counts what became of the writes.
+    /// Counts lost and late writes, and copies that differ.
     fn compare(&self, cluster: &Cluster<Replica>, outcome: &mut Outcome) {
         let copies: Vec<Value> = cluster.machines().map(|(_, replica)| replica.value(self.key)).collect();
         let was_refused = cluster.reply(self.writes[1]) == Some(&Reply::Unavailable);

@@ -56,8 +56,9 @@ static ABOUT: About = About {
     survives: shared::SURVIVES,
     parameters: parameters![
         shared::NODES,
-        /// Who answers reads: the tail; all, who ask the tail if an update is under way (CRAQ);
-        /// all, without asking; any: the first two, by the seed.
+        /// The servers that answer reads. tail: only the tail. everywhere: all, but they forward a
+        /// read to the tail during an update (CRAQ). unchecked: all, without forwarding. any: the
+        /// seed picks one of the first two.
         word("reads", &["any", "tail", "everywhere", "unchecked"]),
         shared::CLIENTS,
         shared::KEYS,
@@ -68,7 +69,7 @@ static ABOUT: About = About {
     properties: properties![
         shared::LINEARIZABILITY,
         shared::NO_LOST_WRITE,
-        /// When a tail has answered a client, no earlier one answers any more.
+        /// Once a tail has answered a client, the tails of earlier views stop answering.
         new("one tail", "van Renesse and Schneider 2004, section 3"),
         shared::UPDATE_PROPAGATION,
         shared::LIVENESS,
@@ -90,7 +91,7 @@ static ABOUT: About = About {
     weaknesses: &[
         Weakness {
             name: "unchecked-reads",
-            sentence: "Servers before the tail answer reads without asking it, and return an old value after the tail has returned the new one.",
+            sentence: "Servers before the tail answer reads on their own, and return an old value after the tail has returned the new one.",
             origin: Origin::Known("Terrace and Freedman 2009"),
             violates: &["linearizability"],
             settings: &[("reads", "unchecked"), ("think", "5ms"), ("keys", "1")],

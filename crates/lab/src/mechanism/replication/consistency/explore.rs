@@ -37,16 +37,16 @@ const MIXED: Operations = &[
 ];
 
 parameters! {
-    /// What the store keeps.
+    /// The consistency level of the store.
     const LEVEL = word("level", &["linearizable", "sequential", "causal", "eventual"]);
-    /// The sequential store lets reads wait, and not writes.
+    /// Whether the sequential store makes reads wait instead of writes.
     const FAST_WRITES = switch("fast-writes", false);
 }
 
 pub(super) static EXPLORATIONS: [Exploration; 5] = [
     Exploration {
         name: "promised",
-        sentence: "Two nodes with three operations each, in any order of messages: the history keeps what the level promises.",
+        sentence: "Two nodes with three operations each, in any order of messages: the history satisfies the model of the level.",
         parameters: &[LEVEL, FAST_WRITES],
         run: |settings, explore, progress| {
             let named = |level: &Level| level.name() == settings.word("level");
@@ -99,7 +99,7 @@ fn at(level: Level) -> Config {
     Config { level, ..Config::default() }
 }
 
-/// What clients did and were told, in order, and what the checker says of it.
+/// The commands and replies in order, and the checker's verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(in super::super) struct Seen {
     events: Vec<Event>,

@@ -61,8 +61,8 @@ const X: Key = Key(0);
 const Y: Key = Key(1);
 const Z: Key = Key(2);
 
-/// Seven operations that every level answers in another way. What n1 says of y overtakes what it
-/// says of x.
+/// Seven operations that every level answers in another way. The message of n1 about y overtakes
+/// its message about x.
 static SCENE: Scene = Scene {
     delay: ms(4),
     faults: "at 0.0195s slow n1 -> n2 x3 for 0.001s",
@@ -94,7 +94,7 @@ static ABOUT: About = About {
     name: "consistency",
     family: Family::Replication,
     chapter: "7.1",
-    question: "How much may copies differ, and what does it cost that they do not?",
+    question: "How much may copies differ, and what does it cost to keep them equal?",
     source: SOURCE,
     survives: &[
         "messages lost, repeated, late and out of order; partitions of any kind",
@@ -103,12 +103,12 @@ static ABOUT: About = About {
     parameters: parameters![
         /// Nodes; a hunt draws 2 to 4 if it is not set.
         integer("nodes", 2, 2..=9),
-        /// The store; all: one of each, side by side. A history for `synod check` is that of the
-        /// first.
+        /// The level of the store. With all, one store of each level runs side by side. A history
+        /// for `synod check` is that of the first.
         word("level", &["all", "linearizable", "sequential", "causal", "eventual"]),
-        /// What every history is judged by, besides what its store promises.
+        /// A model that every history must satisfy, besides the one that its store promises.
         word("model", &["promised", "linearizable", "sequential", "causal"]),
-        /// The sequential store lets reads wait, and not writes.
+        /// Whether the sequential store makes reads wait instead of writes.
         switch("fast-writes", false),
         memory::KEYS,
         memory::THINK,

@@ -29,7 +29,7 @@ pub enum Workload {
     },
 }
 
-/// What is asked of every store, besides what it promises.
+/// The demands on every store, besides its own promise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Demand {
     /// Its history keeps this model.
@@ -109,7 +109,8 @@ impl Memories {
     }
 
     fn judge(&self, history: &StoreHistory) -> Result<(), Violation> {
-        // What it promises comes first, so that a history that breaks a demand keeps the promise.
+        // The store's own model is checked first, so that a history that breaks a demand keeps the
+        // promise.
         judge::kept(history.level).map_or(Ok(()), |model| history.keeps(model))?;
         self.demand.model.map_or(Ok(()), |model| history.keeps(model))
     }
@@ -179,7 +180,8 @@ impl Ensemble for Memories {
             Workload::Drawn { keys, think } => {
                 let command = self.drawn(keys, clients);
                 self.send(token, command, clients);
-                // Half of the time a client goes on at once, before others have heard of it.
+                // Half of the time a client goes on at once, before its last write has reached the
+                // others.
                 let longest = if clients.draw.below(2) == 0 { think } else { think / 50 };
                 let pause = clients.draw.duration(Duration::ZERO, longest).max(PAUSE_MIN);
                 clients.after(pause, token);
@@ -250,7 +252,7 @@ impl Ensemble for Memories {
                 history.agrees_from(first)?;
             }
         }
-        // So that a campaign shows that no store promises too little.
+        // With this count a campaign shows that no store promises too little.
         let breaks_stronger = |history: &&StoreHistory| {
             judge::not_kept(history.level).is_some_and(|model| history.keeps(model).is_err())
         };

@@ -1,5 +1,4 @@
-//! [`StoreHistory`]: what the clients of one store did and were told, and whether that keeps a
-//! model.
+//! [`StoreHistory`]: the operations of one store's clients, checked against a model.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -140,12 +139,12 @@ impl StoreHistory {
         self.recorder.clone().finish()
     }
 
-    /// Asks the checkers whether the history keeps a model.
+    /// Checks that the history keeps a model.
     pub(super) fn keeps(&self, model: Model) -> Result<(), Violation> {
         judge::breach(model, &self.history()).map_or(Ok(()), |breach| Err(self.violation(model, &breach)))
     }
 
-    /// Asks whether all reads from the operation `first` on agree, when writes had stopped.
+    /// Checks that all reads from the operation `first` on agree, when writes had stopped.
     pub(super) fn agrees_from(&self, first: usize) -> Result<(), Violation> {
         let model = Model::Eventual { quiet: Duration::ZERO };
         let end = judge::end_of(&self.history(), first);

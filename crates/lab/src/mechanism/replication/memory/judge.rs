@@ -1,4 +1,4 @@
-//! What the checkers say of a history of registers.
+//! The checkers' verdict on a history of registers.
 
 use synod_check::history::History;
 use synod_check::linearizability::{Effort, Limits};

@@ -95,7 +95,7 @@ pub(super) fn two_nodes(space: &mut Swarm) {
 }
 
 /// For weaknesses that need no other fault: no message is lost, and all take equally long. So a
-/// command that is left out changes nothing else, and what is found shrinks to a few operations.
+/// command that is left out changes nothing else, and a violation shrinks to a few operations.
 pub(super) fn without_faults(plan: &mut Plan) {
     plan.faults.faults.clear();
     plan.network.fifo = false;

@@ -49,7 +49,7 @@ static ABOUT: About = About {
     name: "primary-backup",
     family: Family::Replication,
     chapter: "7.2",
-    question: "When may a client be told that its write is safe, and who may say so?",
+    question: "When may a write be acknowledged, and which server may acknowledge it?",
     source: SOURCE,
     survives: shared::SURVIVES,
     parameters: parameters![
@@ -66,7 +66,7 @@ static ABOUT: About = About {
     properties: properties![
         shared::LINEARIZABILITY,
         shared::NO_LOST_WRITE,
-        /// When a primary has answered a client, no earlier one answers any more.
+        /// Once a primary has answered a client, the primaries of earlier views stop answering.
         new("one primary", "Budhiraja, Marzullo, Schneider, Toueg 1993, property Pb1"),
         shared::UPDATE_PROPAGATION,
         shared::LIVENESS,

@@ -19,7 +19,7 @@ pub(super) static EXPLORATIONS: [Exploration; 2] = [
     },
     Exploration {
         name: "no-write-back",
-        sentence: "The same without the write-back: a read sees the write under way, and a later one does not.",
+        sentence: "The same world without the write-back: a read sees the write under way, and a later one does not.",
         violates: Some("atomicity"),
         run: |_, explore, progress| explore.run_with(&world(false), progress),
         ..Exploration::EMPTY

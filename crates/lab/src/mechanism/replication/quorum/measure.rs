@@ -25,15 +25,14 @@ const fn within(value: f64) -> Expected {
 
 pub(super) const STALENESS: Experiment = Experiment {
     name: "quorum-staleness",
-    sentence: "How often a read misses the latest complete write, where each reaches exactly W copies drawn at random and no others. The \
-               mechanism's own copies and merges, without a network.",
+    sentence: "How often a read misses the latest complete write, if each write reaches exactly W random copies. Uses the mechanism's own copies and merges, without a network.",
     parameters: parameters![
         COPIES,
         READ,
         WRITE,
         /// A read within k versions sees one of the last k writes.
         integer("k", 1, 1..=1_000),
-        /// Reads a run.
+        /// Reads in a run.
         integer("reads", 10_000, 1..=1_000_000_000),
     ],
     runs: 100,
@@ -165,8 +164,7 @@ macro_rules! row {
 
 pub(super) const WARS: Experiment = Experiment {
     name: "pbs-wars",
-    sentence: "How likely a read sees a write right after it, after which time it does with 99.9 %, and how long reads and writes take, where a write goes to \
-               all copies. The WARS model: orders of delays, without a network.",
+    sentence: "The probability that a read sees a write that has just completed, the time until that probability is 99.9 %, and the latencies of reads and writes. Uses the WARS model, without a network: a write goes to all copies.",
     parameters: &[
         COPIES,
         READ,
@@ -179,9 +177,9 @@ pub(super) const WARS: Experiment = Experiment {
             "wan",
             0.0,
             0.0..=10_000.0,
-            "What a message between data centres takes longer, in ms. Each copy is in its own, and each read and write begins in a random one.",
+            "The extra delay between data centres, in ms. Each copy is in a data centre of its own, and each read and write begins in a random one.",
         ),
-        Parameter::integer("reads", 10_000, 1..=100_000_000, "Reads a run."),
+        Parameter::integer("reads", 10_000, 1..=100_000_000, "Reads in a run."),
     ],
     runs: 100,
     rows: &[
@@ -265,7 +263,7 @@ struct Wars {
     write: usize,
     /// W, A, R, S.
     delays: [Mixture; 4],
-    /// What each of them takes longer to or from another data centre.
+    /// The extra delay to or from another data centre.
     wan: f64,
 }
 

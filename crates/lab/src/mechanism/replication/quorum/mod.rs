@@ -91,7 +91,7 @@ static ABOUT: About = About {
     name: "quorum",
     family: Family::Replication,
     chapter: "7.3",
-    question: "How many copies must be asked to see the latest write?",
+    question: "How many copies must a read reach to see the latest write?",
     source: SOURCE,
     survives: &[
         "messages lost, repeated, late and out of order; partitions of any kind",
@@ -107,17 +107,17 @@ static ABOUT: About = About {
         integer("read", 2, 1..=64),
         /// Copies that a write waits for (W).
         integer("write", 2, 1..=64),
-        /// Registers, or siblings; any: every other seed.
+        /// tags makes keys registers, vectors keeps siblings, and with any the seed decides.
         word("versions", &["any", "tags", "vectors"]),
-        /// Reads of a register write back before they answer (ABD).
+        /// Whether a read of a register writes its value back before it answers (ABD).
         switch("write-back", true),
-        /// Copies that a read finds behind are sent what they lack.
+        /// Whether a read repairs the outdated copies that it finds.
         switch("read-repair", true),
         /// Keys that clients read and write.
         integer("keys", 3, 1..=1_000),
         /// How long a client pauses between requests, at most.
         duration("think", ms(30), ms(0)..=secs(10)),
-        /// Other nodes stand in for those that are silent, with hints (Dynamo).
+        /// Whether other nodes stand in for silent ones and keep hints for them (Dynamo).
         switch("sloppy", false),
     ],
     properties: properties![
@@ -126,7 +126,7 @@ static ABOUT: About = About {
         new("linearizability", "Attiya, Bar-Noy, Dolev 1995, section 4; Herlihy and Wing 1990"),
         /// With vectors a read includes every write that was complete when it began.
         new("no stale read", "Gifford 1979, section 2: R + W > N"),
-        /// With vectors a complete write is read until somebody who had seen it replaces it.
+        /// With vectors, reads return a complete write until a client that has seen it replaces it.
         new("no lost write", "Preguiça et al. 2010; DeCandia et al. 2007, section 4.4"),
         /// When faults pause, requests are answered, hints are handed over and copies converge.
         new("liveness", "DeCandia et al. 2007, sections 4.6 and 5"),
@@ -157,7 +157,7 @@ static ABOUT: About = About {
     weaknesses: &[
         Weakness {
             name: "quorums-that-miss",
-            sentence: "W + R = N: a read asks just the copies that the last write did not reach.",
+            sentence: "W + R = N: a read reaches exactly the copies that the last write did not reach.",
             origin: Origin::Known("Gifford 1979, section 2"),
             violates: &["linearizability", "no stale read"],
             settings: &[("read", "1"), ("write", "2")],
@@ -165,7 +165,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "no-write-back",
-            sentence: "A read sees a write that is under way, and a later read does not: new before old.",
+            sentence: "A read sees a write that is under way, and a later read returns the older value.",
             origin: Origin::Known("Attiya, Bar-Noy, Dolev 1995, section 4"),
             violates: &["linearizability"],
             settings: &[

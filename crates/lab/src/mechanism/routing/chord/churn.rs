@@ -22,12 +22,11 @@ const CONTACTS: usize = 8;
 
 pub(super) const CHURN: Experiment = Experiment {
     name: "chord-churn",
-    sentence: "Lookups while nodes join and fail all the time. In the paper a lookup fails as soon as it meets a failed node; here it goes on. Drives \
-               the nodes without the simulator's records.",
+    sentence: "Lookups while nodes join and fail all the time. In the paper a lookup fails as soon as it meets a failed node; here it goes on. Uses the lean driver instead of the simulator.",
     parameters: parameters![
         /// Nodes at the beginning (N).
         integer("nodes", 500, 10..=2_000),
-        /// Nodes that join a second, and nodes that fail (R).
+        /// Nodes that join per second; as many fail (R).
         number("rate", 0.1, 0.0..=10.0),
         /// Successors that a node knows (r).
         integer("successors", 20, 1..=64),
@@ -93,7 +92,7 @@ impl Churn {
         };
         let mut nodes: Vec<Chord> = founders.iter().map(founder).collect();
 
-        // Nodes come and go from the first round on. Lookups begin when that is nothing new.
+        // Nodes come and go from the first round on. Lookups begin in the steady state.
         let rounds = settings.integer("rounds") as u32;
         let (begin, settled) = (round, round * 4);
         let end = settled + round * rounds;

@@ -22,7 +22,7 @@ macro_rules! row {
 
 pub(super) const FAILURES: Experiment = Experiment {
     name: "chord-failures",
-    sentence: "Path lengths and timeouts after a share of the nodes failed at once and before any stabilization. The mechanism's own lookup over \
+    sentence: "Path lengths and timeouts after a share of the nodes failed at once and before any stabilization. Uses the mechanism's own lookup over \
                tables in memory.",
     parameters: parameters![
         /// Nodes (N).
@@ -31,7 +31,7 @@ pub(super) const FAILURES: Experiment = Experiment {
         integer("successors", 20, 1..=64),
         /// The share of the nodes that failed (p).
         number("failed", 0.1, 0.0..=0.9),
-        /// Lookups a run; each run has a ring of its own.
+        /// Lookups in a run; each run has a ring of its own.
         integer("lookups", 2_000, 1..=100_000_000),
     ],
     runs: 20,

@@ -10,14 +10,13 @@ const PAPER: &str = "Stoica et al. 2003, section 6.3 and figure 10";
 
 pub(super) const LOOKUP: Experiment = Experiment {
     name: "chord-lookup",
-    sentence: "Path lengths on an ideal ring, the asking node and the owner not counted. The mechanism's own lookup over tables in memory, \
-               not the simulator: 2^20 nodes take seconds.",
+    sentence: "Path lengths on an ideal ring, without the first node and the owner. Uses the mechanism's own lookup over tables in memory instead of the simulator: 2^20 nodes take seconds.",
     parameters: parameters![
         /// Nodes (N).
         integer("nodes", 1_024, 2..=1 << 22),
         /// Successors that a node knows beside its fingers (r).
         integer("successors", 1, 1..=64),
-        /// Lookups a run; each run has a ring of its own.
+        /// Lookups in a run; each run has a ring of its own.
         integer("lookups", 2_000, 1..=100_000_000),
     ],
     runs: 20,
@@ -133,7 +132,7 @@ pub(super) const KEYS: Experiment = Experiment {
         integer("nodes", 10_000, 2..=1 << 20),
         /// Keys (K).
         integer("keys", 500_000, 1..=1_000_000_000),
-        /// Places of a node on the ring (r), each with an identifier of its own.
+        /// Positions of a node on the ring (r), each with an identifier of its own.
         integer("virtual-nodes", 1, 1..=1_000),
     ],
     runs: 10,

@@ -105,12 +105,12 @@ static ABOUT: About = About {
     name: "chord",
     family: Family::Routing,
     chapter: "8.1",
-    question: "Where is a key, if nobody knows all nodes?",
+    question: "How is a key found if no node knows all nodes?",
     source: SOURCE,
     survives: &[
         "nodes that join and leave at any time, also many at once",
         "crashes of fewer neighbours than a list has entries between two rounds of stabilization",
-        "nodes that come back to their old place knowing nothing",
+        "nodes that return to their old position without any state",
         "any order of messages within the bound on their delay",
     ],
     parameters: parameters![
@@ -118,28 +118,29 @@ static ABOUT: About = About {
         integer("nodes", 8, 6..=64),
         /// Successors that a node keeps (r).
         integer("successors", SUCCESSORS, 1..=4),
-        /// Join, stabilize and notify as published in 2001.
+        /// Whether nodes join, stabilize and notify as published in 2001.
         switch("original-join", false),
-        /// A node that joins serves its keys before it has them.
+        /// Whether a joining node serves its keys before it has received them.
         switch("serve-at-once", false),
     ],
     properties: properties![
         /// Every member has a live successor in its list.
         new("one live successor", "Zave 2017, section 5: OneLiveSuccessor"),
-        /// Along first live successors all members come to one ring, in the order of identifiers.
+        /// The first live successors lead from every member to one ring, which is ordered by
+        /// identifiers.
         new("one ordered ring", "Zave 2012, section 3: AtLeastOneRing, AtMostOneRing, OrderedRing, ConnectedAppendages"),
-        /// A member's list goes round the ring at most once and names nobody twice.
+        /// A member's list goes round the ring at most once and has no node twice.
         new("ordered lists", "Zave 2017, section 5: NoDuplicates, OrderedSuccessorLists"),
-        /// A lookup names two nodes and its key lies between them; in an ideal ring, the first
-        /// member at or after the key and the one before it.
+        /// A lookup returns two nodes with the key between them. In an ideal ring they are the
+        /// key's owner and its predecessor.
         new("right owner", "Stoica et al. 2003, theorem 2, whose assumption is the ideal ring"),
-        /// While nobody crashes no key is served by two members.
+        /// Without crashes, at most one member serves each key.
         new("one owner", "follows from granting ranges; Stoica et al. 2003, section 4.2"),
-        /// While nobody crashes a read sees the last write that was complete when it began, or a
-        /// later one.
+        /// Without crashes, a read sees the last write that was complete when it began, or a later
+        /// one.
         new("latest value", "follows from one owner"),
-        /// When joins and failures pause, all who live are members of an ideal ring, and serve what
-        /// is theirs.
+        /// When joins and failures pause, all live nodes are members of an ideal ring and serve
+        /// their ranges.
         new("liveness", "Zave 2017, theorem 1"),
     ],
     costs: &[
@@ -170,7 +171,7 @@ static ABOUT: About = About {
     weaknesses: &[
         Weakness {
             name: "original-join",
-            sentence: "A node that has just joined knows its successor only; that one fails, and nobody alive is left in the list.",
+            sentence: "A node that has just joined knows only its successor. If that one fails, its list has no live node.",
             origin: Origin::Known("Zave 2012, section 4"),
             violates: &["one live successor", "one ordered ring", "ordered lists", "liveness"],
             settings: &[("original-join", "true")],
@@ -186,7 +187,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "lost-messages",
-            sentence: "Answers are lost, living nodes are taken for dead, and lists lose those who are alive.",
+            sentence: "Answers are lost, so live nodes are considered dead and removed from successor lists.",
             origin: Origin::Need("reliable"),
             violates: &[
                 "one live successor",
@@ -201,7 +202,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "late-answers",
-            sentence: "Messages take longer than the stated bound, and living nodes are taken for dead.",
+            sentence: "Messages take longer than the stated bound, so live nodes are considered dead.",
             origin: Origin::Need("bounded_delay"),
             violates: &[
                 "one live successor",
@@ -219,7 +220,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "whole-list-crashes",
-            sentence: "All nodes of one list crash at once: who had that list knows nobody alive.",
+            sentence: "All nodes of one successor list crash at once, so the list's owner knows no live node.",
             origin: Origin::Known("Zave 2017, section 4: the assumption on failures"),
             violates: &["one live successor", "one ordered ring"],
             plan: crash_successor_list,
@@ -227,7 +228,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "serve-at-once",
-            sentence: "A node serves its range before the keys are handed over, and reads miss what was stored.",
+            sentence: "A node serves its range before the keys are handed over, so reads miss stored values.",
             origin: Origin::Planted,
             violates: &["one owner", "latest value"],
             settings: &[("serve-at-once", "true")],

@@ -11,14 +11,14 @@ use crate::entry::*;
 pub(super) static EXPLORATIONS: [Exploration; 2] = [
     Exploration {
         name: "election",
-        sentence: "Members stand for election at any time; every answer arrives before a candidate counts them.",
+        sentence: "Members stand for election at any time; all answers arrive before a candidate counts them.",
         parameters: PARAMETERS,
         run: |settings, explore, progress| explore.run_with(&world(settings).timers_wait(true), progress),
         ..Exploration::EMPTY
     },
     Exploration {
         name: "late-answers",
-        sentence: "The same where a candidate may count before the answers arrive: there are two masters for a time.",
+        sentence: "The same world, but a candidate may count before the answers arrive: there are two masters for a time.",
         parameters: PARAMETERS,
         violates: Some("one master"),
         run: |settings, explore, progress| explore.run_with(&world(settings).timers_wait(false), progress),

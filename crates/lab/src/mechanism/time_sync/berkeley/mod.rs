@@ -57,7 +57,7 @@ impl Mechanism for BerkeleyEntry {
 
 fn config(nodes: u64, settings: &Settings) -> Config {
     let (interval, round_trip_max) = (settings.duration("interval"), settings.duration("round-trip"));
-    // A round ends before the next one begins, and a master is heard of before it is missed.
+    // A round ends before the next one begins, and before the election timeout.
     let interval = interval.max(round_trip_max * 2);
     Config {
         members: (1..=nodes).map(NodeId).collect(),
@@ -78,13 +78,13 @@ static PARAMETERS: &[Parameter] = parameters![
     INITIAL,
     /// Time between two rounds (T).
     duration("interval", secs(2), TIMES),
-    /// Clocks further apart do not agree (γ).
+    /// The largest difference between clocks that agree (γ).
     duration("gamma", ms(20), TIMES),
-    /// Later answers do not count.
+    /// The longest round trip whose answer counts.
     duration("round-trip", ms(50), TIMES),
-    /// No message is faster.
+    /// The shortest delay of a message.
     duration("min", micros(100), ms(0)..=secs(1)),
-    /// Who has not heard of a master for so long, or up to twice as long, stands for election.
+    /// A member stands for election after this time without a master, or up to twice as long.
     duration("election", secs(5), TIMES),
 ];
 
@@ -137,7 +137,7 @@ static ABOUT: About = About {
             sentence: "Clocks drift by more than ρ, and are apart again before all are corrected.",
             origin: Origin::Need("bounded_drift"),
             violates: &["agreement"],
-            // Corrections that take their time, of clocks that were measured well.
+            // Clocks are measured precisely, and their corrections come late.
             settings: &[("round-trip", "1s"), ("interval", "5s"), ("min", "0.2ms")],
             plan: |plan| {
                 calm(plan, "");
@@ -147,7 +147,7 @@ static ABOUT: About = About {
         },
         Weakness {
             name: "faster-than-min",
-            sentence: "Messages can be faster than the configured minimum, and differences are measured worse than the master thinks.",
+            sentence: "Messages can be faster than the configured minimum, and differences are measured less precisely than the master assumes.",
             origin: Origin::Known("Cristian 1989: min is a lower bound on delays"),
             violates: &["agreement"],
             settings: &[("min", "1ms")],

@@ -34,7 +34,7 @@ impl Timekeeper for Berkeley {
         Berkeley::new(node, config.clone()).starting_at(initial)
     }
 
-    /// One clock alone has nobody to agree with.
+    /// Agreement needs two clocks.
     fn is_possible(survivors: &[NodeId], _: &Config) -> bool {
         survivors.len() > 1
     }
@@ -43,7 +43,7 @@ impl Timekeeper for Berkeley {
         members.iter().filter(|member| Berkeley::role(member) == Role::Master).count() == 1
     }
 
-    /// Nobody knows the error to true time.
+    /// The error against true time is unknown.
     fn reading(&self) -> Reading {
         Reading { time: self.time(), error: None, stratum: STRATUM_MAX }
     }
@@ -80,7 +80,7 @@ impl Timekeeper for Berkeley {
         };
         let Some(began) = rounds.began.get(&(agreement.master, agreement.round)) else { return Ok(()) };
         let corrected = Corrected { node: step.node, agreement, ahead: self.settled() - true_time };
-        // That of both clocks and of the master's, by which both were measured.
+        // Three clocks drift: the two that are compared, and the master's.
         let drift = drift(step.time - *began, super::DRIFT_PPM * 1_000) * 3;
         let mut others = rounds.corrected.values().filter(|other| other.node != step.node);
         others

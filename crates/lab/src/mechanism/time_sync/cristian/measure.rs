@@ -13,13 +13,13 @@ const DELAYS: std::ops::RangeInclusive<Duration> = micros(1)..=ms(100);
 /// Messages until a reading is good enough.
 pub(super) const ATTEMPTS: Experiment = Experiment {
     name: "cristian-attempts",
-    sentence: "Messages until a reading is good enough, over two ways whose delays are drawn alike.",
+    sentence: "The messages until a reading is good enough, if both directions have the same distribution of delays.",
     parameters: parameters![
-        /// A message takes at least that (min).
+        /// The shortest delay of a message (min).
         duration("least", micros(200), DELAYS),
-        /// And at most that.
+        /// The longest delay of a message.
         duration("most", micros(1_000), DELAYS),
-        /// Worse readings are discarded (ε).
+        /// The largest error of a reading that is used (ε).
         duration("error", micros(200), DELAYS),
         /// Length of a run.
         integer("seconds", 600, 10..=100_000),

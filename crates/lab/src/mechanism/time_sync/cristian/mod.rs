@@ -129,15 +129,15 @@ static PARAMETERS: &[Parameter] = parameters![
     /// The server and its clients; a hunt draws 2 to 5 if it is not set.
     integer("nodes", 3, 2..=64),
     INITIAL,
-    /// No message is faster (min).
+    /// The shortest delay of a message (min).
     duration("min", micros(100), ms(0)..=secs(1)),
-    /// Worse readings are discarded (ε).
+    /// The largest error of a reading that is used (ε).
     duration("error", ms(4), MILLISECONDS),
-    /// A client reads the server's clock again before its own can be so far off (ms).
+    /// A client reads the server's clock again before its own can be off by this much (ms).
     duration("deviation", ms(8), MILLISECONDS),
-    /// After so many failed attempts the server is lost (k).
+    /// The number of failed attempts after which the server counts as lost (k).
     integer("attempts", 4, 1..=1_000),
-    /// Clocks drift by at most so many parts per million (ρ).
+    /// The highest drift of a clock, in parts per million (ρ).
     integer("drift", 100, 1..=500),
 ];
 
@@ -180,7 +180,7 @@ static ABOUT: About = About {
     weaknesses: &[
         Weakness {
             name: "wrong-server",
-            sentence: "The server's clock is wrong, and its clients follow it: they ask nobody else.",
+            sentence: "The server's clock is wrong, and its clients follow it because they have no other source.",
             origin: Origin::Need("wall_clock"),
             violates: &["within its bound"],
             plan: |plan| calm(plan, "at 5s jump n1 +3s"),

@@ -19,12 +19,12 @@ const fn duration(name: &'static str, default: Duration, sentence: &'static str)
 /// The error of the on-wire calculation over random paths.
 pub(super) const EXCHANGE: Experiment = Experiment {
     name: "ntp-exchange",
-    sentence: "One exchange over two ways of random length: how far the offset is from the true one. The calculation alone.",
+    sentence: "The error of the offset from one exchange with random delays in both directions. Only the calculation runs.",
     parameters: &[
-        duration("there", ms(50), "The way to the server takes at most that."),
-        duration("back", ms(200), "The way back takes at most that."),
-        duration("server", ms(10), "The server takes at most that."),
-        duration("offset", secs(10), "The server's clock is ahead by at most that, or behind."),
+        duration("there", ms(50), "The longest delay to the server."),
+        duration("back", ms(200), "The longest delay back to the client."),
+        duration("server", ms(10), "The longest time that the server takes to answer."),
+        duration("offset", secs(10), "The largest offset of the server's clock, in either direction."),
     ],
     runs: 100_000,
     rows: &[Row {
@@ -77,9 +77,9 @@ fn exchange(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 /// The largest set of intervals that overlap.
 pub(super) const MARZULLO: Experiment = Experiment {
     name: "marzullo",
-    sentence: "The interval that the most of the given intervals have in common.",
+    sentence: "The interval that most of the given intervals have in common.",
     parameters: parameters![
-        /// What the servers claim.
+        /// The intervals that the servers claim.
         text("intervals", "8..12 11..13 14..15", "low..high low..high, with low <= high", |text| intervals(text).is_some()),
     ],
     runs: 1,
@@ -117,14 +117,14 @@ fn intervals(text: &str) -> Option<Vec<(f64, f64)>> {
 /// The accuracy of a client with several servers over hours.
 pub(super) const ACCURACY: Experiment = Experiment {
     name: "ntp-accuracy",
-    sentence: "How far a client's clock is off over hours, by true time, after a quarter of them; the parameters are the RFC's but for those given.",
+    sentence: "The error of a client's clock in the last three quarters of a run of hours. Parameters that are not listed here are those of the RFC.",
     parameters: &[
         Parameter::integer("servers", 4, 1..=32, "Servers of stratum 1."),
-        duration("least", micros(200), "A message takes at least that."),
-        duration("most", micros(1_000), "And at most that, each way drawn alike."),
-        duration("initial", secs(5), "The client's clock is off by at most that when it starts."),
-        Parameter::number("drift", 12.0, -500.0..=500.0, "Its oscillator gains so many parts per million."),
-        Parameter::integer("max-poll", 6, 6..=17, "Servers are asked at least every 2^max-poll s (MAXPOLL)."),
+        duration("least", micros(200), "The shortest delay of a message."),
+        duration("most", micros(1_000), "The longest delay of a message, in either direction."),
+        duration("initial", secs(5), "The largest initial error of the client's clock."),
+        Parameter::number("drift", 12.0, -500.0..=500.0, "The drift of the client's oscillator, in parts per million."),
+        Parameter::integer("max-poll", 6, 6..=17, "The longest poll interval is 2^max-poll s (MAXPOLL)."),
         Parameter::integer("hours", 24, 2..=1_000, "Length of a run."),
     ],
     runs: 20,
@@ -136,7 +136,7 @@ pub(super) const ACCURACY: Experiment = Experiment {
                     "off, root mean square [ms]",
                     1.0,
                     Tolerance::AtMost,
-                    "survey, 10.2: typical accuracy in a local network < 1 ms",
+                    "RFC 5905, 1: typically better than 1 ms in a local network",
                 ),
                 HELD,
             ],
@@ -155,7 +155,7 @@ pub(super) const ACCURACY: Experiment = Experiment {
                     "off, root mean square [ms]",
                     10.0,
                     Tolerance::AtMost,
-                    "survey, 10.2: about 10 ms in a wide-area network",
+                    "typically about 10 ms in a wide-area network",
                 ),
                 HELD,
             ],

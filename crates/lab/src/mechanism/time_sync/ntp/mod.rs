@@ -80,20 +80,20 @@ fn config(settings: &Settings) -> Config {
 static PARAMETERS: &[Parameter] = parameters![
     /// Nodes; a hunt draws 3 to 6 if it is not set.
     integer("nodes", 4, 2..=64),
-    /// The first so many have reference clocks (stratum 1).
+    /// The number of nodes with a reference clock (stratum 1).
     integer("primaries", 2, 1..=63),
-    /// Servers are asked at most every 2^min-poll s (MINPOLL).
+    /// The shortest poll interval is 2^min-poll s (MINPOLL).
     integer("min-poll", 0, 0..=17),
-    /// And at least every 2^max-poll s (MAXPOLL).
+    /// The longest poll interval is 2^max-poll s (MAXPOLL).
     integer("max-poll", 4, 0..=17),
     /// Larger offsets are stepped (STEPT).
     duration("step-threshold", ms(128), ms(1)..=secs(900)),
-    /// How long such an offset must last (WATCH; the RFC has 900 s).
+    /// How long an offset above the step threshold must last (WATCH; the RFC has 900 s).
     duration("stepout", secs(15), secs(1)..=secs(3_600)),
     INITIAL,
-    /// Whether a majority must agree.
+    /// Whether a majority of the servers must agree.
     switch("selection", true),
-    /// Whether followers of this node are not followed.
+    /// Whether a node ignores the servers that follow it.
     switch("loop-test", true),
 ];
 
@@ -104,7 +104,7 @@ static ABOUT: About = About {
     question: "What time is it, and how wrong may that be?",
     source: SOURCE,
     survives: &[
-        "lost, late, doubled and reordered packets; paths that change",
+        "lost, late, repeated and reordered packets; paths that change",
         "crashes, restarts and pauses of servers and clients",
         "partitions: clocks run on with a bound that grows",
         "oscillators that drift by up to phi (15 ppm), and change their rate",
@@ -138,19 +138,19 @@ static PROPERTIES: &[Property] = properties![
     new("forward", "RFC 5905, 11.3"),
     /// A reference clock's server is stratum 1, others are 2 to 15, or 16 and unsynchronized.
     new("stratum", "RFC 5905, 7.3"),
-    /// Nobody follows a server that says that it follows him.
+    /// A node never follows a server that reports following this node.
     new("no loop", "RFC 5905, 11.1"),
-    /// Where both ways of a local network take about equally long, a clock is within 3 ms a minute
+    /// In a local network with symmetric delays, a clock is within 3 ms of true time one minute
     /// after it synchronized.
     new("accuracy", "RFC 5905, 4 and 8: errors are half the asymmetry of paths"),
-    /// Once the faults are over every clock follows somebody, if a reference clock is up.
+    /// Once the faults are over, every clock follows a server if a reference clock is up.
     new("liveness", "RFC 5905, 9"),
 ];
 
 static WEAKNESSES: &[Weakness] = &[
     Weakness {
         name: "asymmetric-path",
-        sentence: "The way to the client takes longer than the way back; the clock is off by half the difference, and cannot know.",
+        sentence: "The way to the client takes longer than the way back; the clock is off by half the difference and cannot detect that.",
         origin: Origin::Known("RFC 5905, 8"),
         violates: &["accuracy"],
         settings: &[("nodes", "2"), ("primaries", "1")],
@@ -159,7 +159,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "falsetickers-in-majority",
-        sentence: "Two of three reference clocks are wrong by the same: a majority agrees on a wrong time.",
+        sentence: "Two of three reference clocks are wrong by the same amount: a majority agrees on a wrong time.",
         origin: Origin::Need("wall_clock"),
         violates: &["within its bound"],
         settings: &[("nodes", "4"), ("primaries", "3")],
@@ -180,7 +180,7 @@ static WEAKNESSES: &[Weakness] = &[
     },
     Weakness {
         name: "one-falseticker-without-selection",
-        sentence: "One of three reference clocks is wrong, and it happens to be the nearest; without a selection it is believed.",
+        sentence: "One of three reference clocks is wrong, and it happens to be the nearest; without a selection the client follows it.",
         origin: Origin::Planted,
         violates: &["within its bound"],
         settings: &[("nodes", "4"), ("primaries", "3"), ("selection", "false")],

@@ -29,10 +29,10 @@ pub struct Server {
     /// Whether its log continues that of the upstream neighbour.
     in_step: bool,
     /// The last update when it came into step. Before that is committed, no read is answered:
-    /// clients may have been told of updates that this server does not know to be committed.
+    /// clients may have acknowledgements of updates that this server does not know to be committed.
     known_from: Lsn,
     started: Mono,
-    /// How long the view service takes it for alive.
+    /// Until this time the view service considers it alive.
     lease_until: Mono,
     /// The last update on this disk, and the records that will be there.
     durable: Lsn,
@@ -177,7 +177,7 @@ impl Server {
         let restarted = self.place.is_none() && self.adopting.is_none() && self.view.contains(self.me);
         let message = Message::Alive { view: self.view.number, restarted, last: self.log.last(), at: now };
         fx.send(self.config.service, message);
-        // Who is not in step asks more often.
+        // A server that is not in step repeats its request more often.
         let every = self.config.alive_every / if self.in_step { 1 } else { 5 };
         fx.arm(Tick, every..=every);
     }
@@ -187,7 +187,7 @@ impl Server {
             return fx.note("view_service.ignored", 1);
         }
         if view.number > self.view.number {
-            // In this view its earlier acts are over, whether it has a part in the next or not.
+            // Its role in the old view ends, whether or not it has one in the new view.
             (self.place, self.in_step) = (None, false);
             self.view = view;
             self.adopting = Some(self.record(Record::View(self.view.clone()), fx));
@@ -260,7 +260,7 @@ impl Server {
         }
         let answering = self.config.arrangement.answering(&self.view).filter(|node| *node != self.me);
         let reads = match self.config.arrangement {
-            // A joining server lacks what is committed without it.
+            // A joining server lacks the updates that are committed without it.
             Arrangement::Chain { reads }
                 if self.has_lease(now) && self.place().is_some() && self.view.servers.contains(&self.me) =>
             {

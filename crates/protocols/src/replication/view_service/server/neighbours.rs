@@ -1,4 +1,4 @@
-//! What a server passes on to its downstream neighbours, and what it gets from the upstream one.
+//! The flow of updates from a server's upstream neighbour and to its downstream neighbours.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -12,7 +12,7 @@ use crate::credible::credible_max;
 /// The most updates of a message.
 const UPDATES_MAX: usize = 64;
 
-/// What is known of a downstream server.
+/// The progress of a downstream server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Follower {
     /// Where its part of the log began in this view.
@@ -24,7 +24,7 @@ pub(super) struct Follower {
     in_step: bool,
     /// Whether a joining server is up to date, so that its acknowledgement counts.
     counts: bool,
-    /// When it last acknowledged something, or was sent something that it has to.
+    /// When it last acknowledged something, or was sent something to acknowledge.
     heard: Mono,
 }
 
@@ -95,7 +95,7 @@ impl Server {
         fx: &mut Fx<'_>,
     ) {
         if self.in_step {
-            // It asked twice.
+            // The request is a duplicate.
             return self.on_replicate(updates, committed, now, fx);
         }
         let known = self.log.committed();
@@ -131,7 +131,7 @@ impl Server {
         }
     }
 
-    /// Appends what has arrived in order. The rest waits for earlier updates.
+    /// Appends the updates that have arrived in order. The rest waits for earlier updates.
     fn continue_log(&mut self, committed: Lsn, now: Mono, fx: &mut Fx<'_>) {
         let last = self.log.last();
         self.early = self.early.split_off(&last.next());
@@ -155,8 +155,8 @@ impl Server {
         }
     }
 
-    /// Sends what downstream neighbours do not have yet. An asynchronous primary sends the next
-    /// updates when the last ones are acknowledged, as if the backup asked for them.
+    /// Sends downstream neighbours the updates that they lack. An asynchronous primary sends the
+    /// next updates when the last ones are acknowledged, as if the backup asked for them.
     pub(super) fn pass_on(&mut self, now: Mono, fx: &mut Fx<'_>) {
         let takes_turns = self.config.arrangement.is_asynchronous();
         let last = self.log.last();
@@ -189,7 +189,7 @@ impl Server {
         }
     }
 
-    /// Repeats what may have been lost.
+    /// Repeats the messages that may have been lost.
     pub(super) fn repeat(&mut self, now: Mono, fx: &mut Fx<'_>) {
         if self.place.is_some() && !self.in_step {
             return self.ask_to_follow(fx);
@@ -210,8 +210,8 @@ impl Server {
         }
     }
 
-    /// Finds out what is durable here and downstream, tells upstream, and commits it if that is for
-    /// this server to say.
+    /// Computes the last update that is durable here and downstream, and acknowledges it upstream.
+    /// Commits it if this server decides commits.
     pub(super) fn settle(&mut self, now: Mono, fx: &mut Fx<'_>) {
         let Some(place) = self.place() else { return };
         let decides = place.decides;
@@ -233,7 +233,8 @@ impl Server {
             && !follower.counts
             && follower.acknowledged >= committed
         {
-            // From here on nothing is committed without it, so it may be a server of the next view.
+            // From here on every commit needs its acknowledgement, so it may be a server of the
+            // next view.
             follower.counts = true;
             fx.send(self.config.service, Message::Ready { view, node });
         }
