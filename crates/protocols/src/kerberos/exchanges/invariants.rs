@@ -55,9 +55,10 @@ impl History {
                 }
                 Ok(())
             }
-            Event::Learnt(key) => {
-                Err(("secrecy", format!("expected the adversary to learn no key, found that it has learnt {key:?}")))
-            }
+            Event::Learnt(key) => Err((
+                "secrecy",
+                format!("expected the adversary to learn no key, found that it has learnt {key:?}"),
+            )),
             Event::Refused(_) => Ok(()),
         }
     }
@@ -73,9 +74,8 @@ impl History {
         if self.accepted.keys().any(|(who, _, when)| (who, when) == (&client, time)) {
             return Ok(());
         }
-        let sentence = format!(
-            "{client:?} accepts a service that never accepted its authenticator of {time}"
-        );
+        let sentence =
+            format!("{client:?} accepts a service that never accepted its authenticator of {time}");
         Err(("mutual agreement", sentence))
     }
 

@@ -166,7 +166,8 @@ impl<'a> Members<'a> {
             let at = self.members.get(&last.node).and_then(|chord| self.best_successor(chord));
             let Some(next) = at else {
                 let me = chord.me();
-                let sentence = format!("expected a way round the ring from {me}, found that it ends at {last}");
+                let sentence =
+                    format!("expected a way round the ring from {me}, found that it ends at {last}");
                 return Err(RingViolation::at(&walk, sentence));
             };
             if let Some(begin) = walk.iter().position(|peer| *peer == next) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod_machine::*;
 use synod_protocols::consensus::binary::{BinaryProcess, Bit, Command, Reply};
-use synod_protocols::consensus::{ben_or, binary, flp, multi_paxos, paxos, raft, two_generals};
+use synod_protocols::consensus::{ben_or, binary, flp, multi_paxos, raft, two_generals};
 
 use crate::extremes::trial::{Trial, World};
 
@@ -52,37 +52,6 @@ impl Trial for Raft {
             raft::Job::Install { point, .. } => Some(raft::Done::Uninstallable { point }),
             raft::Job::Release { .. } => None,
         }
-    }
-}
-
-pub struct Paxos;
-
-impl Trial for Paxos {
-    type Machine = paxos::Paxos<char>;
-    type Past = paxos::invariants::History<char>;
-    const PACE: Duration = Duration::from_millis(3);
-    const SHOWN: Duration = Duration::from_millis(30);
-
-    fn boot(node: NodeId) -> paxos::Paxos<char> {
-        paxos::Paxos::new(node, Arc::new(paxos::Config::colocated([1, 2, 3].map(NodeId))))
-    }
-
-    /// All propose, and get into each other's way.
-    fn ask(world: &mut World<paxos::Paxos<char>>, number: u64) {
-        let value = char::from(b'a' + (number % 26) as u8);
-        world.command(NodeId(1 + number % 3), paxos::Command::Propose(value));
-    }
-
-    fn is_done(world: &World<paxos::Paxos<char>>, since: Mono) -> bool {
-        world.replies.iter().any(|(at, ..)| *at > since)
-            && world.machines().all(|(_, paxos)| paxos.learned().is_some())
-    }
-
-    fn look(
-        past: &mut paxos::invariants::History<char>,
-        world: &World<paxos::Paxos<char>>,
-    ) -> Result<(), String> {
-        world.machines().try_for_each(|(_, paxos)| past.observe(paxos)).map_err(|broken| broken.to_string())
     }
 }
 

@@ -1,16 +1,17 @@
-//! Peers that name numbers as wrong as can be. Every mechanism is stepped with them, not only its
-//! decoder fed: whatever one message says in one field, nothing panics, what is impossible is not
-//! believed, and honest work goes on.
+//! Steps every mechanism with messages whose fields have extreme values. Whatever one field of a
+//! message says, no node panics or adopts an impossible value, and honest work goes on.
 //!
-//! A mechanism takes part by naming its messages' fields ([`fields`]) and by saying what honest
-//! work is ([`trial::Trial`]). One that does not is found.
+//! A mechanism names the fields of its messages with `fields!` in its description, and declares its
+//! honest work with [`trials!`](crate::trials) beside its scripts.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 mod agreement;
+mod alteration;
 mod consensus;
 mod gossip_and_clocks;
+mod harness;
 mod heartbeats;
 mod requests;
 mod shared_memory;
@@ -18,8 +19,30 @@ mod time_sync;
 mod trial;
 mod view_service;
 
-/// One mechanism's two tests, and its name for the list of all.
+pub use harness::{Trial, World};
+
+/// Declares the two tests of each [`Trial`] of the machine in a folder of `src`.
+#[macro_export]
 macro_rules! trials {
+    ($folder:literal => $($name:ident: $trial:expr;)+) => {$(
+        mod $name {
+            use super::*;
+
+            #[test]
+            fn withstands_each_extreme_field() {
+                $trial.withstands_each_field();
+            }
+
+            #[test]
+            fn withstands_many_extreme_fields() {
+                $trial.withstands_many_fields();
+            }
+        }
+    )+};
+}
+
+/// One mechanism's two tests, and its name for the list of all.
+macro_rules! old_trials {
     ($($name:ident: $trial:ty, $machine:literal;)*) => {
         $(mod $name {
             #[test]
@@ -37,9 +60,8 @@ macro_rules! trials {
     };
 }
 
-trials! {
+old_trials! {
     raft: crate::extremes::consensus::Raft, "consensus/raft/mod.rs";
-    paxos: crate::extremes::consensus::Paxos, "consensus/paxos/mod.rs";
     ben_or: crate::extremes::consensus::BenOr, "consensus/ben_or/mod.rs";
     flp: crate::extremes::consensus::Flp, "consensus/flp/mod.rs";
     two_generals: crate::extremes::consensus::TwoGenerals, "consensus/two_generals/mod.rs";
@@ -81,29 +103,38 @@ trials! {
     kerberos: crate::extremes::requests::Kerberos, "kerberos/exchanges/mod.rs";
 }
 
-/// Machines that are tried as parts of others.
+/// The folders of machines that are tried as parts of others.
 const PARTS: &[&str] = &["snapshot/chandy_lamport", "snapshot/transfers"];
 
-/// A mechanism that was added and is not tried is found.
-#[test]
-fn every_machine_is_tried() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut tried: BTreeSet<&Path> = TRIED.iter().filter_map(|file| Path::new(file).parent()).collect();
-    tried.extend(PARTS.iter().map(Path::new));
-    let mut found = BTreeSet::new();
-    let mut folders = vec![source.clone()];
+/// The folder and the text of every Rust file below a folder of this crate.
+fn sources(top: &str) -> Vec<(String, String)> {
+    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join(top);
+    let (mut folders, mut sources) = (vec![top.clone()], Vec::new());
     while let Some(folder) = folders.pop() {
+        let name = folder.strip_prefix(&top).expect("it is below the top").display().to_string();
         for entry in std::fs::read_dir(folder).expect("a folder of this crate") {
             let path = entry.expect("a readable folder").path();
             if path.is_dir() {
                 folders.push(path);
-            } else if std::fs::read_to_string(&path).expect("a source file").contains(" Machine for ") {
-                let file = path.strip_prefix(&source).expect("it lies in it");
-                found.extend(file.parent().map(Path::to_owned));
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                sources.push((name.clone(), std::fs::read_to_string(path).expect("a source file")));
             }
         }
     }
-    let missing: Vec<&PathBuf> = found.iter().filter(|folder| !tried.contains(folder.as_path())).collect();
-    assert!(missing.is_empty(), "name their messages' fields and their honest work here: {missing:?}");
-    assert!(tried.iter().all(|folder| found.contains(*folder)), "{tried:?} are not all machines");
+    sources
+}
+
+#[test]
+fn every_machine_is_tried() {
+    let tests = sources("tests/it");
+    let has_trial = |folder: &str| {
+        TRIED.iter().any(|file| file.starts_with(folder))
+            || tests.iter().any(|(_, text)| text.contains(&format!("\"{folder}\" =>")))
+    };
+    let machines = sources("src").into_iter().filter(|(_, text)| text.contains(" Machine for "));
+    let untried: BTreeSet<String> = machines
+        .map(|(folder, _)| folder)
+        .filter(|folder| !PARTS.contains(&&**folder) && !has_trial(folder))
+        .collect();
+    assert!(untried.is_empty(), "expected `trials!` for the machines in {untried:?}");
 }

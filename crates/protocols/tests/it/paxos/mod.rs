@@ -6,6 +6,7 @@ use std::time::Duration;
 use synod_machine::*;
 use synod_protocols::consensus::paxos::*;
 
+use crate::extremes::{Trial, World};
 use crate::steered::{Described, Script, run_all};
 
 fn n(numbers: impl IntoIterator<Item = u64>) -> Vec<NodeId> {
@@ -58,4 +59,22 @@ fn configurations_are_checked() {
         spoil(&mut config);
         assert!(config.validate().is_err(), "rule {number} is not checked");
     }
+}
+
+/// All nodes propose, and get into each other's way.
+fn propose(world: &mut World<Paxos<char>>, number: u64) {
+    world.command(NodeId(1 + number % 3), Command::Propose(char::from(b'a' + (number % 26) as u8)));
+}
+
+fn is_learned(world: &World<Paxos<char>>, since: Mono) -> bool {
+    world.replies.iter().any(|(at, ..)| *at > since)
+        && world.machines().all(|(_, paxos)| paxos.learned().is_some())
+}
+
+crate::trials! { "consensus/paxos" =>
+    trial: Trial {
+        pace: Duration::from_millis(3),
+        shown: Duration::from_millis(30),
+        ..Trial::new(3, "", propose, is_learned)
+    };
 }

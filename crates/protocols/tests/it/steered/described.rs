@@ -1,49 +1,118 @@
 //! [`Described`]: the stage of a mechanism that has a description.
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::marker::PhantomData;
+use std::time::Duration;
 
 use goldenscript::ArgumentConsumer;
 use synod_machine::*;
 
-use super::{Outcome, Stage, World};
+use super::{Outcome, Stage, World, arrow, tell};
 
 /// A group that a script founds with a line such as `nodes n1..n3 retry=50ms bug=reuse-ballot`.
-pub struct Described<M: Describe>(pub Group<M>);
+pub struct Described<M: Describe, X = ()>(pub Group<M>, PhantomData<X>);
 
-impl<M: Describe> Default for Described<M> {
+/// The additions of one mechanism to the language of scripts.
+#[allow(unused_variables, reason = "the defaults do nothing")]
+pub trait Extras<M: Describe>: Sized {
+    /// The options that every `nodes` line begins with.
+    const OPTIONS: &str = "";
+    /// The notes that are printed; `None` prints all.
+    const NOTES: Option<&[&str]> = Some(&[]);
+    /// The commands that [`Extras::run`] carries out.
+    const COMMANDS: &[&str] = &[];
+
+    /// Carries out a command, and returns its output.
+    fn run(world: &mut World<Described<M, Self>>, name: &str, args: &Arguments<'_>) -> Outcome<String> {
+        unreachable!("{name} is listed and not implemented")
+    }
+
+    /// Prepares the nodes of a `nodes` line after their start.
+    fn founded(world: &mut World<Described<M, Self>>) -> Outcome<()> {
+        Ok(())
+    }
+
+    /// Whether the command `run` prints this message.
+    fn is_shown(message: &M::Message) -> bool {
+        false
+    }
+}
+
+impl<M: Describe> Extras<M> for () {}
+
+/// The default configuration with options such as `"retry=50ms bug=reuse-ballot"`.
+pub fn configured<M: Describe>(nodes: &[NodeId], options: &str) -> M::Config {
+    let mut config = M::default_config(nodes);
+    for option in options.split_whitespace() {
+        let (name, value) = option.split_once('=').expect("an option is name=value");
+        M::set_option(&mut config, name, value).unwrap_or_else(|error| panic!("{option}: {error}"));
+    }
+    config
+}
+
+/// The command `run 3s`: time passes, timers fire, and messages arrive at once. Returns the output.
+pub fn run_for<M: Describe, X: Extras<M>>(
+    world: &mut World<Described<M, X>>,
+    time: Duration,
+) -> Outcome<String> {
+    let (end, mut out) = (world.now + time, String::new());
+    loop {
+        tell(world, &mut out);
+        if !world.network.is_empty() {
+            let message = world.network.remove(0);
+            if X::is_shown(&message.message) {
+                writeln!(out, "{}", arrow(world, &message, !world.connects(message.from, message.to)))?;
+            }
+            world.receive(message);
+        } else if let Some((_, node, timer)) = world.next_timer().filter(|(at, ..)| *at <= end) {
+            world.fire(node, timer);
+        } else {
+            world.now = end;
+            return Ok(out);
+        }
+    }
+}
+
+impl<M: Describe, X> Default for Described<M, X> {
     fn default() -> Self {
-        Described(Group::new(M::default_config(&[NodeId(1), NodeId(2), NodeId(3)])))
+        Described(Group::new(M::default_config(&[NodeId(1), NodeId(2), NodeId(3)])), PhantomData)
     }
 }
 
 impl<M: Describe> Described<M> {
     /// Nodes that a test steps without a script.
     pub fn world(config: M::Config, nodes: impl IntoIterator<Item = NodeId>) -> World<Self> {
-        super::world(Described(Group::new(config)), nodes)
+        super::world(Described(Group::new(config), PhantomData), nodes)
     }
+}
 
+impl<M: Describe, X> Described<M, X> {
     fn observe(&mut self, node: NodeId, observed: Observed<'_, M>) -> Result<(), String> {
         self.0.observe(node, observed).map_err(|broken| broken.to_string())
     }
 }
 
-/// Takes all arguments that are left.
-fn rest(args: &mut ArgumentConsumer<'_>) -> Vec<(Option<String>, String)> {
-    let mut rest: Vec<_> = std::iter::from_fn(|| args.next_pos()).map(|value| (None, value.into())).collect();
-    rest.extend(std::iter::from_fn(|| args.next_key()).map(|(key, value)| (Some(key.into()), value.into())));
-    rest
+/// Passes all remaining arguments to `take`.
+fn with_rest<T>(args: &mut ArgumentConsumer<'_>, take: impl FnOnce(&Arguments<'_>) -> T) -> T {
+    let mut rest: Vec<_> =
+        std::iter::from_fn(|| args.next_pos()).map(|value| (None, value.to_owned())).collect();
+    rest.extend(
+        std::iter::from_fn(|| args.next_key()).map(|(key, value)| (Some(key.to_owned()), value.to_owned())),
+    );
+    take(&Arguments(rest.iter().map(|(key, value)| (key.as_deref(), value.as_str())).collect()))
 }
 
-impl<M: Describe> Stage for Described<M> {
+impl<M: Describe, X: Extras<M>> Stage for Described<M, X> {
     type Machine = M;
-    const NOTES: Option<&'static [&'static str]> = Some(&[]);
+    const NOTES: Option<&'static [&'static str]> = X::NOTES;
 
     fn found(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Option<Vec<(NodeId, M)>>> {
         if name != "nodes" {
             return Ok(None);
         }
         let nodes: Vec<NodeId> = parse(args.next_pos().ok_or("expected nodes such as n1..n3")?)?;
-        let mut config = M::default_config(&nodes);
+        let mut config = configured::<M>(&nodes, X::OPTIONS);
         while let Some((option, value)) = args.next_key() {
             M::set_option(&mut config, option, value)
                 .map_err(|error| format!("{option}={value}: {error}"))?;
@@ -61,9 +130,26 @@ impl<M: Describe> Stage for Described<M> {
     }
 
     fn command(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<M::Command> {
-        let rest = rest(args);
-        let arguments = Arguments(rest.iter().map(|(key, value)| (key.as_deref(), value.as_str())).collect());
-        Ok(M::parse_command(name, &arguments).map_err(|error| format!("{name}: {error}"))?)
+        Ok(with_rest(args, |args| M::parse_command(name, args))
+            .map_err(|error| format!("{name}: {error}"))?)
+    }
+
+    fn founded(world: &mut World<Self>) -> Outcome<()> {
+        X::founded(world)
+    }
+
+    fn steer(
+        world: &mut World<Self>,
+        name: &str,
+        args: &mut ArgumentConsumer<'_>,
+        out: &mut String,
+    ) -> Outcome<bool> {
+        *out += &match name {
+            _ if X::COMMANDS.contains(&name) => with_rest(args, |args| X::run(world, name, args))?,
+            "run" => with_rest(args, |args| run_for(world, args.at(0)?))?,
+            _ => return Ok(false),
+        };
+        Ok(true)
     }
 
     fn status(&self, machine: &M) -> String {

@@ -10,6 +10,7 @@
 //!   `work n1`.
 //! - `fire n1 TIMER`; `pass 5s`: time passes, and timers fire; `wait 5s`: none does; `wall n1 -5s`:
 //!   its wall clock is off.
+//! - `run 5s`: time passes, timers fire, and messages arrive at once.
 //! - `choose 1`: the next choice of a machine.
 //! - `status`, `sent`, `totals`.
 //!
@@ -23,7 +24,7 @@ pub mod chance;
 pub mod commit;
 mod described;
 
-pub use described::Described;
+pub use described::{Described, Extras, configured, run_for};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;

@@ -21,10 +21,9 @@ pub(super) static EXPLORATIONS: [Exploration; 2] = [
         sentence: "Any timer may fire at any time. A process counts as failed only after two others have suspected it.",
         parameters: PARAMETERS,
         run: |settings, explore, progress| {
-            let world = world(settings, Config::default())
-                .sometimes("a process counts as failed", |view| {
-                    view.machines().any(|(_, detector)| detector.in_state(State::Failed).next().is_some())
-                });
+            let world = world(settings, Config::default()).sometimes("a process counts as failed", |view| {
+                view.machines().any(|(_, detector)| detector.in_state(State::Failed).next().is_some())
+            });
             explore.run_with(&world, progress)
         },
         ..Exploration::EMPTY

@@ -123,7 +123,12 @@ pub(super) const ACCURACY: Experiment = Experiment {
         duration("least", micros(200), "The shortest delay of a message."),
         duration("most", micros(1_000), "The longest delay of a message, in either direction."),
         duration("initial", secs(5), "The largest initial error of the client's clock."),
-        Parameter::number("drift", 12.0, -500.0..=500.0, "The drift of the client's oscillator, in parts per million."),
+        Parameter::number(
+            "drift",
+            12.0,
+            -500.0..=500.0,
+            "The drift of the client's oscillator, in parts per million.",
+        ),
         Parameter::integer("max-poll", 6, 6..=17, "The longest poll interval is 2^max-poll s (MAXPOLL)."),
         Parameter::integer("hours", 24, 2..=1_000, "Length of a run."),
     ],
