@@ -1,4 +1,4 @@
-//! The catalogue: all mechanisms of the laboratory, and those of the survey that are still missing.
+//! The catalogue: all mechanisms of the laboratory, with their experiments and figures.
 
 use crate::entry::{Entry, Experiment, Family, Figure};
 use crate::mechanism::{
@@ -7,8 +7,8 @@ use crate::mechanism::{
 };
 use crate::suggest;
 
-/// All entries, in the order of the survey's chapters. This is a static, because every crate that
-/// uses a constant would compile all mechanisms again, each with the simulator and the explorer.
+/// All entries, ordered by topic. This is a static, because every crate that uses a constant would
+/// compile all mechanisms again, each with the simulator and the explorer.
 pub static ENTRIES: &[&dyn Entry] = &[
     &consensus::flp::Flp,
     &consensus::ben_or::BenOr,
@@ -53,7 +53,10 @@ pub static ENTRIES: &[&dyn Entry] = &[
 /// When there is none. The error suggests a similar name.
 pub fn entry(name: &str) -> Result<&'static dyn Entry, String> {
     let found = ENTRIES.iter().copied().find(|entry| entry.about().name == name);
-    found.ok_or_else(|| suggest::unknown("mechanism", name, ENTRIES.iter().map(|entry| entry.about().name)))
+    found.ok_or_else(|| match TOPICS.iter().find(|topic| topic.name == name).and_then(Row::entry) {
+        Some(entry) => format!("no such mechanism: {name}; did you mean {}?", entry.name()),
+        None => suggest::unknown("mechanism", name, ENTRIES.iter().map(|entry| entry.name())),
+    })
 }
 
 /// All experiments with their entries.
@@ -75,7 +78,7 @@ pub fn experiment(name: &str) -> Result<(&'static dyn Entry, &'static Experiment
     })
 }
 
-/// The survey's figures, in the order of its sections, with the entries that they show.
+/// All figures in the order of their numbers, with the entries that they show.
 pub fn figures() -> Vec<(&'static dyn Entry, &'static Figure)> {
     let of = |entry: &'static dyn Entry| entry.about().figures.iter().map(move |figure| (entry, figure));
     let mut figures: Vec<_> = ENTRIES.iter().copied().flat_map(of).collect();
@@ -85,7 +88,7 @@ pub fn figures() -> Vec<(&'static dyn Entry, &'static Figure)> {
     figures
 }
 
-/// The figures of a section or chapter, such as `4.3` or `4`, or of a mechanism.
+/// The figures of a mechanism or a family, or those under a number such as `4.3` or `4`.
 ///
 /// # Errors
 /// When there is none.
@@ -94,19 +97,19 @@ pub fn figures_of(which: &str) -> Result<Vec<(&'static dyn Entry, &'static Figur
     let is_within = |section: &str| {
         section.strip_prefix(which).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    figures.retain(|(entry, figure)| entry.name() == which || is_within(figure.section()));
-    match figures.is_empty() {
-        true => {
-            Err(format!("no figure has the section or the mechanism `{which}`; `synod lab figure` lists all"))
-        }
-        false => Ok(figures),
+    figures.retain(|(entry, figure)| {
+        entry.name() == which || entry.about().family.name() == which || is_within(figure.section())
+    });
+    if figures.is_empty() {
+        return Err(format!("no figure matches `{which}`; `synod lab figure` lists the figures"));
     }
+    Ok(figures)
 }
 
-/// A mechanism of the survey.
+/// A topic of the textbooks that the laboratory covers or plans to cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// The survey's section.
+    /// The number under which its figures are listed.
     pub chapter: &'static str,
     /// The family.
     pub family: Family,
@@ -127,9 +130,9 @@ impl Row {
     }
 }
 
-/// The mechanisms of the survey without an entry.
+/// The topics that have no entry yet.
 pub fn to_come() -> impl Iterator<Item = Row> {
-    SURVEY.iter().copied().filter(|row| row.entry().is_none())
+    TOPICS.iter().copied().filter(|row| row.entry().is_none())
 }
 
 const fn row(
@@ -141,8 +144,12 @@ const fn row(
     Row { chapter, family, name, shown_by }
 }
 
-/// All mechanisms of the survey, in the order of its chapters.
-pub const SURVEY: &[Row] = &[
+/// The former name of [`TOPICS`].
+#[deprecated(note = "renamed to TOPICS")]
+pub const SURVEY: &[Row] = TOPICS;
+
+/// All topics, in the order of their numbers.
+pub const TOPICS: &[Row] = &[
     row("1", Family::Consensus, "flp", &[]),
     row("1", Family::Consensus, "ben-or", &[]),
     row("1", Family::Consensus, "two-generals", &[]),

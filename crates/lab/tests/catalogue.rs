@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_lab::catalogue::{ENTRIES, SURVEY, entry, experiment, experiments, figures, figures_of};
+use synod_lab::catalogue::{ENTRIES, TOPICS, entry, experiment, experiments, figures, figures_of};
 use synod_lab::entry::{Domain, Entry, Origin, Trial};
 use synod_lab::hunt::{Campaign, Verdict};
 use synod_lab::replay::ReplayOptions;
@@ -68,8 +68,9 @@ fn every_figure_is_found_by_its_section_and_told_on_a_screen_s_width() {
         assert_eq!(told.lines().find(is_wide), None, "{}", figure.name);
         assert!(told.contains("\n> ") && told.contains("\n  "), "commands and what they lead to: {told}");
     }
-    let raft = figures_of("4.3").expect("the survey has it");
+    let raft = figures_of("4.3").expect("Raft has a figure");
     assert_eq!(raft.iter().map(|(entry, _)| entry.name()).collect::<Vec<_>>(), ["raft"]);
+    assert_eq!(figures_of("consensus").map(|all| all.len()), figures_of("4").map(|all| all.len()));
     assert!(figures_of("4.33").is_err_and(|error| error.contains("synod lab figure")));
 }
 
@@ -228,14 +229,11 @@ fn wrong_names_suggest_the_nearest() {
 }
 
 #[test]
-fn every_mechanism_of_the_survey_is_listed_once() {
-    let names: BTreeSet<&str> = SURVEY.iter().map(|row| row.name).collect();
-    assert_eq!(names.len(), SURVEY.len(), "a row stands twice");
-    for row in SURVEY {
-        match row.entry() {
-            Some(entry) => println!("{:<20} {}", row.name, entry.name()),
-            None => println!("{:<20} to come (section {})", row.name, row.chapter),
-        }
+fn every_topic_is_listed_once_and_leads_to_its_mechanism() {
+    let names: BTreeSet<&str> = TOPICS.iter().map(|row| row.name).collect();
+    assert_eq!(names.len(), TOPICS.len(), "a topic is listed twice");
+    assert!(entry("vector-clock").is_err_and(|error| error.ends_with("did you mean clocks?")));
+    for row in TOPICS {
         if let Some(entry) = row.entry().filter(|entry| entry.name() == row.name) {
             assert_eq!(entry.about().family, row.family, "{}", row.name);
         }

@@ -43,12 +43,11 @@ pub(super) fn export(timeline: &Timeline, title: &str) -> Result<String, TooLarg
             Shown::Step { .. } => {}
         }
     }
-    match text.chars().count() {
-        found if found > CHARS_MAX => {
-            Err(TooLarge { form: "mermaid", what: "characters", most: CHARS_MAX, found })
-        }
-        _ => Ok(text),
+    let found = text.chars().count();
+    if found > CHARS_MAX {
+        return Err(TooLarge { form: "mermaid", what: "characters", most: CHARS_MAX, found });
     }
+    Ok(text)
 }
 
 /// Removes characters with a meaning in Mermaid: ends of lines and statements, comments and

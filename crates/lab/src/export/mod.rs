@@ -44,14 +44,14 @@ impl Form {
     /// When there is none. The error suggests a similar name.
     pub fn named(name: &str) -> Result<Form, String> {
         let found = Form::ALL.into_iter().find(|form| form.name() == name);
-        found.ok_or_else(|| crate::suggest::unknown("form of export", name, Form::ALL.map(Form::name)))
+        found.ok_or_else(|| crate::suggest::unknown("export format", name, Form::ALL.map(Form::name)))
     }
 }
 
 /// The error of a run that is too large for a format.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error(
-    "{form} shows at most {most} {what}, found {found}: export a shorter run (shrink it, or fewer nodes, or less time), or another form"
+    "{form} shows at most {most} {what}, found {found}: export a shorter run (shrink it, or use fewer nodes or less time) or choose another format"
 )]
 pub struct TooLarge {
     form: &'static str,
@@ -85,10 +85,10 @@ struct Message<'a> {
 /// The messages of a timeline by id. The send is unknown if it was before the first event.
 fn messages(timeline: &Timeline) -> BTreeMap<SendId, Message<'_>> {
     let mut messages = BTreeMap::new();
-    for (place, event) in timeline.events().iter().enumerate() {
+    for (index, event) in timeline.events().iter().enumerate() {
         if let Shown::Step { sends, .. } = &event.shown {
             for sent in sends {
-                let message = Message { kind: sent.kind, text: &sent.text, sent: Some((place, event.time)) };
+                let message = Message { kind: sent.kind, text: &sent.text, sent: Some((index, event.time)) };
                 messages.insert(sent.id, message);
             }
         }

@@ -29,7 +29,7 @@ text{font:11px ui-monospace,monospace;fill:#39424b}.head{font-size:13px;font-wei
 pub(super) fn export(timeline: &Timeline, title: &str) -> Result<String, TooLarge> {
     let found = timeline.events().len();
     if found > ROWS_MAX {
-        return Err(TooLarge { form: "svg", what: "moments", most: ROWS_MAX, found });
+        return Err(TooLarge { form: "svg", what: "events", most: ROWS_MAX, found });
     }
     Ok(Picture::of(timeline).draw(title))
 }
@@ -45,11 +45,11 @@ impl<'a> Picture<'a> {
     fn of(timeline: &'a Timeline) -> Self {
         let mut rows = Vec::with_capacity(timeline.events().len());
         let mut row = 0;
-        for (place, event) in timeline.events().iter().enumerate() {
+        for (index, event) in timeline.events().iter().enumerate() {
             let received = matches!(&event.shown, Shown::Step { cause: Some(_), .. });
-            let fate_before = place > 0
-                && matches!(&timeline.events()[place - 1].shown, Shown::Fate { fate, .. } if loss(fate).is_none());
-            if place > 0 && !(received && fate_before) {
+            let fate_before = index > 0
+                && matches!(&timeline.events()[index - 1].shown, Shown::Fate { fate, .. } if loss(fate).is_none());
+            if index > 0 && !(received && fate_before) {
                 row += 1;
             }
             rows.push(row);
@@ -60,8 +60,8 @@ impl<'a> Picture<'a> {
     fn draw(mut self, title: &str) -> String {
         let height = TOP + (self.rows.last().copied().unwrap_or(0) + 2) * ROW + 40;
         let width = LEFT + self.timeline.nodes.len() * LANE + NOTE_CHARS_MAX * 7;
-        self.lives(height - 50);
-        self.moments();
+        self.lifelines(height - 50);
+        self.events();
         self.messages();
         let mut svg = format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\">\n\
@@ -72,7 +72,7 @@ impl<'a> Picture<'a> {
         svg += &self.body;
         let _ = writeln!(
             svg,
-            "<text x=\"12\" y=\"{}\">legend: → delivered, dashed with ✕ lost, dotted with ○ in flight at the end, ● step; rows are moments in their order</text>\n</svg>",
+            "<text x=\"12\" y=\"{}\">legend: → delivered, dashed with ✕ lost, dotted with ○ in flight at the end, ● step; each row is one event</text>\n</svg>",
             height - 14
         );
         svg
@@ -83,12 +83,12 @@ impl<'a> Picture<'a> {
         LEFT + LANE / 2 + lane * LANE
     }
 
-    fn y(&self, place: usize) -> usize {
-        TOP + (self.rows[place] + 1) * ROW
+    fn y(&self, index: usize) -> usize {
+        TOP + (self.rows[index] + 1) * ROW
     }
 
     /// The lines of the nodes, solid while up and dotted while down.
-    fn lives(&mut self, bottom: usize) {
+    fn lifelines(&mut self, bottom: usize) {
         for node in self.timeline.nodes.clone() {
             let x = self.x(node);
             let _ = writeln!(
@@ -97,7 +97,7 @@ impl<'a> Picture<'a> {
                 TOP - 10
             );
             let (mut from, mut class) = (TOP, "down");
-            for (place, event) in self.timeline.events().iter().enumerate() {
+            for (index, event) in self.timeline.events().iter().enumerate() {
                 let next = match &event.shown {
                     Shown::World { node: Some(at), kind: "crash" | "lost", .. } if *at == node => "down",
                     Shown::World { node: Some(at), kind: "start", .. } if *at == node => "life",
@@ -106,7 +106,7 @@ impl<'a> Picture<'a> {
                     _ => continue,
                 };
                 if next != class {
-                    let to = self.y(place);
+                    let to = self.y(index);
                     let _ = writeln!(
                         self.body,
                         "<line class=\"{class}\" x1=\"{x}\" y1=\"{from}\" x2=\"{x}\" y2=\"{to}\"/>"
@@ -121,12 +121,12 @@ impl<'a> Picture<'a> {
         }
     }
 
-    fn moments(&mut self) {
+    fn events(&mut self) {
         let note_x = LEFT + self.timeline.nodes.len() * LANE + 10;
         let mut last_row = None;
-        for (place, event) in self.timeline.events().iter().enumerate() {
-            let y = self.y(place);
-            if last_row != Some(self.rows[place]) {
+        for (index, event) in self.timeline.events().iter().enumerate() {
+            let y = self.y(index);
+            if last_row != Some(self.rows[index]) {
                 let millis = event.time.since_start().as_secs_f64() * 1e3;
                 let _ = writeln!(
                     self.body,
@@ -135,14 +135,14 @@ impl<'a> Picture<'a> {
                     y + 4
                 );
             }
-            last_row = Some(self.rows[place]);
+            last_row = Some(self.rows[index]);
             let (class, note) = match &event.shown {
                 Shown::Step { node, .. } => {
                     let x = self.x(*node);
                     let _ = writeln!(
                         self.body,
                         "<circle class=\"step\" cx=\"{x}\" cy=\"{y}\" r=\"3\"><title>{}</title></circle>",
-                        escaped(&told(event))
+                        escaped(&tooltip(event))
                     );
                     ("", event.words())
                 }
@@ -167,28 +167,20 @@ impl<'a> Picture<'a> {
         let messages = messages(timeline);
         let sends: BTreeMap<SendId, usize> =
             messages.iter().filter_map(|(id, message)| Some((*id, message.sent?.0))).collect();
-        for (place, event) in timeline.events().iter().enumerate() {
+        for (index, event) in timeline.events().iter().enumerate() {
             let Shown::Fate { id, from, to, fate } = &event.shown else { continue };
-            let (x1, x2, y2) = (self.x(*from), self.x(*to), self.y(place));
-            let y1 = sends.get(id).map_or(y2, |place| self.y(*place));
+            let (x1, x2, y2) = (self.x(*from), self.x(*to), self.y(index));
+            let y1 = sends.get(id).map_or(y2, |index| self.y(*index));
             let kind = messages.get(id).map_or("message", |message| message.kind);
             // A lost message ends halfway.
             let way = |part: f64| x1 as f64 + (x2 as f64 - x1 as f64) * part;
             let turn = if x2 >= x1 { -1.0 } else { 1.0 };
+            let (top, bottom) = (y2 - 4, y2 + 4);
             let (class, end_x, end) = match fate {
                 Fate::Delivered(_) | Fate::Duplicated(_) => {
-                    let (x, y) = (x2 as f64 + turn * 4.0, y2);
-                    (
-                        "message",
-                        x,
-                        format!(
-                            "<path class=\"message\" d=\"M{} {} L{x} {y} L{} {}\"/>",
-                            x + turn * 7.0,
-                            y - 4,
-                            x + turn * 7.0,
-                            y + 4
-                        ),
-                    )
+                    let (x, back) = (x2 as f64 + turn * 4.0, x2 as f64 + turn * 11.0);
+                    let arrow = format!("M{back} {top} L{x} {y2} L{back} {bottom}");
+                    ("message", x, format!("<path class=\"message\" d=\"{arrow}\"/>"))
                 }
                 Fate::InFlight => {
                     let x = way(0.6);
@@ -196,20 +188,12 @@ impl<'a> Picture<'a> {
                 }
                 Fate::Dropped(_) | Fate::Blocked(_) => {
                     let x = way(0.6);
-                    (
-                        "lost",
-                        x,
-                        format!(
-                            "<path class=\"end\" d=\"M{} {} L{} {} M{0} {3} L{2} {1}\"/>",
-                            x - 4.0,
-                            y2 - 4,
-                            x + 4.0,
-                            y2 + 4
-                        ),
-                    )
+                    let (left, right) = (x - 4.0, x + 4.0);
+                    let cross = format!("M{left} {top} L{right} {bottom} M{left} {bottom} L{right} {top}");
+                    ("lost", x, format!("<path class=\"end\" d=\"{cross}\"/>"))
                 }
             };
-            let (_, label_y) = (0, (y1 + y2) / 2 - 3);
+            let label_y = (y1 + y2) / 2 - 3;
             let title = escaped(&format!("{id} {}", messages.get(id).map_or(kind, |message| message.text)));
             let _ = writeln!(
                 self.body,
@@ -221,7 +205,7 @@ impl<'a> Picture<'a> {
     }
 }
 
-fn told(event: &TimelineEvent) -> String {
+fn tooltip(event: &TimelineEvent) -> String {
     match &event.shown {
         Shown::Step { effects, state, .. } => {
             let state = state.iter().map(|(name, value)| format!("\n{name}: {value}")).collect::<String>();

@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 
 use synod_machine::Needs;
 
-use super::{COLUMNS_MAX, fold};
+use super::{COLUMNS_MAX, fold, two_columns};
 use crate::catalogue::Row;
 use crate::entry::{About, Entry, Family, Origin, Parameter, Weakness};
 
 const NAME_CHARS: usize = 18;
 
-/// The entries by family, with the mechanisms that are still missing.
+/// The entries by family, with the planned mechanisms.
 pub fn list(entries: &[&'static dyn Entry], to_come: &[Row]) -> String {
     let mut text = String::new();
     for family in Family::ALL {
@@ -26,10 +26,10 @@ pub fn list(entries: &[&'static dyn Entry], to_come: &[Row]) -> String {
             let survives = format!("survives {}", about.survives.join("; "));
             text += &row("", &survives);
             let properties: Vec<&str> = about.properties.iter().map(|property| property.name).collect();
-            text += &row("", &format!("holds {}", properties.join(", ")));
+            text += &row("", &format!("guarantees {}", properties.join(", ")));
         }
         for to_come in rows {
-            text += &row(to_come.name, &format!("(to come; section {})", to_come.chapter));
+            text += &row(to_come.name, "(planned)");
         }
     }
     text
@@ -39,17 +39,10 @@ fn row(name: &str, sentence: &str) -> String {
     two_columns(&format!("  {name:<NAME_CHARS$}"), sentence)
 }
 
-/// A first column, with text folded beside it.
-fn two_columns(first: &str, text: &str) -> String {
-    let column = first.chars().count() + 1;
-    let folded = fold(&format!("{}{text}", " ".repeat(column)), column);
-    format!("{first} {}", folded.get(column..).unwrap_or_default())
-}
-
 /// The full description of an entry.
 pub fn describe(entry: &'static dyn Entry) -> String {
     let about = entry.about();
-    let mut text = format!("{} ({}, section {})\n", about.name, about.family.name(), about.chapter);
+    let mut text = format!("{} ({})\n", about.name, about.family.name());
     text += &fold(about.question, 0);
     text += "\n";
     text += &essay(&about.essay());
@@ -64,7 +57,7 @@ pub fn describe(entry: &'static dyn Entry) -> String {
     text += &costs(entry, about);
     let planted = |weakness: &&Weakness| weakness.origin == Origin::Planted;
     text += &weaknesses("WEAKNESSES", about.weaknesses.iter().filter(|weakness| !planted(weakness)));
-    text += &weaknesses("KNOWN BUGS that can be put back", about.weaknesses.iter().filter(planted));
+    text += &weaknesses("PLANTED BUGS (--weakness name)", about.weaknesses.iter().filter(planted));
     text += &experiments(about);
     if !about.figures.is_empty() {
         text += "\nFIGURES\n";
@@ -86,7 +79,11 @@ pub fn needs(needs: Needs) -> String {
         ("wall clocks within their error", needs.wall_clock),
     ];
     let named: Vec<&str> = all.iter().filter(|(_, needed)| *needed).map(|(name, _)| *name).collect();
-    if named.is_empty() { "nothing of network, disks and clocks".to_owned() } else { named.join(", ") }
+    if named.is_empty() {
+        "no assumptions about the network, disks or clocks".to_owned()
+    } else {
+        named.join(", ")
+    }
 }
 
 fn parameters(head: &str, parameters: &[Parameter]) -> String {
@@ -121,7 +118,7 @@ fn weaknesses<'a>(head: &str, weaknesses: impl Iterator<Item = &'a Weakness>) ->
     let mut text = String::new();
     for weakness in weaknesses {
         let origin = match weakness.origin {
-            Origin::Need(need) => format!(" [breaks the need {need}]"),
+            Origin::Need(need) => format!(" [breaks the assumption {need}]"),
             Origin::Known(source) => format!(" [{source}]"),
             Origin::Planted => String::new(),
         };
@@ -137,7 +134,14 @@ fn experiments(about: &About) -> String {
         text += &format!("\nEXPERIMENT {}\n", experiment.name);
         text += &fold(&format!("  {}", experiment.sentence), 2);
         text += parameters("", experiment.parameters).trim_start_matches('\n');
-        text += &fold(&format!("  {} runs; {} known rows", experiment.runs, experiment.rows.len()), 2);
+        text += &fold(
+            &format!(
+                "  {} runs; {} sets of parameters with expected results",
+                experiment.runs,
+                experiment.rows.len()
+            ),
+            2,
+        );
     }
     text
 }
@@ -177,8 +181,8 @@ fn essay(markdown: &str) -> String {
     text + &folded(&paragraph)
 }
 
-/// A line of code. If it is too wide, the comment behind it comes first, and the code goes on in the
-/// next line, so that it can still be copied.
+/// A line of code. If it is too wide, its comment moves above it and the code is wrapped, so that
+/// it can still be copied.
 fn code(line: &str) -> String {
     if line.chars().count() <= COLUMNS_MAX {
         return format!("{line}\n");
@@ -190,8 +194,8 @@ fn code(line: &str) -> String {
     broken(comment, &before_comment, &before_comment) + &broken(code, margin, &format!("{margin}    "))
 }
 
-/// Text in lines that fit, broken between words but not within a string literal, with what comes
-/// before the first line and the others.
+/// Wraps text between words, but not inside a string literal. The first line gets the prefix
+/// `first`, and the others get `next`.
 fn broken(text: &str, first: &str, next: &str) -> String {
     let mut parts: Vec<String> = Vec::new();
     let mut is_literal = false;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use synod_sim::explore::{Counterexample, Counts, Report, Verdict};
 
-use super::{LABEL_CHARS, fold, number, rate};
+use super::{LABEL_CHARS, fold, number, rate, two_columns};
 use crate::entry::{Exploration, Settings};
 
 /// The indentation of a path's continued lines.
@@ -35,34 +35,28 @@ fn counts(report: &Report) -> String {
     let Counts { states, represented, transitions, asleep, depth, over, cut, set_bytes, .. } = report.counts;
     let mut text = labelled(
         "states",
-        &format!("{}, at most {} from the beginning", number(states), steps(depth as usize)),
+        &format!("{}, at most {} from the initial state", number(states), steps(depth as usize)),
     );
     if represented > states {
         let fewer = represented as f64 / states as f64;
         let all = number(represented);
-        text += &labelled(
-            "",
-            &format!("they stand for {all} that differ in names alone, {fewer:.2} times as many"),
-        );
+        text += &labelled("", &format!("{all} without symmetry reduction, {fewer:.2} times as many"));
     }
-    text += &labelled(
-        "",
-        &format!("{} where the run is over, {} cut short by a bound", number(over), number(cut)),
-    );
+    text += &labelled("", &format!("{} final, {} cut short by a budget", number(over), number(cut)));
     let left_out = match asleep {
         0 => String::new(),
-        some => format!(", {} left out: another order comes to the same", number(some)),
+        some => format!(", {} skipped because another order reaches the same state", number(some)),
     };
     text += &labelled("transitions", &format!("{}{left_out}", number(transitions)));
     let seconds = report.elapsed.as_secs_f64();
     text += &labelled("took", &format!("{seconds:.2} s, {} states/s", rate(report.states_per_second())));
     let process = match report.memory_bytes {
-        Some(most) => format!("{} MiB at most, ", number(most.div_ceil(1 << 20))),
+        Some(most) => format!("{} MiB at the peak, ", number(most.div_ceil(1 << 20))),
         None => String::new(),
     };
     text += &labelled(
         "memory",
-        &format!("{process}{} KiB of it the set of states", number(set_bytes.div_ceil(1 << 10))),
+        &format!("{process}{} KiB for the set of states", number(set_bytes.div_ceil(1 << 10))),
     );
     text
 }
@@ -75,14 +69,14 @@ fn verdict(report: &Report) -> String {
             let verb = if report.demanded.len() == 1 { "holds" } else { "hold" };
             fold(
                 &format!(
-                    "✓ {demanded} {verb} in every state (one was overlooked with odds below {odds:.0e})"
+                    "✓ {demanded} {verb} in every state (the probability of a missed state is below {odds:.0e})"
                 ),
                 2,
             )
         }
         Verdict::Violated(found) => violation(found),
-        Verdict::Incomplete(why) => fold(&format!("? not complete: {why}; nothing violated so far"), 2),
-        Verdict::Vacuous(why) => fold(&format!("? nothing violated, but it proves nothing: {why}"), 2),
+        Verdict::Incomplete(why) => fold(&format!("? incomplete: {why}; no violation so far"), 2),
+        Verdict::Vacuous(why) => fold(&format!("? no violation, but inconclusive: {why}"), 2),
     }
 }
 
@@ -105,8 +99,5 @@ fn steps(count: usize) -> String {
 }
 
 fn labelled(label: &str, rest: &str) -> String {
-    let indent = LABEL_CHARS + 1;
-    let folded = fold(&format!("{:indent$}{rest}", ""), indent);
-    // The label replaces the indentation of the first line.
-    format!("{label:<indent$}{}", folded.trim_start())
+    two_columns(&format!("{label:<LABEL_CHARS$}"), rest)
 }

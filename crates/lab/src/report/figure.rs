@@ -1,22 +1,27 @@
-//! The survey's figures as text: what is done to the machines, and what they do. The tests of
-//! `synod-protocols` run the same scripts, so what is printed is what the code does.
+//! Figures as text: the commands of a worked example, and the machines' responses. The tests of
+//! `synod-protocols` run the same scripts, so the text shows what the code does.
 
-use super::{COLUMNS_MAX, fold};
-use crate::entry::{Entry, Figure};
+use super::{COLUMNS_MAX, fold, two_columns};
+use crate::entry::{Entry, Family, Figure};
 
-/// Figures, one a line.
+/// A list of figures by family, one per line.
 pub fn list(figures: &[(&'static dyn Entry, &Figure)]) -> String {
     let row = |(entry, figure): &(&'static dyn Entry, &Figure)| {
-        fold(&format!("{:5}{:20}{}", figure.section(), entry.name(), figure.title()), 25)
+        two_columns(&format!("  {:5}{:19}", figure.section(), entry.name()), figure.title())
     };
-    figures.iter().map(row).collect()
+    let section = |family: Family| {
+        let rows: String =
+            figures.iter().filter(|(entry, _)| entry.about().family == family).map(row).collect();
+        (!rows.is_empty()).then(|| format!("{}\n{rows}", family.name()))
+    };
+    Family::ALL.into_iter().filter_map(section).collect::<Vec<_>>().join("\n")
 }
 
 /// A figure from its first step to its last.
 pub fn play(entry: &'static dyn Entry, figure: &Figure) -> String {
-    let mut text = fold(&format!("{} ({}, section {})", figure.title(), entry.name(), figure.section()), 0);
+    let mut text = fold(&format!("{} ({}, figure {})", figure.title(), entry.name(), figure.section()), 0);
     if figure.script.lines().any(|line| line.starts_with('(')) {
-        text += "What commands in parentheses lead to is not shown.\n";
+        text += "The output of commands in parentheses is omitted.\n";
     }
     let mut comment = String::new();
     let mut is_output = false;

@@ -42,21 +42,19 @@ const GROUPS: &[(&str, &str)] = &[
 
 /// Counts in two columns, grouped.
 pub fn exercised(exercised: &Coverage) -> String {
-    let mut groups: Vec<(&str, Vec<(String, u64)>)> = Vec::new();
-    for (label, _) in GROUPS.iter().map(|(prefix, label)| (*label, prefix)) {
-        if groups.iter().all(|(known, _)| *known != label) {
-            groups.push((label, Vec::new()));
-        }
-    }
-    for (name, count) in exercised.iter() {
-        let group = GROUPS.iter().find(|(prefix, _)| name.starts_with(prefix));
-        let Some((prefix, label)) = group else { continue };
-        let place = groups.iter().position(|(known, _)| known == label).unwrap_or_default();
-        groups[place].1.push((name[prefix.len()..].replace('_', " "), count));
-    }
+    let label_of = |name: &str| GROUPS.iter().find(|(prefix, _)| name.starts_with(prefix));
+    let mut labels: Vec<&str> = GROUPS.iter().map(|(_, label)| *label).collect();
+    labels.dedup();
     let mut text = String::new();
-    for (label, counts) in groups.iter().filter(|(_, counts)| !counts.is_empty()) {
-        text += &group(label, counts);
+    for label in labels {
+        let in_group = exercised.iter().filter_map(|(name, count)| {
+            let (prefix, _) = label_of(name).filter(|(_, found)| *found == label)?;
+            Some((name[prefix.len()..].replace('_', " "), count))
+        });
+        let counts: Vec<(String, u64)> = in_group.collect();
+        if !counts.is_empty() {
+            text += &group(label, &counts);
+        }
     }
     text
 }
@@ -86,7 +84,7 @@ pub fn speed(speed: &Speed, simulated: Duration) -> String {
         some => format!("   {} client operations/s", rate(some)),
     };
     format!(
-        "{:<LABEL_CHARS$}  {} runs/s   {} records/s{operations}\n{:LABEL_CHARS$}  {} simulated, {} times as fast as time\n",
+        "{:<LABEL_CHARS$}  {} runs/s   {} records/s{operations}\n{:LABEL_CHARS$}  {} simulated, {} times real time\n",
         "speed",
         rate(speed.runs),
         rate(speed.records),
@@ -161,6 +159,13 @@ pub fn fold(text: &str, indent: usize) -> String {
     folded
 }
 
+/// A first column, with text folded beside it.
+fn two_columns(first: &str, text: &str) -> String {
+    let column = first.chars().count() + 1;
+    let folded = fold(&format!("{}{text}", " ".repeat(column)), column);
+    format!("{first} {}", folded.get(column..).unwrap_or_default())
+}
+
 /// The text in ASCII, for old terminals and some logs.
 pub fn ascii(text: &str) -> String {
     let mut ascii = String::with_capacity(text.len());
@@ -184,8 +189,8 @@ pub fn ascii(text: &str) -> String {
 pub fn number(value: u64) -> String {
     let digits = value.to_string();
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);

@@ -55,7 +55,7 @@ pub fn verdicts(scenario: &Scenario, run: &Run) -> String {
         text += &violation(run, found, scenario.plan.nodes);
     }
     if let Some(vacuous) = &run.vacuous {
-        text += &fold(&format!("? it proves nothing: {vacuous}"), 2);
+        text += &fold(&format!("? inconclusive: {vacuous}"), 2);
     }
     text + "\n" + &exercised(&run.exercised)
 }
@@ -75,7 +75,7 @@ pub fn shrunk(shrunk: &Shrunk) -> String {
     line("client commands", number(*commands), number(after.commands));
     line("simulated time", precise(*simulated), precise(after.simulated));
     line("records", number(*records), number(after.records));
-    let end = if shrunk.is_minimal { "nothing more can be taken away" } else { "ended early" };
+    let end = if shrunk.is_minimal { "nothing more can be removed" } else { "stopped early" };
     format!("shrunk in {} runs; {end}\n{text}", number(shrunk.tries))
 }
 
@@ -86,11 +86,11 @@ fn precise(time: std::time::Duration) -> String {
 /// Where a run differs from one that another build saved.
 pub fn parting(build: &str, parting: Parting) -> String {
     let Parting { same_to, differs_by } = parting;
-    let place = match differs_by - same_to {
+    let location = match differs_by - same_to {
         1 => format!("at record e{same_to}"),
         _ => format!("between records e{same_to} and e{differs_by}"),
     };
-    format!("this run parts from what build {build} saved, {place}")
+    format!("this run first differs from the one that build {build} saved {location}")
 }
 
 /// The events that prove a violation.

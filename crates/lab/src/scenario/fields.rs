@@ -28,45 +28,45 @@ const SWITCH: &str = "true or false";
 const ODDS: &str = "odds such as 12.5%";
 
 macro_rules! field {
-    ($table:literal, $name:literal, duration, $($place:ident).+) => {
+    ($table:literal, $name:literal, duration, $($path:ident).+) => {
         Field {
             table: $table, name: $name, quoted: true, form: DURATION,
-            get: |plan| seconds(plan.$($place).+),
-            set: |plan, text| put(&mut plan.$($place).+, parse_duration(text)),
+            get: |plan| seconds(plan.$($path).+),
+            set: |plan, text| put(&mut plan.$($path).+, parse_duration(text)),
         }
     };
-    ($table:literal, $name:literal, number, $($place:ident).+) => {
+    ($table:literal, $name:literal, number, $($path:ident).+) => {
         Field {
             table: $table, name: $name, quoted: false, form: NUMBER,
-            get: |plan| plan.$($place).+.to_string(),
-            set: |plan, text| put(&mut plan.$($place).+, text.parse().ok()),
+            get: |plan| plan.$($path).+.to_string(),
+            set: |plan, text| put(&mut plan.$($path).+, text.parse().ok()),
         }
     };
-    ($table:literal, $name:literal, bits, $($place:ident).+) => {
-        Field { quoted: true, ..field!($table, $name, number, $($place).+) }
+    ($table:literal, $name:literal, bits, $($path:ident).+) => {
+        Field { quoted: true, ..field!($table, $name, number, $($path).+) }
     };
-    ($table:literal, $name:literal, switch, $($place:ident).+) => {
-        Field { form: SWITCH, ..field!($table, $name, number, $($place).+) }
+    ($table:literal, $name:literal, switch, $($path:ident).+) => {
+        Field { form: SWITCH, ..field!($table, $name, number, $($path).+) }
     };
-    ($table:literal, $name:literal, delay, $($place:ident).+) => {
+    ($table:literal, $name:literal, delay, $($path:ident).+) => {
         Field {
             table: $table, name: $name, quoted: true, form: DELAY_FORM,
-            get: |plan| delay_text(&plan.$($place).+),
-            set: |plan, text| put(&mut plan.$($place).+, delay_of(text)),
+            get: |plan| delay_text(&plan.$($path).+),
+            set: |plan, text| put(&mut plan.$($path).+, delay_of(text)),
         }
     };
-    ($table:literal, $name:literal, odds, $($place:ident).+) => {
+    ($table:literal, $name:literal, odds, $($path:ident).+) => {
         Field {
             table: $table, name: $name, quoted: true, form: ODDS,
-            get: |plan| plan.$($place).+.to_string(),
-            set: |plan, text| put(&mut plan.$($place).+, parse_odds(text)),
+            get: |plan| plan.$($path).+.to_string(),
+            set: |plan, text| put(&mut plan.$($path).+, parse_odds(text)),
         }
     };
-    ($table:literal, $name:literal, optional $form:expr, $show:expr, $read:expr, $($place:ident).+) => {
+    ($table:literal, $name:literal, optional $form:expr, $show:expr, $read:expr, $($path:ident).+) => {
         Field {
             table: $table, name: $name, quoted: true, form: concat!($form, " or none"),
-            get: |plan| plan.$($place).+.as_ref().map_or_else(|| "none".to_owned(), $show),
-            set: |plan, text| put(&mut plan.$($place).+, optional(text, $read)),
+            get: |plan| plan.$($path).+.as_ref().map_or_else(|| "none".to_owned(), $show),
+            set: |plan, text| put(&mut plan.$($path).+, optional(text, $read)),
         }
     };
 }
@@ -87,7 +87,7 @@ pub(super) const FIELDS: &[Field] = &[
         table: "workload",
         name: "commands_lost",
         quoted: true,
-        form: "the numbers of commands, with spaces between them",
+        form: "command numbers separated by spaces",
         get: |plan| plan.commands_lost.iter().map(u64::to_string).collect::<Vec<_>>().join(" "),
         set: |plan, text| {
             let numbers = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
@@ -130,7 +130,7 @@ fn optional<T>(text: &str, read: impl FnOnce(&str) -> Option<T>) -> Option<Optio
     if text == "none" { Some(None) } else { read(text).map(Some) }
 }
 
-fn put<T>(place: &mut T, value: Option<T>) -> Option<()> {
-    *place = value?;
+fn put<T>(field: &mut T, value: Option<T>) -> Option<()> {
+    *field = value?;
     Some(())
 }

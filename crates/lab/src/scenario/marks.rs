@@ -1,4 +1,4 @@
-//! [`Marks`]: hashes at points of a run, which tell where a run of another build differs from it.
+//! [`Marks`]: hashes at points of a run, which show where a run of another build differs.
 
 /// The most marks of a run. In longer runs, only every second, fourth and so on is kept.
 pub const MARKS_MAX: usize = 256;
@@ -39,10 +39,10 @@ impl Marks {
         self.marks.push((records, (fingerprint >> 32) as u32));
         if self.marks.len() > MARKS_MAX {
             self.every *= 2;
-            let mut place = 0;
+            let mut index = 0;
             self.marks.retain(|_| {
-                place += 1;
-                place % 2 == 1
+                index += 1;
+                index % 2 == 1
             });
         }
     }
@@ -93,9 +93,10 @@ impl<'a> Comparison<'a> {
             && *at <= records
         {
             self.marks = rest;
-            match *at == records && *hash == (fingerprint >> 32) as u32 {
-                true => self.same_to = records,
-                false => self.parting = Some(Parting { same_to: self.same_to, differs_by: *at }),
+            if *at == records && *hash == (fingerprint >> 32) as u32 {
+                self.same_to = records;
+            } else {
+                self.parting = Some(Parting { same_to: self.same_to, differs_by: *at });
             }
         }
     }

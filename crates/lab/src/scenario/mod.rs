@@ -1,8 +1,8 @@
 //! [`Scenario`]: a run as a TOML file, with its mechanism, settings, plan and properties.
 //!
-//! Every run can be printed as a scenario, edited, and run again. What the file leaves out is as in
+//! Every run can be printed as a scenario, edited, and run again. Omitted keys are taken from
 //! the mechanism's [story](Entry::story). A saved finding is a scenario with its violation, the
-//! build that found it, and [`Marks`] that tell where a run of another build differs.
+//! build that found it, and [`Marks`] that show where a run of another build differs.
 
 mod delay;
 mod fields;
@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use synod_sim::{Plan, Run};
 use thiserror::Error;
 
-use crate::catalogue;
 use crate::entry::{Entry, Settings};
 
 pub use marks::{Comparison, MARKS_MAX, Marks, Parting};
@@ -53,18 +52,18 @@ pub struct Saved {
 
 /// Why a file is not a valid scenario.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("{place}{problem}")]
+#[error("{key}{problem}")]
 pub struct ScenarioError {
     /// The key with a colon and a space, or nothing.
-    place: String,
+    key: String,
     /// What was expected and what was found.
     problem: String,
 }
 
 impl ScenarioError {
-    fn at(place: &str, problem: impl std::fmt::Display) -> Self {
-        let place = if place.is_empty() { String::new() } else { format!("{place}: ") };
-        ScenarioError { place, problem: problem.to_string() }
+    fn at(key: &str, problem: impl std::fmt::Display) -> Self {
+        let key = if key.is_empty() { String::new() } else { format!("{key}: ") };
+        ScenarioError { key, problem: problem.to_string() }
     }
 }
 
@@ -104,7 +103,7 @@ impl Scenario {
     /// Checks that the faults can happen to this mechanism; see `check_fault` of an [`Entry`].
     ///
     /// # Errors
-    /// The first that cannot, and why.
+    /// Names the first fault that cannot happen, with the reason.
     pub fn check_faults(&self) -> Result<(), ScenarioError> {
         for fault in &self.plan.faults.faults {
             let wrong = |problem| ScenarioError::at("faults", format!("`{fault}`: {problem}"));
@@ -180,8 +179,4 @@ pub fn saved_seeds(folder: &Path, entry: &dyn Entry) -> std::io::Result<Vec<u64>
     seeds.sort_unstable();
     seeds.dedup();
     Ok(seeds)
-}
-
-fn entry_of(name: &str) -> Result<&'static dyn Entry, ScenarioError> {
-    catalogue::entry(name).map_err(|problem| ScenarioError::at("mechanism", problem))
 }

@@ -7,13 +7,13 @@ use synod_sim::{Fault, Script};
 use toml::{Table, Value};
 
 use super::fields::FIELDS;
-use super::{Marks, Saved, Scenario, ScenarioError, entry_of};
-use crate::entry::Settings;
-use crate::suggest;
+use super::{Marks, Saved, Scenario, ScenarioError};
+use crate::entry::{Entry, Settings};
+use crate::{catalogue, suggest};
 
 const HEAD: &str = "\
-# A run of the laboratory. `synod lab run FILE` makes it; edit it as you like.
-# What is left out is as in the mechanism's story.
+# A scenario for the laboratory. Edit it, and run it with `synod lab run FILE`.
+# Omitted keys have the values that `synod lab run MECHANISM` uses.
 ";
 
 impl fmt::Display for Scenario {
@@ -58,7 +58,7 @@ impl Scenario {
 }
 
 fn saved_table(f: &mut fmt::Formatter<'_>, saved: &Saved) -> fmt::Result {
-    writeln!(f, "\n# What it came to.\n[found]\nbuild = {}", quoted(&saved.build))?;
+    writeln!(f, "\n# The result of the run.\n[found]\nbuild = {}", quoted(&saved.build))?;
     if let Some(property) = &saved.property {
         writeln!(f, "property = {}\nsentence = {}", quoted(property), quoted(&saved.sentence))?;
     }
@@ -78,8 +78,8 @@ impl FromStr for Scenario {
         check_keys(&file)?;
         let name = string(&file, "mechanism")?
             .ok_or_else(|| ScenarioError::at("mechanism", "expected the name of a mechanism, found none"))?;
-        let entry = entry_of(&name)?;
-        let settings = read_settings(entry.settings(), &file)?;
+        let entry = catalogue::entry(&name).map_err(|problem| ScenarioError::at("mechanism", problem))?;
+        let settings = read_settings(entry, &file)?;
         let seed = match file.get("seed").map(shown) {
             Some(seed) => {
                 seed.parse().map_err(|_| ScenarioError::at("seed", "expected a seed of 64 bits"))?
@@ -92,9 +92,9 @@ impl FromStr for Scenario {
             let Some(value) = table.and_then(|table| table.get(field.name)) else { continue };
             let text = shown(value);
             (field.set)(&mut scenario.plan, text.trim()).ok_or_else(|| {
-                let place = [field.table, field.name].join(".");
+                let key = [field.table, field.name].join(".");
                 let problem = format!("expected {}, found `{text}`", field.form);
-                ScenarioError::at(place.trim_start_matches('.'), problem)
+                ScenarioError::at(key.trim_start_matches('.'), problem)
             })?;
         }
         if let Some(lines) = strings(&file, "faults")? {
@@ -121,12 +121,13 @@ impl FromStr for Scenario {
     }
 }
 
-fn read_settings(mut settings: Settings, file: &Table) -> Result<Settings, ScenarioError> {
+fn read_settings(entry: &'static dyn Entry, file: &Table) -> Result<Settings, ScenarioError> {
+    let mut settings = entry.settings();
     for (name, value) in sub(file, "settings")?.into_iter().flatten() {
         settings.put(name, &shown(value)).map_err(|error| ScenarioError::at("settings", error))?;
     }
     let Some(weakness) = string(file, "weakness")? else { return Ok(settings) };
-    let about = entry_of(&string(file, "mechanism")?.unwrap_or_default())?.about();
+    let about = entry.about();
     let known = about.weaknesses.iter().map(|weakness| weakness.name);
     let found = about.weakness(&weakness);
     let found =
@@ -136,7 +137,7 @@ fn read_settings(mut settings: Settings, file: &Table) -> Result<Settings, Scena
 
 fn read_saved(table: &Table) -> Result<Saved, ScenarioError> {
     let text = |name: &str| table.get(name).map(shown);
-    let wrong = |name: &str| ScenarioError::at(&format!("found.{name}"), "expected it as it was printed");
+    let wrong = |name: &str| ScenarioError::at(&format!("found.{name}"), "expected the value that was saved");
     Ok(Saved {
         build: text("build").unwrap_or_default(),
         property: text("property"),

@@ -1,7 +1,6 @@
 //! `synod lab break`: searches for each weakness of a mechanism, shrinks the run that shows it, and
 //! explains it with the events that prove it.
 
-use std::io::Write as _;
 use std::path::PathBuf;
 
 use synod_lab::entry::{Entry, Origin, Weakness};
@@ -10,6 +9,7 @@ use synod_lab::report;
 use synod_lab::scenario::Scenario;
 use synod_sim::{Hunt, Run};
 
+use super::output::{self, Terminal};
 use super::progress::{Interrupt, Progress};
 use super::{common, shrink};
 use crate::failure::{Exit, Failure};
@@ -20,7 +20,7 @@ Examples:
   synod lab break lamport-mutex no-fifo --save broken
   synod lab break database forget-vote --no-shrink
 
-Exit code: 0 all were found, 1 one was not.
+Exit code: 0 if every weakness was found, 1 if not.
 ";
 
 #[derive(Debug, clap::Args)]
@@ -29,29 +29,28 @@ pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
     #[arg(value_name = "NAME")]
     name: String,
-    /// One weakness [all]
+    /// The weakness to search for [default: all]
     weakness: Option<String>,
-    /// Seeds to try for each
+    /// The number of seeds to try for each weakness
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
     runs: u64,
-    /// The first of the consecutive seeds
+    /// The first seed
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
-    /// Say only that each was found [so for bugs that were put back]
+    /// Do not shrink or explain the runs. A planted bug is shrunk only if you name it
     #[arg(long)]
     no_shrink: bool,
-    /// Save the small runs in a folder
+    /// Save the shrunk runs in this directory
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
-    /// Lines of each diagram
+    /// The maximum height of each diagram
     #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u16).range(5..))]
     lines: u16,
-    /// One JSON line a weakness, schema synod-lab-break/2
+    /// Print one line of JSON for each weakness (schema synod-lab-break/2)
     #[arg(long)]
     json: bool,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    out: Terminal,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
@@ -63,33 +62,33 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let interrupt = Interrupt::listen();
     let mut missed = 0;
     for weakness in &chosen {
-        let found = Broken::look(arguments, entry, weakness, &interrupt)?;
+        let found = Search::run(arguments, entry, weakness, &interrupt)?;
         missed += u64::from(found.run.is_none());
         if interrupt.came() {
             return Ok(Exit::Partial);
         }
-        found.tell(arguments, &interrupt)?;
+        found.print(arguments, &interrupt)?;
     }
     if !arguments.json {
         let text = match missed {
             0 => "✓ every weakness was found\n".to_owned(),
-            missed => format!("✗ {missed} not found within {} runs\n", arguments.runs),
+            missed => format!("✗ {missed} not found in {} runs\n", arguments.runs),
         };
-        common::print(&text, arguments.ascii)?;
+        arguments.out.print(&text)?;
     }
     Ok(if missed == 0 { Exit::Fine } else { Exit::Bad })
 }
 
 /// The result of the search for one weakness.
-struct Broken {
+struct Search {
     entry: &'static dyn Entry,
     weakness: &'static Weakness,
     runs: u64,
     run: Option<Run>,
 }
 
-impl Broken {
-    fn look(
+impl Search {
+    fn run(
         arguments: &Arguments,
         entry: &'static dyn Entry,
         weakness: &'static Weakness,
@@ -117,25 +116,25 @@ impl Broken {
         });
         progress.clear();
         let runs = outcome.map_err(|error| Failure::internal(error.to_string()))?.report.runs;
-        Ok(Broken { entry, weakness, runs, run: found })
+        Ok(Search { entry, weakness, runs, run: found })
     }
 
-    fn tell(&self, arguments: &Arguments, interrupt: &Interrupt) -> Result<(), Failure> {
-        let Broken { weakness, runs, .. } = self;
+    fn print(&self, arguments: &Arguments, interrupt: &Interrupt) -> Result<(), Failure> {
+        let Search { weakness, runs, .. } = self;
         let small = match &self.run {
             Some(run) if self.shrinks(arguments) => self.shrink(arguments, run, interrupt)?,
             _ => None,
         };
         if arguments.json {
-            return self.tell_json(small.as_ref().map(|(_, scenario)| scenario));
+            return self.print_json(small.as_ref().map(|(_, scenario)| scenario));
         }
         let Some(run) = &self.run else {
             let text = format!("✗ {:<28} not found in {} runs\n", weakness.name, report::number(*runs));
-            return common::print(&text, arguments.ascii);
+            return arguments.out.print(&text);
         };
         let count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
         let property = run.found.as_ref().map_or("", |found| found.violation.property.as_str());
-        let mut text = format!("✓ {:<28} in {count}, by {property}\n", weakness.name);
+        let mut text = format!("✓ {:<28} in {count}, violates {property}\n", weakness.name);
         text += &report::fold(&format!("  {}", weakness.sentence), 2);
         let again = format!(
             "synod lab replay {} --mechanism {} --weakness {}",
@@ -143,9 +142,9 @@ impl Broken {
             self.entry.name(),
             weakness.name
         );
-        text += &report::fold(&format!("  again: {again}"), 9);
-        if let Some((told, scenario)) = &small {
-            text += &format!("\n{told}");
+        text += &report::fold(&format!("  replay: {again}"), 10);
+        if let Some((explanation, scenario)) = &small {
+            text += &format!("\n{explanation}");
             if let Some(folder) = &arguments.save {
                 let file = folder.join(format!("{}-{}.toml", self.entry.name(), weakness.name));
                 std::fs::create_dir_all(folder)?;
@@ -154,7 +153,7 @@ impl Broken {
             }
             text += "\n";
         }
-        common::print(&text, arguments.ascii)
+        arguments.out.print(&text)
     }
 
     /// There are many planted bugs, so each is shrunk only if it is selected by name.
@@ -172,10 +171,10 @@ impl Broken {
         let plan = self.entry.plan(run.seed, &settings);
         let scenario = Scenario::new(self.entry, settings, plan);
         let Some((shrunk, small)) = shrink::shrunk(&scenario, interrupt)? else { return Ok(None) };
-        shrink::told(&small, &shrunk, arguments.lines, arguments.ascii).map(Some)
+        shrink::explain(&small, &shrunk, arguments.out.diagram(arguments.lines)).map(Some)
     }
 
-    fn tell_json(&self, small: Option<&Scenario>) -> Result<(), Failure> {
+    fn print_json(&self, small: Option<&Scenario>) -> Result<(), Failure> {
         let violation = self.run.as_ref().and_then(|run| run.found.as_ref()).map(|found| &found.violation);
         let shrunk = small.and_then(|small| {
             let saved = small.saved.as_ref()?;
@@ -185,7 +184,7 @@ impl Broken {
                 "scenario": small.to_string(),
             }))
         });
-        let line = serde_json::json!({
+        output::print_json(&serde_json::json!({
             "schema": "synod-lab-break/2",
             "mechanism": self.entry.name(),
             "weakness": self.weakness.name,
@@ -195,8 +194,6 @@ impl Broken {
             "property": violation.map(|violation| &violation.property),
             "sentence": violation.map(|violation| &violation.sentence),
             "shrunk": shrunk,
-        });
-        writeln!(std::io::stdout().lock(), "{line}")?;
-        Ok(())
+        }))
     }
 }

@@ -1,16 +1,15 @@
-//! Shared by the commands: options for a mechanism's settings, scenarios from files, and output.
+//! Input that the commands share: mechanisms, their settings, and scenarios from files.
 
-use std::fs::File;
-use std::io::{BufWriter, Write as _};
+use std::fmt::Display;
 use std::path::Path;
 
 use synod_lab::entry::{Entry, Settings, Weakness};
-use synod_lab::replay::Replayed;
+use synod_lab::replay::{ReplayOptions, Replayed};
 use synod_lab::scenario::Scenario;
-use synod_lab::{catalogue, export, report, suggest};
-use synod_sim::{Finding, PlanError, TextWriter, Timeline};
+use synod_lab::{catalogue, suggest};
+use synod_sim::{Finding, PlanError};
 
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
 use crate::note;
 
 /// Options for the settings of a mechanism.
@@ -19,33 +18,39 @@ pub struct MechanismOptions {
     /// Set a parameter; `synod lab describe NAME` lists them
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
-    /// How many nodes
+    /// The number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_024))]
     pub nodes: Option<u64>,
-    /// Show a weakness, or put a known bug back
+    /// Enable a weakness or a planted bug; `synod lab describe NAME` lists them
     #[arg(long, alias = "plant", value_name = "NAME")]
     pub weakness: Option<String>,
 }
 
 impl MechanismOptions {
     pub fn settings(&self, entry: &'static dyn Entry) -> Result<Settings, Failure> {
-        let mut settings = entry.settings();
-        for assignment in &self.set {
-            settings
-                .set(assignment)
-                .map_err(|error| Failure::usage(format!("--set {assignment}: {error}")))?;
-        }
+        let mut settings = assign(entry.settings(), &self.set)?;
         let has_nodes = entry.about().parameters.iter().any(|parameter| parameter.name == "nodes");
         if let Some(nodes) = self.nodes.filter(|_| has_nodes) {
-            settings
-                .put("nodes", &nodes.to_string())
-                .map_err(|error| Failure::usage(format!("--nodes: {error}")))?;
+            settings.put("nodes", &nodes.to_string()).map_err(invalid("--nodes"))?;
         }
         match &self.weakness {
             Some(name) => Ok(settings.showing(weakness_of(entry, name)?)),
             None => Ok(settings),
         }
     }
+}
+
+/// Turns an error into a usage error about `what`, such as a flag or a file.
+pub fn invalid<E: Display>(what: impl Display) -> impl FnOnce(E) -> Failure {
+    move |error| Failure::usage(format!("{what}: {error}"))
+}
+
+/// Applies the values of `--set`.
+pub fn assign(mut settings: Settings, assignments: &[String]) -> Result<Settings, Failure> {
+    for assignment in assignments {
+        settings.set(assignment).map_err(invalid(format!("--set {assignment}")))?;
+    }
+    Ok(settings)
 }
 
 /// Finds a weakness by name.
@@ -66,22 +71,19 @@ pub fn is_file(word: &str) -> bool {
 
 /// Reads a scenario file, or the seed and faults of an old `.finding` file.
 pub fn read(file: &Path) -> Result<Scenario, Failure> {
-    let named = |problem: &dyn std::fmt::Display| Failure::usage(format!("{}: {problem}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| named(&error))?;
+    let text = std::fs::read_to_string(file).map_err(invalid(file.display()))?;
     if file.extension().is_some_and(|extension| extension == "finding") {
-        let finding: Finding = text.parse().map_err(|problem: String| named(&problem))?;
-        return from_finding(&finding);
+        return from_finding(&text.parse::<Finding>().map_err(invalid(file.display()))?);
     }
-    text.parse().map_err(|error: synod_lab::scenario::ScenarioError| named(&error))
+    text.parse::<Scenario>().map_err(invalid(file.display()))
 }
 
 fn from_finding(finding: &Finding) -> Result<Scenario, Failure> {
     let entry = entry_of(&finding.subject)?;
     let mut plan = entry.plan(finding.seed, &entry.settings());
-    let saved = finding.script.parse();
-    let saved = saved.map_err(|error| Failure::usage(format!("the finding's faults: {error}")))?;
+    let saved = finding.script.parse().map_err(invalid("the finding's faults"))?;
     if plan.faults != saved {
-        note(format_args!("Note: this build draws other faults for the seed; those of the finding are used"));
+        note(format_args!("Note: this build draws other faults for the seed; using the saved ones"));
         plan.faults = saved;
     }
     let mut scenario = Scenario::new(entry, entry.settings(), plan);
@@ -94,87 +96,12 @@ fn from_finding(finding: &Finding) -> Result<Scenario, Failure> {
     Ok(scenario)
 }
 
-pub fn trace_to(file: &Path) -> Result<Box<dyn std::fmt::Write>, Failure> {
-    let created = File::create(file);
-    let out = created.map_err(|error| Failure::usage(format!("--trace {}: {error}", file.display())))?;
-    Ok(Box::new(TextWriter::new(BufWriter::new(out))))
-}
-
-/// Exports a run to a file.
-pub fn export_to(words: &[String], film: &Timeline, title: &str) -> Result<(), Failure> {
-    let [form, file] = words else { return Ok(()) };
-    let form = export::Form::named(form).map_err(|problem| Failure::usage(format!("--export: {problem}")))?;
-    let text =
-        export::export(form, film, title).map_err(|error| Failure::usage(format!("--export: {error}")))?;
-    std::fs::write(file, text).map_err(|error| Failure::usage(format!("--export {file}: {error}")))?;
-    note(format_args!("{} written to {file}", form.name()));
-    Ok(())
-}
-
-/// Fails for a mechanism whose clients use no object that the checkers know.
-pub fn has_history(entry: &'static dyn Entry) -> Result<(), Failure> {
-    match entry.has_history() {
-        true => Ok(()),
-        false => Err(no_history(entry, "its clients use no object that synod check knows")),
-    }
-}
-
-fn no_history(entry: &'static dyn Entry, reason: &str) -> Failure {
-    let have: Vec<&str> =
-        catalogue::ENTRIES.iter().filter(|other| other.has_history()).map(|other| other.name()).collect();
-    Failure::usage(format!(
-        "--history: a run of {} has none: {reason}. These have: {}",
-        entry.name(),
-        have.join(", ")
-    ))
-}
-
-/// Writes the clients' requests and answers to a file.
-pub fn write_history(file: &Path, scenario: &Scenario, replayed: &Replayed) -> Result<(), Failure> {
-    let chronicle = match &replayed.history {
-        Some(Ok(chronicle)) => chronicle,
-        Some(Err(reason)) => return Err(no_history(scenario.entry, reason)),
-        None => return Ok(()),
-    };
-    let weakness = scenario.settings.weakness();
-    let weakness = weakness.map_or(String::new(), |weakness| format!(", weakness {}", weakness.name));
-    let source = format!(
-        "synod lab {}, mechanism {}, seed {}{weakness}",
-        synod_lab::scenario::build(),
-        scenario.entry.name(),
-        scenario.plan.seed
-    );
-    let created =
-        File::create(file).and_then(|out| chronicle.write(BufWriter::new(out), &scenario.plan, &source));
-    created.map_err(|error| Failure::usage(format!("--history {}: {error}", file.display())))?;
-    note(format_args!(
-        "history of {} operations ({}, seed {}) written to {}",
-        chronicle.len(),
-        chronicle.object(),
-        scenario.plan.seed,
-        file.display()
-    ));
-    Ok(())
-}
-
-pub fn print(text: &str, ascii: bool) -> Result<(), Failure> {
-    let text = if ascii { report::ascii(text) } else { text.to_owned() };
-    std::io::stdout().lock().write_all(text.as_bytes())?;
-    Ok(())
+/// Runs a scenario without writing a trace.
+pub fn replay(scenario: &Scenario, options: &ReplayOptions) -> Result<Replayed, Failure> {
+    scenario.entry.replay(scenario.plan.clone(), &scenario.settings, options, None).map_err(invalid_plan)
 }
 
 /// The plan was given on the command line or in a file, so the error is the user's.
-pub fn refused(error: PlanError) -> Failure {
+pub fn invalid_plan(error: PlanError) -> Failure {
     Failure::usage(error.to_string())
-}
-
-/// The exit code for a run.
-pub fn verdict(scenario: &Scenario, run: &synod_sim::Run) -> Exit {
-    match &run.found {
-        Some(found) if scenario.judges(&found.violation.property) => Exit::Bad,
-        // It ended with a violation of a property that was not selected.
-        Some(_) => Exit::Partial,
-        None if run.vacuous.is_some() => Exit::Partial,
-        None => Exit::Fine,
-    }
 }

@@ -1,12 +1,11 @@
 //! `synod lab describe`: prints the documentation of a mechanism, with its parameters, properties,
 //! weaknesses and measured costs.
 
-use std::io::Write as _;
-
 use serde_json::{Value, json};
-use synod_lab::entry::{Entry, Origin};
+use synod_lab::entry::{Entry, Origin, Parameter};
 use synod_lab::report;
 
+use super::output::{self, Terminal};
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
@@ -19,12 +18,11 @@ Example:
 pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
     name: String,
-    /// One JSON document, schema synod-lab-describe/1
+    /// Print JSON (schema synod-lab-describe/1)
     #[arg(long)]
     json: bool,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    out: Terminal,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
@@ -33,18 +31,18 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         let mut document = document(entry);
         document["schema"] = json!("synod-lab-describe/1");
         document["essay"] = json!(entry.about().essay());
-        writeln!(std::io::stdout().lock(), "{document}")?;
-        return Ok(Exit::Fine);
+        output::print_json(&document)?;
+    } else {
+        arguments.out.print(&report::entry::describe(entry))?;
     }
-    super::common::print(&report::entry::describe(entry), arguments.ascii)?;
     Ok(Exit::Fine)
 }
 
 /// An entry of the catalogue in JSON.
 pub fn document(entry: &'static dyn Entry) -> Value {
     let about = entry.about();
-    let parameters = |parameters: &[synod_lab::entry::Parameter]| -> Vec<Value> {
-        let parameter = |parameter: &synod_lab::entry::Parameter| {
+    let parameters = |parameters: &[Parameter]| -> Vec<Value> {
+        let parameter = |parameter: &Parameter| {
             json!({
                 "name": parameter.name,
                 "default": parameter.default(),

@@ -7,49 +7,43 @@ use synod_lab::replay::{ReplayOptions, Replayed};
 use synod_lab::scenario::Scenario;
 
 use super::common;
+use super::output::Terminal;
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
   synod lab diff one.toml other.toml
-  synod lab diff lamport-mutex:1 lamport-mutex:2     two seeds
+  synod lab diff lamport-mutex:1 lamport-mutex:2     compare two seeds
 
-Exit code: 0 they are the same, 1 they are not.
+Exit code: 0 if the runs are identical, 1 if they differ.
 ";
 
 #[derive(Debug, clap::Args)]
 #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
 pub struct Arguments {
-    /// A run: the file of a scenario, or NAME:SEED
+    /// The first run: a scenario file, or NAME:SEED
     #[arg(value_name = "RUN")]
     one: String,
-    /// Another
+    /// The second run
     #[arg(value_name = "RUN")]
     other: String,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    out: Terminal,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
-    let (one, other) = (made(&arguments.one)?, made(&arguments.other)?);
+    let (one, other) = (replay(&arguments.one)?, replay(&arguments.other)?);
     let names = (arguments.one.as_str(), arguments.other.as_str());
-    match diff(one.timeline(), other.timeline(), names) {
-        Some(text) => {
-            common::print(&text, arguments.ascii)?;
-            Ok(Exit::Bad)
-        }
-        None => {
-            let fingerprint = one.run.fingerprint;
-            let text =
-                format!("the same in all {} records, fingerprint {fingerprint:016x}\n", one.run.records);
-            common::print(&text, arguments.ascii)?;
-            Ok(Exit::Fine)
-        }
+    if let Some(text) = diff(one.timeline(), other.timeline(), names) {
+        arguments.out.print(&text)?;
+        return Ok(Exit::Bad);
     }
+    let synod_sim::Run { records, fingerprint, .. } = one.run;
+    arguments.out.print(&format!("all {records} records are identical, fingerprint {fingerprint:016x}\n"))?;
+    Ok(Exit::Fine)
 }
 
-fn made(run: &str) -> Result<Replayed, Failure> {
+fn replay(run: &str) -> Result<Replayed, Failure> {
     let scenario = match run.rsplit_once(':').filter(|_| !common::is_file(run)) {
         Some((name, seed)) => {
             let entry = common::entry_of(name)?;
@@ -60,7 +54,5 @@ fn made(run: &str) -> Result<Replayed, Failure> {
         }
         None => common::read(Path::new(run))?,
     };
-    let replayed =
-        scenario.entry.replay(scenario.plan.clone(), &scenario.settings, &ReplayOptions::whole(), None);
-    replayed.map_err(common::refused)
+    common::replay(&scenario, &ReplayOptions::whole())
 }

@@ -1,7 +1,5 @@
 //! `synod lab explore`: checks every order of events in small instances of a mechanism.
 
-use std::io::Write as _;
-
 use serde_json::{Value, json};
 use synod_lab::entry::{Entry, Exploration, Settings};
 use synod_lab::report::exploration;
@@ -9,16 +7,17 @@ use synod_lab::{catalogue, suggest};
 use synod_sim::explore::{Explore, Report, Verdict};
 
 use super::progress::Progress;
+use super::{common, output};
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod lab explore lamport-mutex                   its small worlds, each in full
+  synod lab explore lamport-mutex                   check its small worlds
   synod lab explore lamport-mutex --set nodes=4 --memory-max 8192
-  synod lab explore lamport-mutex no-fifo           a world that shows a weakness
+  synod lab explore lamport-mutex no-fifo           check a world with a weakness
 
-Exit code: 0 everything holds in every state, 1 a violation, 2 not complete, or
-it proves nothing.
+Exit code: 0 if every property holds in every state, 1 if one is violated,
+2 if the search was incomplete or inconclusive.
 ";
 
 #[derive(Debug, clap::Args)]
@@ -26,35 +25,33 @@ it proves nothing.
 pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
     mechanism: String,
-    /// One of its small worlds [all but those that show weaknesses]
+    /// The small world to check [default: all that have no weakness]
     world: Option<String>,
     /// Set a parameter of the world
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
-    /// Threads [as many as cores]; the verdict and all counts are the same whatever their number
+    /// The number of threads, which does not affect the result [default: one per core]
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u32).range(1..=1_024))]
     threads: Option<u32>,
-    /// End without a verdict beyond so many states; each takes 21 to 32 bytes for as long as it
-    /// lasts
+    /// Give up after this many states. Each state takes 21 to 32 bytes of memory
     #[arg(long, value_name = "N", default_value_t = Explore::default().states_max)]
     states_max: u64,
-    /// End without a verdict before more memory is taken than so many MiB
+    /// Give up before using more memory than this
     #[arg(long, value_name = "MIB", default_value_t = Explore::default().bytes_max >> 20)]
     memory_max: u64,
-    /// Look at every state, also those that differ from others in the names of interchangeable
-    /// nodes alone
+    /// Do not merge states that differ only in the names of interchangeable nodes
     #[arg(long)]
     no_symmetry: bool,
-    /// Take every order of actions, also those that come to the same
+    /// Do not skip orders of actions that lead to the same state
     #[arg(long)]
     all_orders: bool,
-    /// One JSON document, schema synod-lab-explore/1
+    /// Print JSON (schema synod-lab-explore/1)
     #[arg(long)]
     json: bool,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
-    let entry = super::common::entry_of(&arguments.mechanism)?;
+    let entry = common::entry_of(&arguments.mechanism)?;
     let explore = Explore {
         threads: arguments.threads.unwrap_or(0) as usize,
         states_max: arguments.states_max,
@@ -77,21 +74,16 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
             (1, _) | (_, 1) => 1,
             (known, code) => known.max(code),
         };
-        match arguments.json {
-            true => documents.push(document(world, &settings, &report)),
-            false => {
-                let text = exploration::text(entry.name(), world, &settings, &report);
-                write!(std::io::stdout().lock(), "{text}")?;
-            }
+        if arguments.json {
+            documents.push(document(world, &settings, &report));
+        } else {
+            output::print(&exploration::text(entry.name(), world, &settings, &report))?;
         }
     }
     if arguments.json {
-        let document = json!({
-            "schema": "synod-lab-explore/1",
-            "mechanism": entry.name(),
-            "worlds": documents,
-        });
-        writeln!(std::io::stdout().lock(), "{document}")?;
+        output::print_json(&json!({
+            "schema": "synod-lab-explore/1", "mechanism": entry.name(), "worlds": documents,
+        }))?;
     }
     Ok(match worst {
         0 => Exit::Fine,
@@ -104,11 +96,10 @@ fn chosen(entry: &'static dyn Entry, arguments: &Arguments) -> Result<Vec<&'stat
     let all = entry.about().explorations;
     if all.is_empty() {
         let name = entry.name();
-        let hunt = "`synod lab hunt` looks at some of its runs";
         let small = catalogue::ENTRIES.iter().filter(|entry| !entry.about().explorations.is_empty());
         let small: Vec<&str> = small.map(|entry| entry.name()).collect();
         return Err(Failure::usage(format!(
-            "{name} has no small world: {hunt}. What can be seen in full: {}",
+            "{name} has no small world; try `synod lab hunt {name}`. These mechanisms have one: {}",
             small.join(", ")
         )));
     }

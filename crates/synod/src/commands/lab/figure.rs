@@ -1,24 +1,25 @@
-//! `synod lab figure`: plays the survey's own figures with the compiled mechanisms.
+//! `synod lab figure`: prints worked examples of the mechanisms, step by step.
 
 use synod_lab::{catalogue, report};
 
+use super::output::Terminal;
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod lab figure                all figures
-  synod lab figure 4.3            those of a section
-  synod lab figure ntp            those of a mechanism
+  synod lab figure                list the figures
+  synod lab figure ntp            show the figures of a mechanism
+  synod lab figure consensus      show the figures of a family
+  synod lab figure 4.3            show a figure by its number in the list
 ";
 
 #[derive(Debug, clap::Args)]
 #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
 pub struct Arguments {
-    /// A section of the survey or a mechanism; without it all figures are listed
+    /// A mechanism, a family or the number of a figure [default: list the figures]
     which: Option<String>,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    out: Terminal,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
@@ -31,6 +32,6 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
             played.join("\n")
         }
     };
-    super::common::print(&text, arguments.ascii)?;
+    arguments.out.print(&text)?;
     Ok(Exit::Fine)
 }

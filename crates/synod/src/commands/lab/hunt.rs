@@ -1,7 +1,6 @@
 //! `synod lab hunt`: simulates many seeds of a mechanism. Seeds of earlier findings run first, and
 //! new findings are saved.
 
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,20 +12,21 @@ use synod_lab::report;
 use synod_lab::scenario::Scenario;
 use synod_sim::{Hunt, Run};
 
-use super::common;
 use super::progress::{Interrupt, Progress};
+use super::{common, output};
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod lab hunt database                       seeds 1 to 1000
+  synod lab hunt database                       try the seeds 1 to 1000
   synod lab hunt database --seed 5000 --runs 200
-  synod lab hunt database --minutes 60          as many as an hour allows
+  synod lab hunt database --minutes 60          search for an hour
   synod lab hunt database --faults crash,partition
   synod lab hunt quorum --weakness no-write-back --history bad.jsonl
-  synod lab hunt database --weakness forget-vote   with a known bug put back
+  synod lab hunt database --weakness forget-vote   enable a planted bug
 
-Exit code: 0 nothing found, 1 a violation, 2 nothing found and it means nothing.
+Exit code: 0 if no property was violated, 1 if one was, 2 if the runs exercised
+too little to be conclusive.
 ";
 
 /// The default folder for findings.
@@ -40,34 +40,34 @@ pub struct Arguments {
     name: String,
     #[command(flatten)]
     chosen: common::MechanismOptions,
-    /// Only these kinds of faults, with commas between them [all that it survives]
+    /// The kinds of faults, separated by commas [default: all that the mechanism survives]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     faults: Vec<String>,
-    /// How many seeds [1000, or no end with --minutes]
+    /// The number of seeds to try [default: 1000, or unlimited with --minutes]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     runs: Option<u64>,
-    /// The first of the consecutive seeds
+    /// The first seed
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
-    /// End after so many minutes
+    /// Stop after this many minutes
     #[arg(long, value_name = "M", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     minutes: Option<u64>,
-    /// Threads [as many as cores]; the report is the same whatever their number
+    /// The number of threads, which does not affect the result [default: one per core]
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u32).range(1..=1_024))]
     threads: Option<u32>,
-    /// Go on until so many violations were found
+    /// Stop after this many violations
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     violations: u32,
-    /// Make each run once, without comparing it with itself
+    /// Do not repeat each run to check that it is deterministic
     #[arg(long)]
     once: bool,
-    /// Where findings are saved and looked for [sim-findings/NAME]
+    /// The directory of failing runs, which are tried first [default: sim-findings/NAME]
     #[arg(long, value_name = "DIR")]
     findings: Option<PathBuf>,
-    /// Write what clients saw in the first bad run, or else in the first one
+    /// Write the clients' history of the first failing run, or of the first run if none fails
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
-    /// One JSON document, schema synod-lab-hunt/2
+    /// Print JSON (schema synod-lab-hunt/2)
     #[arg(long)]
     json: bool,
 }
@@ -77,11 +77,10 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let mut settings = arguments.chosen.settings(entry)?;
     if !arguments.faults.is_empty() {
         let kinds = arguments.faults.iter().map(String::as_str);
-        settings =
-            settings.only_faults(kinds).map_err(|error| Failure::usage(format!("--faults: {error}")))?;
+        settings = settings.only_faults(kinds).map_err(common::invalid("--faults"))?;
     }
-    if arguments.history.is_some() {
-        common::has_history(entry)?;
+    if arguments.history.is_some() && !entry.has_history() {
+        return Err(output::no_history(entry, "its clients use no object that `synod check` knows"));
     }
     let deadline = arguments.minutes.map(|minutes| Duration::from_secs(60 * minutes));
     let runs = arguments.runs.unwrap_or(if deadline.is_some() { u64::MAX } else { 1_000 });
@@ -111,16 +110,14 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         let bad = outcome.report.violations.first();
         let plan = entry.plan(bad.map_or(arguments.seed, |run| run.seed), &settings);
         let scenario = Scenario::new(entry, settings.clone(), plan);
-        let look = ReplayOptions { history: true, moments_max: 0, ..ReplayOptions::default() };
-        let replayed =
-            entry.replay(scenario.plan.clone(), &settings, &look, None).map_err(common::refused)?;
-        common::write_history(file, &scenario, &replayed)?;
+        let options = ReplayOptions { history: true, moments_max: 0, ..ReplayOptions::default() };
+        output::write_history(file, &scenario, &common::replay(&scenario, &options)?)?;
     }
-    let shown = Shown { arguments, entry, settings: &settings, outcome: &outcome, took: progress.took() };
-    let mut out = std::io::stdout().lock();
-    match arguments.json {
-        true => writeln!(out, "{}", shown.document())?,
-        false => out.write_all(shown.text().as_bytes())?,
+    let summary = Summary { arguments, entry, settings: &settings, outcome: &outcome, took: progress.took() };
+    if arguments.json {
+        output::print_json(&summary.document())?;
+    } else {
+        output::print(&summary.text())?;
     }
     Ok(match outcome.verdict(entry.about()) {
         Verdict::Clean => Exit::Fine,
@@ -129,7 +126,7 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     })
 }
 
-struct Shown<'a> {
+struct Summary<'a> {
     arguments: &'a Arguments,
     entry: &'static dyn Entry,
     settings: &'a Settings,
@@ -137,7 +134,7 @@ struct Shown<'a> {
     took: Duration,
 }
 
-impl Shown<'_> {
+impl Summary<'_> {
     fn speed(&self) -> Speed {
         Speed::of(&self.outcome.report, self.took, !self.arguments.once)
     }
@@ -153,7 +150,7 @@ impl Shown<'_> {
     fn text(&self) -> String {
         let Outcome { report, saved, files } = self.outcome;
         let runs = report::number(report.runs);
-        let twice = if self.arguments.once { "made once" } else { "each made twice and compared" };
+        let twice = if self.arguments.once { "each run once" } else { "each repeated and compared" };
         let head = format!(
             "hunt {}: {runs} runs from seed {}, {twice}, in {}",
             self.entry.name(),
@@ -164,7 +161,7 @@ impl Shown<'_> {
         if !saved.is_empty() {
             let word = if saved.len() == 1 { "seed" } else { "seeds" };
             let seeds: Vec<String> = saved.iter().map(ToString::to_string).collect();
-            text += &report::fold(&format!("first the saved {word} {}", seeds.join(", ")), 2);
+            text += &report::fold(&format!("the saved {word} ran first: {}", seeds.join(", ")), 2);
         }
         text += "\n";
         text += &report::exercised(&report.exercised);
@@ -204,19 +201,14 @@ impl Shown<'_> {
         };
         let violations = report.violations.iter().enumerate().filter_map(|(index, run)| {
             let found = run.found.as_ref()?;
-            Some(json!({
-                // A string, since JSON numbers are exact to 53 bits only and seeds have 64.
-                "seed": run.seed.to_string(),
-                "property": found.violation.property,
-                "sentence": found.violation.sentence,
-                "nodes": found.violation.nodes.iter().map(|node| node.0).collect::<Vec<_>>(),
-                "time_seconds": found.time.since_start().as_secs_f64(),
-                "record": found.record,
-                "phase": format!("{:?}", found.phase).to_lowercase(),
-                "fingerprint": format!("{:016x}", run.fingerprint),
-                "replay": self.replay_command(run),
-                "file": self.outcome.files.get(index).map(|file| file.display().to_string()),
-            }))
+            let mut violation = output::violation(found);
+            // The seed is a string, because it has 64 bits and JSON numbers are exact to only 53.
+            violation["seed"] = json!(run.seed.to_string());
+            violation["phase"] = json!(format!("{:?}", found.phase).to_lowercase());
+            violation["fingerprint"] = json!(format!("{:016x}", run.fingerprint));
+            violation["replay"] = json!(self.replay_command(run));
+            violation["file"] = json!(self.outcome.files.get(index).map(|file| file.display().to_string()));
+            Some(violation)
         });
         json!({
             "schema": "synod-lab-hunt/2",

@@ -1,11 +1,10 @@
 //! `synod lab list`: lists the mechanisms of the catalogue, and the planned ones.
 
-use std::io::Write as _;
-
 use synod_lab::catalogue::{ENTRIES, to_come};
 use synod_lab::entry::{Entry, Family};
 use synod_lab::{report, suggest};
 
+use super::output::{self, Terminal};
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
@@ -17,15 +16,14 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
 pub struct Arguments {
-    /// Only this family
+    /// List only the mechanisms of this family
     #[arg(long, value_name = "F", value_parser = parse_family)]
     family: Option<Family>,
-    /// One JSON document, schema synod-lab-list/2
+    /// Print JSON (schema synod-lab-list/2)
     #[arg(long)]
     json: bool,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    out: Terminal,
 }
 
 fn parse_family(name: &str) -> Result<Family, String> {
@@ -43,12 +41,11 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         let rows = rows.iter().map(
             |row| serde_json::json!({"name": row.name, "family": row.family.name(), "chapter": row.chapter}),
         );
-        let document = serde_json::json!({
+        output::print_json(&serde_json::json!({
             "schema": "synod-lab-list/2", "mechanisms": entries, "to_come": rows.collect::<Vec<_>>(),
-        });
-        writeln!(std::io::stdout().lock(), "{document}")?;
-        return Ok(Exit::Fine);
+        }))?;
+    } else {
+        arguments.out.print(&report::entry::list(&entries, &rows))?;
     }
-    super::common::print(&report::entry::list(&entries, &rows), arguments.ascii)?;
     Ok(Exit::Fine)
 }

@@ -1,7 +1,6 @@
-//! `synod lab measure`: runs an experiment with given parameters, or every known row of all
-//! experiments.
+//! `synod lab measure`: runs an experiment with given parameters, or all experiments with the
+//! parameters whose results are published.
 
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,6 +11,7 @@ use synod_lab::measure::{Measure, MeasureError, Measurement, rows};
 use synod_lab::report;
 
 use super::common;
+use super::output::{self, Terminal};
 use super::progress::{Interrupt, Progress};
 use crate::failure::{Exit, Failure};
 
@@ -20,45 +20,47 @@ Examples:
   synod lab measure lamport-mutex-cost
   synod lab measure lamport-mutex-cost --set nodes=9 --runs 20 --seed 7 --json
   synod lab measure --all --markdown docs/numbers.md
-  synod lab measure                            lists the experiments
+  synod lab measure                            list the experiments
 
-Exit code: 0 every figure is as expected, 1 one is not, 2 it was ended early.
+Exit code: 0 if every result is as expected, 1 if not, 2 after an interruption.
 ";
 
 #[derive(Debug, clap::Args)]
 #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The experiment [list them]
+    /// The experiment to run [default: list the experiments]
     experiment: Option<String>,
-    /// Every known row of every experiment
+    /// Run every experiment with each set of parameters that has an expected result
     #[arg(long, conflicts_with_all = ["experiment", "set"])]
     all: bool,
     /// Set a parameter
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
-    /// How many runs [the experiment's own number]
+    /// The number of runs [default: depends on the experiment]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     runs: Option<u64>,
-    /// The seed of all that is drawn [another each time]
+    /// The seed for all random choices [default: a new one each time]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Threads [as many as cores]; figures are the same whatever their number
+    /// The number of threads, which does not affect the result [default: one per core]
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u32).range(1..=1_024))]
     threads: Option<u32>,
-    /// One JSON object a line for each measurement
+    /// Print one line of JSON for each measurement
     #[arg(long)]
     json: bool,
-    /// Write all figures of which something is expected to a file, as a table
+    /// Write the results and their expected values to a file, as Markdown tables
     #[arg(long, value_name = "FILE")]
     markdown: Option<PathBuf>,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    out: Terminal,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let jobs: Vec<(&'static Experiment, Settings)> = match &arguments.experiment {
-        Some(name) => vec![one(name, &arguments.set)?],
+        Some(name) => {
+            let (_, experiment) = catalogue::experiment(name).map_err(Failure::usage)?;
+            vec![(experiment, common::assign(Settings::of(experiment.parameters), &arguments.set)?)]
+        }
         None if arguments.all => catalogue::experiments()
             .flat_map(|(_, experiment)| rows(experiment).map(move |settings| (experiment, settings)))
             .collect(),
@@ -71,34 +73,27 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         let Some(measurement) = measure(arguments, experiment, settings, seed, &interrupt)? else {
             return Ok(Exit::Partial);
         };
-        match arguments.json {
-            true => writeln!(std::io::stdout().lock(), "{}", report::measure::json(&measurement))?,
-            false => common::print(&report::measure::measurement(&measurement), arguments.ascii)?,
+        if arguments.json {
+            output::print_json(&report::measure::json(&measurement))?;
+        } else {
+            arguments.out.print(&report::measure::measurement(&measurement))?;
         }
         made.push(measurement);
     }
     if let Some(file) = &arguments.markdown {
-        std::fs::write(file, report::measure::markdown(&made))
-            .map_err(|error| Failure::usage(format!("--markdown {}: {error}", file.display())))?;
+        output::write("--markdown", file, &report::measure::markdown(&made))?;
     }
     let missed = made.iter().filter(|measurement| !measurement.ok()).count();
     if arguments.all && !arguments.json {
         let text = match missed {
-            0 => format!("\n✓ all {} known rows hold, from seed {seed}\n", made.len()),
-            missed => format!("\n✗ {missed} of {} known rows do not hold, from seed {seed}\n", made.len()),
+            0 => format!("\n✓ all {} measurements are as expected (seed {seed})\n", made.len()),
+            missed => {
+                format!("\n✗ {missed} of {} measurements are not as expected (seed {seed})\n", made.len())
+            }
         };
-        common::print(&text, arguments.ascii)?;
+        arguments.out.print(&text)?;
     }
     Ok(if missed == 0 { Exit::Fine } else { Exit::Bad })
-}
-
-fn one(name: &str, set: &[String]) -> Result<(&'static Experiment, Settings), Failure> {
-    let (_, experiment) = catalogue::experiment(name).map_err(Failure::usage)?;
-    let mut settings = Settings::of(experiment.parameters);
-    for assignment in set {
-        settings.set(assignment).map_err(|error| Failure::usage(format!("--set {assignment}: {error}")))?;
-    }
-    Ok((experiment, settings))
 }
 
 /// Measures with a progress line. `None` if it was interrupted.
@@ -111,20 +106,18 @@ fn measure(
 ) -> Result<Option<Measurement>, Failure> {
     let progress = Mutex::new(Progress::new(&format!("measure {}", experiment.name), 1, None));
     let shown = |done: u64, of: u64| {
-        let mut progress = progress.lock().expect("nobody dies while it draws a bar");
+        let mut progress = progress.lock().expect("drawing the bar does not panic");
         progress.set_total(of);
         progress.show(done, "");
         !interrupt.came()
     };
     let threads = arguments.threads.unwrap_or(0) as usize;
     let measured = Measure { runs: arguments.runs, seed, threads, progress: &shown }.go(experiment, settings);
-    progress.lock().expect("nobody dies while it draws a bar").clear();
+    progress.lock().expect("drawing the bar does not panic").clear();
     match measured {
         Ok(measurement) => Ok(Some(measurement)),
         Err(MeasureError::Ended) => Ok(None),
-        Err(error @ MeasureError::Settings(_)) => {
-            Err(Failure::usage(format!("{}: {error}", experiment.name)))
-        }
+        Err(error @ MeasureError::Settings(_)) => Err(common::invalid(experiment.name)(error)),
         Err(error) => Err(Failure::internal(error.to_string())),
     }
 }
@@ -142,6 +135,6 @@ fn list(arguments: &Arguments) -> Result<Exit, Failure> {
         text += &format!("{}  ({})\n", experiment.name, entry.name());
         text += &report::fold(&format!("  {}", experiment.sentence), 2);
     }
-    common::print(&text, arguments.ascii)?;
+    arguments.out.print(&text)?;
     Ok(Exit::Fine)
 }

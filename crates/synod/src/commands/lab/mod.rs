@@ -13,6 +13,7 @@ mod hunt;
 mod list;
 mod measure;
 mod new;
+mod output;
 mod progress;
 mod replay;
 mod run;
@@ -24,14 +25,14 @@ use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod lab list                          what there is
-  synod lab describe lamport-mutex        one of them in full
-  synod lab figure 4.3                    the survey's figure, step by step
-  synod lab run lamport-mutex             a short run, drawn as a diagram
-  synod lab hunt database --runs 1000     a thousand seeds, each its own world
-  synod lab break lamport-mutex           see it break, shrunk and explained
-  synod lab explore lamport-mutex         every order of events in a small world
-  synod lab measure --all                 hold the numbers of the papers
+  synod lab list                          list the mechanisms
+  synod lab describe lamport-mutex        explain one of them
+  synod lab figure raft                   step through a worked example
+  synod lab run lamport-mutex             draw a short run as a diagram
+  synod lab hunt database --runs 1000     search 1,000 random runs for bugs
+  synod lab break lamport-mutex           show how a mechanism can fail
+  synod lab explore lamport-mutex         check every order of events
+  synod lab measure --all                 reproduce the numbers in the papers
 ";
 
 #[derive(Debug, clap::Args)]
@@ -44,29 +45,29 @@ pub struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the mechanisms: question, faults survived, properties
+    /// List the mechanisms, the faults they survive and their properties
     List(list::Arguments),
-    /// Tell all about one mechanism
+    /// Explain a mechanism
     Describe(describe::Arguments),
-    /// Play a figure of the survey, step by step
+    /// Step through a worked example of a mechanism
     Figure(figure::Arguments),
-    /// Make one run, drawn as a diagram, judged and exported
+    /// Simulate one run, draw it and check its properties
     Run(run::Arguments),
-    /// Run many seeds of a mechanism, and judge all that happens
+    /// Search many random runs for a violated property
     Hunt(hunt::Arguments),
-    /// Show how a mechanism breaks: found, shrunk, explained
+    /// Find and explain a failing run for each known weakness
     Break(break_it::Arguments),
-    /// See every state of a small world: every order of everything that can happen
+    /// Check every order of events in a small system
     Explore(explore::Arguments),
-    /// Make a saved run or a seed again
+    /// Repeat a run from its file or its seed
     Replay(replay::Arguments),
-    /// Make a saved run as small as it can be
+    /// Reduce a failing run to the smallest one that still fails
     Shrink(shrink::Arguments),
-    /// Say where two runs part
+    /// Show the first difference between two runs
     Diff(diff::Arguments),
-    /// Measure, and hold the figures against the literature
+    /// Run experiments and compare the results with published numbers
     Measure(measure::Arguments),
-    /// Write a project of your own: a machine, a client, a bug to find
+    /// Create a project with a state machine, a client and a bug to find
     New(new::Arguments),
 }
 

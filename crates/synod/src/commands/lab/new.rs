@@ -1,10 +1,10 @@
-//! `synod lab new`: creates a project with a machine of one's own in the simulator.
+//! `synod lab new`: creates a project that runs the user's own machine in the simulator.
 
 use std::path::PathBuf;
 
 use synod_lab::template::{Crates, create};
 
-use super::common;
+use super::output;
 use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
@@ -15,10 +15,11 @@ Example:
 #[derive(Debug, clap::Args)]
 #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The folder; its name is the package's
+    /// The directory to create; the package gets its name
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Take the crates from this folder of a checkout [the one you are in, or the registry]
+    /// The `crates` directory of a checkout of Synod to depend on
+    /// [default: the checkout you are in, or else the registry]
     #[arg(long, value_name = "DIR")]
     crates: Option<PathBuf>,
 }
@@ -28,14 +29,14 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let files = create(&arguments.folder, &crates).map_err(|error| Failure::usage(error.to_string()))?;
     let names: Vec<String> = files.iter().map(|file| format!("  {}\n", file.display())).collect();
     let mut text = format!(
-        "{}\nA counter, a client, a property, and a bug on purpose. Find it:\n  cd {} && cargo run\n",
+        "{}\nThe project has a counter, a client, a property and a deliberate bug. Find it:\n  cd {} && cargo run\n",
         names.concat(),
         arguments.folder.display()
     );
     if crates == Crates::Registry {
-        text += "\nThe simulator comes from the registry. To take it from a checkout of Synod instead:\n  \
+        text += "\nThe project takes the simulator from the registry. To use a checkout of Synod:\n  \
                  synod lab new DIR --crates CHECKOUT/crates\n";
     }
-    common::print(&text, false)?;
+    output::print(&text)?;
     Ok(Exit::Fine)
 }

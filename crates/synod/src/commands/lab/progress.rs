@@ -25,7 +25,7 @@ impl Progress {
         Progress { title: title.to_owned(), runs, deadline, line: ProgressLine::new() }
     }
 
-    /// Time since the beginning.
+    /// The time since the start.
     pub fn took(&self) -> Duration {
         self.line.elapsed()
     }
@@ -59,10 +59,7 @@ impl Progress {
     fn text_of_counts(&self, counts: &Counts, took: Duration) -> String {
         let speed = rate(counts.states as f64 / took.as_secs_f64().max(1e-9));
         let (states, waiting) = (number(counts.states), number(counts.waiting));
-        format!(
-            "{}  {states} states  {speed}/s  depth {}  {waiting} to look beyond",
-            self.title, counts.depth
-        )
+        format!("{}  {states} states  {speed}/s  depth {}  {waiting} queued", self.title, counts.depth)
     }
 
     fn text(&self, done: u64, what: &str, took: Duration) -> String {
@@ -72,10 +69,7 @@ impl Progress {
         let share = by_runs.max(by_time).min(1.0);
         let left = seconds * (1.0 - share) / share.max(1e-9);
         let of = if self.runs == u64::MAX { String::new() } else { format!("/{}", number(self.runs)) };
-        let bar = match self.line.is_terminal {
-            true => format!("{}  ", bar(share)),
-            false => String::new(),
-        };
+        let bar = if self.line.is_terminal { format!("{}  ", bar(share)) } else { String::new() };
         let speed = rate(done as f64 / seconds);
         format!("{}  {bar}{}{of}  {speed}/s  {left:.0} s left  {what}", self.title, number(done))
             .trim_end()
@@ -88,7 +82,7 @@ fn bar(share: f64) -> String {
     "█".repeat(full) + &"░".repeat(BAR_CHARS - full)
 }
 
-/// Ctrl-C, which ends a hunt after its current runs, with a report.
+/// Notices Ctrl-C, so that a hunt can finish its current runs and print its report.
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
@@ -117,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_how_far_it_is_and_fits() {
+    fn a_line_shows_the_progress_and_fits_the_terminal() {
         let mut progress = Progress::new("hunt database", 10_000, None);
         progress.line.is_terminal = true;
         let line = progress.text(2_500, "violations 1", Duration::from_secs(10));

@@ -10,6 +10,7 @@ use synod_lab::shrink::{Shrunk, TRIES_MAX, shrink};
 use synod_sim::Diagram;
 
 use super::common;
+use super::output::{self, Terminal};
 use super::progress::{Interrupt, Progress};
 use crate::failure::{Exit, Failure};
 use crate::note;
@@ -19,7 +20,7 @@ Examples:
   synod lab shrink sim-findings/raft/raft-428.toml
   synod lab shrink found.toml --out small.toml
 
-Exit code: 0 it was shrunk, 2 it violates nothing in this build.
+Exit code: 0 if the run was shrunk, 2 if it violates no property in this build.
 ";
 
 #[derive(Debug, clap::Args)]
@@ -28,30 +29,29 @@ pub struct Arguments {
     /// The file of a saved run
     #[arg(value_name = "SAVED")]
     file: PathBuf,
-    /// Where the small run is saved [beside it, as NAME-small.toml]
+    /// The file for the shrunk run [default: NAME-small.toml beside the original]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Lines of the diagram
+    /// The maximum height of the diagram
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u16).range(5..))]
     lines: u16,
-    /// ASCII characters only
-    #[arg(long)]
-    ascii: bool,
+    #[command(flatten)]
+    terminal: Terminal,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let scenario = common::read(&arguments.file)?;
     let interrupt = Interrupt::listen();
     let Some((shrunk, small)) = shrunk(&scenario, &interrupt)? else {
-        note(format_args!("Note: in this build the run violates nothing"));
+        note(format_args!("Note: the run violates no property in this build"));
         return Ok(Exit::Partial);
     };
-    let (text, small) = told(&small, &shrunk, arguments.lines, arguments.ascii)?;
+    let (text, small) = explain(&small, &shrunk, arguments.terminal.diagram(arguments.lines))?;
     let out = arguments.out.clone().unwrap_or_else(|| beside(&arguments.file));
-    std::fs::write(&out, small.to_string())
-        .map_err(|error| Failure::usage(format!("--out {}: {error}", out.display())))?;
-    common::print(&text, arguments.ascii)?;
-    common::print(&format!("\nsaved: {0}\nreplay: synod lab replay {0}\n", out.display()), arguments.ascii)?;
+    output::write("--out", &out, &small.to_string())?;
+    arguments
+        .terminal
+        .print(&format!("{text}\nsaved: {0}\nreplay: synod lab replay {0}\n", out.display()))?;
     Ok(Exit::Fine)
 }
 
@@ -64,25 +64,16 @@ pub fn shrunk(scenario: &Scenario, interrupt: &Interrupt) -> Result<Option<(Shru
         !interrupt.came()
     });
     progress.clear();
-    shrunk.map_err(common::refused)
+    shrunk.map_err(common::invalid_plan)
 }
 
-/// Describes a small run: what was removed, the diagram, and the proof. Returns it with its result
-/// too.
-pub fn told(
-    small: &Scenario,
-    shrunk: &Shrunk,
-    lines: u16,
-    ascii: bool,
-) -> Result<(String, Scenario), Failure> {
-    let diagram =
-        Diagram { columns_max: report::COLUMNS_MAX, lines_max: lines.into(), ascii, ..Diagram::default() };
-    let look = ReplayOptions { diagram, ..ReplayOptions::whole() };
-    let replayed =
-        small.entry.replay(small.plan.clone(), &small.settings, &look, None).map_err(common::refused)?;
+/// Describes a shrunk run: the savings, the diagram and the proof. Also returns the scenario with
+/// its result.
+pub fn explain(small: &Scenario, shrunk: &Shrunk, diagram: Diagram) -> Result<(String, Scenario), Failure> {
+    let replayed = common::replay(small, &ReplayOptions { diagram, ..ReplayOptions::whole() })?;
     let mut text = report::run::shrunk(shrunk);
     if !small.plan.faults.faults.is_empty() {
-        text += "\nfaults that are left\n";
+        text += "\nremaining faults\n";
         small.plan.faults.faults.iter().for_each(|fault| text += &report::fold(&format!("  {fault}"), 6));
     }
     text += &format!("\n{}\n", replayed.picture);
