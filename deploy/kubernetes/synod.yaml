@@ -1,22 +1,22 @@
-# Three members of Synod, each on a node and a disk of its own. Set the image (deploy/Dockerfile) and
+# Three members of Synod, each with its own node and disk. Set the image (deploy/Dockerfile) and
 # the size of the disks, and then:
 #
 #   kubectl apply -f synod.yaml
 #
 # Clients connect to http://synod:2379.
 #
-# When all three are ready, say once that the cluster exists. From then on a member with an empty disk
-# joins the others, and never founds a cluster:
+# When all three are ready, mark the cluster as existing. A member with an empty disk then joins the
+# others instead of creating a new cluster:
 #
 #   kubectl set env statefulset/synod ETCD_INITIAL_CLUSTER_STATE=existing
 #
-# A member that has lost its disk has forgotten its votes, and the others refuse it. Its log says its ID.
-# Replace it, here synod-1, and its pod joins at the next start:
+# A member that has lost its disk no longer knows its votes, so the others reject it. Find its ID in its
+# log and replace it, as shown here for synod-1. Its pod then joins at the next start:
 #
 #   kubectl exec synod-0 -- synod member remove ID
 #   kubectl exec synod-0 -- synod member add synod-1 --peer-urls=http://synod-1.synod-peers.default.svc:2380
 #
-# All of this is for the namespace `default`: with another one, its name stands in the last line.
+# If you use a namespace other than `default`, put its name into the URL in the last command.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,7 +29,7 @@ spec:
     - name: client
       port: 2379
 ---
-# Gives each member a name of its own, also while it is not ready: they need each other to become so.
+# Gives each member a DNS name even before it is ready, because members need each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -64,7 +64,7 @@ metadata:
 spec:
   serviceName: synod-peers
   replicas: 3
-  # The first is ready only when the second has started.
+  # Start all pods at once: the first cannot become ready until the second has started.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: synod}
@@ -105,7 +105,7 @@ spec:
                   fieldPath: metadata.name
             - name: ETCD_DATA_DIR
               value: /var/lib/synod/data
-            # 0.0.0.0 stands for all addresses, those of IPv6 too.
+            # 0.0.0.0 means all addresses, including IPv6.
             - name: ETCD_LISTEN_CLIENT_URLS
               value: http://0.0.0.0:2379
             - name: ETCD_ADVERTISE_CLIENT_URLS
@@ -122,7 +122,7 @@ spec:
               value: new
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
-            # TLS: say https in all URLs above but the last, mount a certificate, and name its files. It must
+            # For TLS, use https in all URLs above except the last, and mount a certificate. It must
             # be valid for *.synod-peers.NAMESPACE.svc, synod and 127.0.0.1, as server and as client.
             # - name: ETCD_CERT_FILE
             #   value: /tls/tls.crt
@@ -143,7 +143,7 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
-          # Five minutes to read its data. The two others take over from then on.
+          # Allow five minutes to load the data. The other two probes begin after that.
           startupProbe:
             httpGet:
               path: /livez

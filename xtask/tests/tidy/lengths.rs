@@ -14,7 +14,7 @@ pub fn files(source: &Source) -> Vec<Finding> {
     if !source.is_rust() || lines <= FILE_LINES_MAX {
         return Vec::new();
     }
-    vec![source.finding(0, format!("{lines} lines; at most {FILE_LINES_MAX}: divide it by what it is about"))]
+    vec![source.finding(0, format!("{lines} lines; at most {FILE_LINES_MAX}: split it by subject"))]
 }
 
 pub fn functions(source: &Source) -> Vec<Finding> {
@@ -54,5 +54,5 @@ fn long_functions_are_found() {
     };
     assert_eq!(functions(&of_lines(FUNCTION_LINES_MAX)).len(), 0);
     let found = functions(&of_lines(FUNCTION_LINES_MAX + 1));
-    assert_eq!(found.iter().map(|finding| finding.place.as_str()).collect::<Vec<_>>(), ["a.rs:2"]);
+    assert_eq!(found.iter().map(|finding| finding.location.as_str()).collect::<Vec<_>>(), ["a.rs:2"]);
 }

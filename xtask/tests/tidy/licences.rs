@@ -13,7 +13,7 @@ pub fn forbidden_licences(metadata: &Value) -> Vec<Finding> {
     let is_forbidden =
         |package: &&Value| !package["license"].as_str().is_some_and(|licence| is_allowed(licence, &allowed));
     let finding = |package: &Value| Finding {
-        place: format!("{} {}", package["name"], package["version"]).replace('"', ""),
+        location: format!("{} {}", package["name"], package["version"]).replace('"', ""),
         advice: format!("its licence, {}, is not one of the allowed: do without it", package["license"]),
     };
     packages.iter().filter(is_forbidden).map(finding).collect()
@@ -87,6 +87,6 @@ fn forbidden_licences_are_found() {
         { "name": "c", "version": "3", "license": null },
     ] });
     let places: Vec<String> =
-        forbidden_licences(&metadata).into_iter().map(|finding| finding.place).collect();
+        forbidden_licences(&metadata).into_iter().map(|finding| finding.location).collect();
     assert_eq!(places, ["b 2", "c 3"]);
 }

@@ -5,15 +5,19 @@
 //! what to do.
 
 mod boundaries;
+mod generated;
+mod guarantees;
 mod leftovers;
 mod lengths;
 mod licences;
+mod limits;
 mod module_docs;
 mod purity;
 mod readme;
 mod references;
 mod settings;
 mod source;
+mod wording;
 
 use source::{Finding, Source};
 
@@ -65,7 +69,12 @@ fn the_readme_promises_two_commands() {
 
 #[test]
 fn documents_point_to_what_exists() {
-    apply(&[references::dead_references]);
+    apply(&[references::dead_references, references::deprecated_names]);
+}
+
+#[test]
+fn texts_can_be_followed() {
+    apply(&[wording::unavailable_sources, wording::headless_clauses]);
 }
 
 #[test]
@@ -74,9 +83,18 @@ fn deployments_name_settings_that_exist() {
 }
 
 #[test]
-fn guarantees_are_proven_by_tests() {
-    apply(&[references::unproven_guarantees]);
-    assert!(source::root().join("docs/guarantees.md").exists(), "docs/guarantees.md: write it");
+fn the_page_of_guarantees_matches_the_tests() {
+    generated::check("docs/guarantees.md", source::repository(), guarantees::page);
+}
+
+#[test]
+fn the_page_of_limits_matches_the_code() {
+    generated::check("docs/limits.md", source::repository(), limits::page);
+}
+
+#[test]
+fn the_list_of_mechanisms_matches_the_essays() {
+    generated::check("crates/protocols/README.md", source::repository(), module_docs::list_mechanisms);
 }
 
 #[test]
@@ -92,6 +110,6 @@ fn apply(rules: &[fn(&Source) -> Vec<Finding>]) {
 fn judge(mut findings: Vec<Finding>) {
     findings.sort();
     let lines: Vec<String> =
-        findings.iter().map(|Finding { place, advice }| format!("{place}: {advice}")).collect();
+        findings.iter().map(|Finding { location, advice }| format!("{location}: {advice}")).collect();
     assert!(lines.is_empty(), "{} findings\n{}\n", lines.len(), lines.join("\n"));
 }

@@ -1,8 +1,11 @@
-//! Module documentation: every module has some, and that of a mechanism has all sections.
+//! Module documentation: every module has some, and that of a mechanism has all sections. The
+//! README of the crate of protocols lists the first paragraph of each mechanism.
 
+use crate::generated::fill;
 use crate::source::{Finding, Source};
 
-/// Shortest documentation of a module, in characters.
+const MECHANISMS: &str = "crates/protocols/src/";
+/// The shortest documentation of a module, in characters.
 const HEAD_CHARACTERS_MIN: usize = 20;
 /// The sections of a mechanism's documentation, each with the words that its heading may contain.
 const SECTIONS: &[(&str, &[&str])] = &[
@@ -39,14 +42,25 @@ pub fn missing_sections(source: &Source) -> Vec<Finding> {
     if missing.is_empty() {
         return Vec::new();
     }
-    let advice =
-        format!("the essay of a mechanism has a heading each for what it says of: {}", missing.join(", "));
+    let advice = format!("the essay of this mechanism needs a heading for: {}", missing.join(", "));
     vec![source.finding(0, advice)]
+}
+
+/// Generates the table of mechanisms in the README of their crate.
+pub fn list_mechanisms(page: &str, sources: &[Source]) -> Result<String, String> {
+    let row = |source: &Source| {
+        let module =
+            source.path.trim_start_matches(MECHANISMS).trim_end_matches(".rs").trim_end_matches("/mod");
+        let summary = head(source).split("\n\n").next().unwrap_or_default().replace('\n', " ");
+        format!("| `{}` | {summary} |\n", module.replace('/', "::"))
+    };
+    let rows: String = sources.iter().filter(|source| is_mechanism(&source.path)).map(row).collect();
+    fill(page, |_| format!("| module | summary |\n|---|---|\n{rows}"))
 }
 
 /// `crates/protocols/src/<family>/<mechanism>/mod.rs`, or `<mechanism>.rs` directly in a family.
 fn is_mechanism(path: &str) -> bool {
-    let Some(inner) = path.strip_prefix("crates/protocols/src/") else { return false };
+    let Some(inner) = path.strip_prefix(MECHANISMS) else { return false };
     match inner.split('/').collect::<Vec<_>>()[..] {
         [_family, file] => file != "mod.rs",
         [_family, _mechanism, file] => file == "mod.rs",

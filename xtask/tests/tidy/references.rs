@@ -1,164 +1,123 @@
-//! References in the documents: files, folders and functions that they name must exist.
+//! The files, functions and types that the documents name must exist and must not be deprecated.
 //!
-//! In every Markdown file, a link to a file and a path in backticks must lead to something;
-//! `path::name` means that the file has a function of that name. Each row of `docs/guarantees.md`
-//! is a guarantee, and names at least one test that would fail without it.
+//! In Markdown, a link to a file and a path in backticks must lead to something, and `path::name`
+//! names a function of that file. A Rust file that is named without its folder must be in a folder
+//! that the paragraph has named before, or anywhere if the paragraph has named none.
 
-use std::fs;
-
-use crate::source::{Finding, Source, occurrences, root};
+use crate::source::{Finding, Source, occurrences, repository, root};
 
 /// A word in backticks that begins with one of these folders is a path.
 const FOLDERS: &[&str] = &[".ci/", "crates/", "deploy/", "docs/", "fuzz/", "generate/", "xtask/"];
-/// The document whose rows name tests.
-const GUARANTEES: &str = "docs/guarantees.md";
+/// The words between the attribute `deprecated` and the name of its item.
+const KEYWORDS: &[&str] = &["pub", "const", "fn", "type", "static", "mod", "struct", "enum", "trait"];
 
-/// Finds references to what does not exist.
 pub fn dead_references(source: &Source) -> Vec<Finding> {
-    dead(source, &exists, &read)
+    dead(source, repository(), &|path| root().join(path).exists())
 }
 
-/// Finds guarantees that name no test.
-pub fn unproven_guarantees(source: &Source) -> Vec<Finding> {
-    unproven(source, &read)
+pub fn deprecated_names(source: &Source) -> Vec<Finding> {
+    deprecated(source, repository())
 }
 
-fn exists(path: &str) -> bool {
-    root().join(path).exists()
-}
-
-fn read(path: &str) -> Option<Source> {
-    fs::read_to_string(root().join(path)).ok().map(|text| Source::new(path, &text))
-}
-
-fn dead(
-    source: &Source,
-    exists: &impl Fn(&str) -> bool,
-    read: &impl Fn(&str) -> Option<Source>,
-) -> Vec<Finding> {
-    if !source.path.ends_with(".md") {
-        return Vec::new();
-    }
+fn dead(source: &Source, sources: &[Source], exists: &dyn Fn(&str) -> bool) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (at, target) in links(source) {
-        if !exists(&target) {
-            findings.push(source.finding(at, format!("{target} does not exist: mend the link")));
-        }
+    for (at, target) in links(source).into_iter().filter(|(_, target)| !exists(target)) {
+        findings.push(source.finding(at, format!("{target} does not exist: correct the link")));
     }
-    for (at, pointer) in pointers(&source.text) {
-        let (path, name) = split(pointer);
-        if !exists(path) {
-            findings.push(source.finding(at, format!("{path} does not exist: say where it is now")));
-        } else if let Some(name) = name
-            && place_of(path, name, read).is_none()
-        {
-            findings
-                .push(source.finding(at, format!("{path} has no function {name}: say what it is called")));
-        }
-    }
-    findings
-}
-
-fn unproven(source: &Source, read: &impl Fn(&str) -> Option<Source>) -> Vec<Finding> {
-    if source.path != GUARANTEES {
-        return Vec::new();
-    }
-    let is_test = |(_, pointer): (usize, &str)| {
-        let (path, name) = split(pointer);
-        name.and_then(|name| place_of(path, name, read)).is_some_and(|(file, at)| file.is_test(at))
-    };
-    let mut findings = Vec::new();
-    let mut begin = 0;
-    let mut in_body = false;
-    for line in source.text.split_inclusive('\n') {
-        // A table's body begins after the line of dashes.
-        in_body = line.starts_with('|') && (in_body || line.starts_with("|-") || line.starts_with("| -"));
-        let is_row = in_body && !line.trim_start_matches(['|', ' ']).starts_with('-');
-        if is_row && !pointers(line).into_iter().any(is_test) {
-            findings.push(source.finding(begin, "a guarantee names a test that would fail without it"));
-        }
-        begin += line.len();
-    }
-    findings
-}
-
-/// Links to files, as paths from the root.
-fn links(source: &Source) -> Vec<(usize, String)> {
-    let folder = source.path.rsplit_once('/').map_or("", |(folder, _)| folder);
-    let mut links = Vec::new();
-    for (at, _) in source.text.match_indices("](") {
-        let target = source.text[at + 2..].split(')').next().unwrap_or_default();
-        let target = target.split('#').next().unwrap_or_default();
-        if target.is_empty() || target.contains("://") {
-            continue;
-        }
-        let path = match target.strip_prefix("../") {
-            Some(above) => above.to_owned(),
-            None if folder.is_empty() => target.to_owned(),
-            None => format!("{folder}/{target}"),
+    let mut folders: Vec<(usize, &str)> = Vec::new();
+    // Patterns and commands are not paths.
+    for (at, span) in code_spans(source).filter(|(_, span)| !span.contains([' ', '*', '<', '\n', '{'])) {
+        let (path, function) = span.split_once("::").unwrap_or((span, ""));
+        folders.retain(|(named_at, _)| !source.text[*named_at..at].contains("\n\n"));
+        let is_there = if FOLDERS.iter().any(|folder| path.starts_with(folder)) {
+            folders.extend(path.rsplit_once('/').map(|(folder, _)| (at, folder)));
+            exists(path) && (function.is_empty() || has_function(sources, path, function))
+        } else if !path.ends_with(".rs") {
+            true
+        } else if folders.is_empty() {
+            sources.iter().any(|file| file.path.ends_with(&format!("/{path}")))
+        } else {
+            folders.iter().any(|(_, folder)| exists(&format!("{folder}/{path}")))
         };
-        links.push((at, path));
-    }
-    links
-}
-
-/// Paths of the repository in backticks, with an optional `::name`. Patterns and commands do not
-/// count.
-fn pointers(text: &str) -> Vec<(usize, &str)> {
-    let mut pointers = Vec::new();
-    let mut at = 0;
-    for (index, part) in text.split('`').enumerate() {
-        let is_path = FOLDERS.iter().any(|folder| part.starts_with(folder));
-        if index % 2 == 1 && is_path && !part.contains([' ', '*', '<', '\n', '{']) {
-            pointers.push((at, part));
+        if !is_there {
+            findings
+                .push(source.finding(at, format!("{span} does not exist: give its current path and name")));
         }
-        at += part.len() + 1;
     }
-    pointers
+    findings
 }
 
-fn split(pointer: &str) -> (&str, Option<&str>) {
-    match pointer.split_once("::") {
-        Some((path, name)) => (path, Some(name)),
-        None => (pointer, None),
+fn has_function(sources: &[Source], path: &str, name: &str) -> bool {
+    let mut files = sources.iter().filter(|file| file.path == path);
+    files.any(|file| file.words(name).any(|at| file.code[..at].ends_with("fn ")))
+}
+
+/// Finds deprecated names. A name that current code uses for something else, such as `View`, is
+/// ambiguous and passes.
+fn deprecated(source: &Source, sources: &[Source]) -> Vec<Finding> {
+    if !source.is_markdown() {
+        return Vec::new();
     }
+    let (with_aliases, current): (Vec<_>, Vec<_>) =
+        sources.iter().partition(|file| file.code.contains("deprecated"));
+    let items = with_aliases.iter().flat_map(|file| file.code.split("#[deprecated").skip(1));
+    let names = items.filter_map(|item| {
+        let words = item.split_once("pub ")?.1.split(|c: char| !c.is_alphanumeric() && c != '_');
+        words.into_iter().find(|word| !KEYWORDS.contains(word))
+    });
+    let mut findings = Vec::new();
+    for name in names.filter(|name| !name.is_empty()) {
+        // A lower-case word counts only as a method or in a path: commands have such words too.
+        let is_item =
+            |span: &str, at: usize| name.starts_with(char::is_uppercase) || span[..at].ends_with([':', '.']);
+        let mut spans =
+            code_spans(source).filter(|(_, span)| occurrences(span, name).any(|at| is_item(span, at)));
+        if let Some((at, _)) = spans.next()
+            && current.iter().all(|file| file.words(name).next().is_none())
+        {
+            findings.push(source.finding(at, format!("{name} is deprecated: use its current name")));
+        }
+    }
+    findings
 }
 
-/// The file, and the offset of the function `name` in it.
-fn place_of(path: &str, name: &str, read: &impl Fn(&str) -> Option<Source>) -> Option<(Source, usize)> {
-    let file = read(path)?;
-    let of_function = |at: &usize| file.code[..*at].ends_with("fn ");
-    let at = occurrences(&file.code, name).find(of_function)?;
-    Some((file, at))
+/// The links of a Markdown file to other files, as paths from the root.
+fn links(source: &Source) -> Vec<(usize, String)> {
+    let folder = source.path.rsplit_once('/').map_or(".", |(folder, _)| folder);
+    let targets = source.text.match_indices("](").filter(|_| source.is_markdown()).filter_map(|(at, _)| {
+        let target = source.text[at + 2..].split([')', '#']).next()?;
+        (!target.is_empty() && !target.contains("://")).then(|| (at, format!("{folder}/{target}")))
+    });
+    targets.collect()
 }
 
-#[cfg(test)]
-const SAMPLE: &str = "fn shipped() {}\n#[cfg(test)]\nmod tests { fn proven() {} }\n";
+/// The texts between backticks in a Markdown file, with their offsets.
+fn code_spans(source: &Source) -> impl Iterator<Item = (usize, &str)> {
+    let text = if source.is_markdown() { source.text.as_str() } else { "" };
+    let parts = text.split('`').scan(0, |at, part| Some((std::mem::replace(at, *at + part.len() + 1), part)));
+    parts.skip(1).step_by(2)
+}
 
 #[test]
 fn dead_references_are_found() {
-    let exists = |path: &str| path == "crates/a.rs" || path == "docs/b.md";
-    let read = |path: &str| exists(path).then(|| Source::new(path, SAMPLE));
-    let of = |path: &str, text: &str| dead(&Source::new(path, text), &exists, &read).len();
-    assert_eq!(of("docs/x.md", "`crates/a.rs`, `crates/a.rs::proven`, [b](b.md), [b](../docs/b.md#c)"), 0);
-    assert_eq!(of("x.md", "[b](docs/b.md) [c](https://c.example/d) `cargo test` `crates/<name>/src`"), 0);
-    for dead in ["`crates/gone.rs`", "`crates/a.rs::gone`", "`crates/a.rs::prove`", "[b](gone.md)"] {
-        assert_eq!(of("x.md", dead), 1, "{dead}");
-        assert_eq!(of("x.rs", dead), 0, "{dead}");
+    let sources = [Source::new("crates/a.rs", "fn proven() {}"), Source::new("xtask/c.rs", "")];
+    let exists = |path: &str| ["crates/a.rs", "xtask/c.rs", "docs/b.md"].contains(&path);
+    let of = |path: &str, text: &str| dead(&Source::new(path, text), &sources, &exists).len();
+    assert_eq!(of("docs/x.md", "`crates/a.rs`, `crates/a.rs::proven`, `a.rs`, [b](b.md#c)\n\n`c.rs`"), 0);
+    assert_eq!(of("x.md", "[c](https://c.example/d) `cargo test` `crates/<name>/src`"), 0);
+    for dead in
+        ["`crates/gone.rs`", "`crates/a.rs::prove`", "[b](gone.md)", "`gone.rs`", "`crates/a.rs`, `c.rs`"]
+    {
+        assert_eq!((of("x.md", dead), of("x.rs", dead)), (1, 0), "{dead}");
     }
 }
 
 #[test]
-fn unproven_guarantees_are_found() {
-    let read = |path: &str| (path == "crates/a.rs").then(|| Source::new(path, SAMPLE));
-    let of = |row: &str| {
-        let text = format!("| guarantee | proof |\n|---|---|\n{row}\n\ntext\n");
-        unproven(&Source::new(GUARANTEES, &text), &read).len()
-    };
-    assert_eq!(of("| It holds. | `crates/a.rs::proven` |"), 0);
-    for row in
-        ["| It holds. | believe it |", "| It holds. | `crates/a.rs` |", "| x | `crates/a.rs::shipped` |"]
-    {
-        assert_eq!(of(row), 1, "{row}");
-    }
+fn deprecated_names_are_found() {
+    let aliases =
+        "#[deprecated] pub type Old = New; #[deprecated] pub fn old() {} #[deprecated] pub type View = New;";
+    let sources = [Source::new("a.rs", aliases), Source::new("b.rs", "struct View;")];
+    let of = |text: &str| deprecated(&Source::new("x.md", text), &sources).len();
+    assert_eq!(of("`Old` and `New::old`"), 2);
+    assert_eq!(of("Old `New`, `View`, `synod old`"), 0);
 }

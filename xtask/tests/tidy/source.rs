@@ -8,13 +8,14 @@ use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
-/// What a generator writes follows no rules but its own.
-const GENERATED: &str = "crates/api/src/generated/";
+/// Generated code is exempt from the rules.
+const GENERATED: &str = "crates/server/src/proto/";
 
 /// A file of the repository.
 pub struct Source {
-    /// From the root, with slashes.
+    /// The path from the root, with slashes.
     pub path: String,
     pub text: String,
     /// A Rust file's text without comments and literals; otherwise empty.
@@ -27,7 +28,7 @@ pub struct Source {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     /// `path:line`.
-    pub place: String,
+    pub location: String,
     /// What is wrong, and what to do.
     pub advice: String,
 }
@@ -43,14 +44,22 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
+    pub fn is_markdown(&self) -> bool {
+        self.path.ends_with(".md")
+    }
+
     /// Whether the code at this offset is compiled for tests only.
     pub fn is_test(&self, offset: usize) -> bool {
         self.tests.iter().any(|region| region.contains(&offset))
     }
 
     pub fn finding(&self, offset: usize, advice: impl Into<String>) -> Finding {
-        let line = 1 + self.text[..offset].matches('\n').count();
-        Finding { place: format!("{}:{line}", self.path), advice: advice.into() }
+        Finding { location: self.location(offset), advice: advice.into() }
+    }
+
+    /// The path and the line of an offset.
+    pub fn location(&self, offset: usize) -> String {
+        format!("{}:{}", self.path, 1 + self.text[..offset].matches('\n').count())
     }
 
     /// Where `word` occurs in the code as a whole word.
@@ -75,7 +84,12 @@ pub fn root() -> &'static Path {
 
 /// All text files of the repository that people write, sorted by path: the files that git tracks or
 /// would add, or without git everything but build results.
-pub fn repository() -> Vec<Source> {
+pub fn repository() -> &'static [Source] {
+    static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(read_repository);
+    &SOURCES
+}
+
+fn read_repository() -> Vec<Source> {
     let mut paths = from_git().unwrap_or_else(|| from_folders(root()));
     paths.sort();
     let sources: Vec<Source> = paths
