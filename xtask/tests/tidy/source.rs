@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 /// Generated code is exempt from the rules.
-const GENERATED: &str = "crates/server/src/proto/";
+const GENERATED: &str = "crates/api/src/generated/";
 
 /// A file of the repository.
 pub struct Source {
