@@ -66,7 +66,7 @@ pub fn missing_lints(source: &Source) -> Vec<Finding> {
     if !is_member || source.text.contains("[lints]\nworkspace = true") {
         return Vec::new();
     }
-    vec![source.finding(0, "a member of the workspace says `[lints] workspace = true`")]
+    vec![source.finding(0, "a member of the workspace needs `[lints] workspace = true`")]
 }
 
 fn manifest(name: &str) -> String {

@@ -2,9 +2,9 @@
 
 use crate::source::{Finding, Source, item_end, occurrences};
 
-/// Most lines of a Rust file.
+/// The maximum number of lines in a Rust file.
 const FILE_LINES_MAX: usize = 800;
-/// Most lines of a function, from its `fn` to its closing brace.
+/// The maximum number of lines in a function, from its `fn` to its closing brace.
 const FUNCTION_LINES_MAX: usize = 100;
 /// Functions that may be longer, as `path: function`, each with a reason.
 const LONG_FUNCTIONS: &[&str] = &[];

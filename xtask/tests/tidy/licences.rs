@@ -14,7 +14,7 @@ pub fn forbidden_licences(metadata: &Value) -> Vec<Finding> {
         |package: &&Value| !package["license"].as_str().is_some_and(|licence| is_allowed(licence, &allowed));
     let finding = |package: &Value| Finding {
         location: format!("{} {}", package["name"], package["version"]).replace('"', ""),
-        advice: format!("its licence, {}, is not one of the allowed: do without it", package["license"]),
+        advice: format!("its licence, {}, is not allowed: remove the dependency", package["license"]),
     };
     packages.iter().filter(is_forbidden).map(finding).collect()
 }

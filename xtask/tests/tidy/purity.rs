@@ -6,7 +6,7 @@
 
 use crate::source::{Finding, Source, occurrences};
 
-/// Where code is pure: folders, and parts of crates that otherwise do I/O.
+/// The pure crates, and the pure parts of crates that otherwise do I/O.
 const PURE: &[&str] = &[
     "crates/machine/src/",
     "crates/protocols/src/",
@@ -17,24 +17,24 @@ const PURE: &[&str] = &[
     "crates/storage/src/wal/scan.rs",
 ];
 
-/// What pure code must not use, and what it uses instead.
+/// The names that pure code must not use, each with advice.
 const BANNED: &[(&str, &str)] = &[
-    ("Instant", "the time is in the context that a step is given"),
-    ("SystemTime", "the time is in the context that a step is given"),
+    ("Instant", "use the time in the step's context"),
+    ("SystemTime", "use the time in the step's context"),
     ("std::net", "messages are effects"),
     ("std::fs", "writes are effects"),
     ("std::io", "writes are effects"),
-    ("std::thread", "a machine is stepped, it does not run"),
+    ("std::thread", "only the driver runs threads and tasks"),
     ("Mutex", "a machine is stepped by one caller at a time"),
     ("RwLock", "a machine is stepped by one caller at a time"),
-    ("mpsc", "what leaves a machine is an effect"),
+    ("mpsc", "a machine communicates only through effects"),
     ("std::process", "a machine does not end its process"),
-    ("std::env", "what a machine is told stands in its configuration"),
-    ("tokio", "a machine is stepped, it does not run"),
+    ("std::env", "pass the value in the machine's configuration"),
+    ("tokio", "only the driver runs threads and tasks"),
     ("rand", "choices are effects"),
     ("getrandom", "choices are effects"),
-    ("HashMap", "take a BTreeMap: its order is the same in every run"),
-    ("HashSet", "take a BTreeSet: its order is the same in every run"),
+    ("HashMap", "use a BTreeMap: its order is the same in every run"),
+    ("HashSet", "use a BTreeSet: its order is the same in every run"),
 ];
 
 /// Finds banned names in pure code.

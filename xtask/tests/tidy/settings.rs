@@ -2,9 +2,9 @@
 
 use crate::source::{Finding, Source, root};
 
-/// Has the flags that `synod serve --help` lists.
+/// The file with the flags that `synod serve --help` lists.
 const CATALOGUE: &str = "crates/synod/src/config/catalogue.rs";
-/// What stands before a flag's name there.
+/// The code that precedes a flag's name in that file.
 const BEFORE_NAMES: &[&str] = &["value(", "switch(", "name:"];
 const FOLDER: &str = "deploy/";
 const VARIABLE_PREFIX: &str = "ETCD_";
@@ -30,7 +30,7 @@ fn unknown(source: &Source, flags: &[&str]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut begin = 0;
     for line in source.text.split_inclusive('\n') {
-        // Flags of other commands may stand in other lines.
+        // Flags of other commands may appear in other lines.
         let serves = line.contains("synod serve") || line.trim_start().starts_with("- --");
         for word in line.split(is_end) {
             let variable = word.strip_prefix(VARIABLE_PREFIX).filter(|name| !name.is_empty());
