@@ -5,9 +5,10 @@ use std::fmt::{self, Debug, Write};
 use synod_machine::{Effect, Fate, Input, Machine, Record, loss_name};
 
 use crate::TraceEvent;
+use crate::erased::{self, Erased};
 
 /// An input.
-pub(crate) fn input<M: Machine>(input: &Input<M>) -> String {
+pub(crate) fn input(input: &Input<Erased>) -> String {
     match input {
         Input::Start { saved } => format!("start with {} writes", saved.len()),
         Input::Receive { from, message } => format!("from {from} {}", short(message)),
@@ -20,7 +21,7 @@ pub(crate) fn input<M: Machine>(input: &Input<M>) -> String {
 }
 
 /// An effect.
-pub(crate) fn effect<M: Machine>(effect: &Effect<M>) -> String {
+pub(crate) fn effect(effect: &Effect<Erased>) -> String {
     match effect {
         Effect::Send { to, message, after: None } => format!("send {to} {}", short(message)),
         Effect::Send { to, message, after: Some(ticket) } => {
@@ -54,27 +55,31 @@ pub(crate) fn fate(fate: &Fate) -> String {
 
 impl<M: Machine> Debug for TraceEvent<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            TraceEvent::Record { record, .. } => {
-                let Record { number, node, time, effects, .. } = record;
-                write!(f, "e{number} {time} {node} {} =>", input(&record.input))?;
-                effects.iter().try_for_each(|asked| write!(f, " {};", effect(asked)))
+        write_event(&erased::event(self), f)
+    }
+}
+
+fn write_event(event: &TraceEvent<Erased>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match event {
+        TraceEvent::Record { record, .. } => {
+            let Record { number, node, time, effects, .. } = record;
+            write!(f, "e{number} {time} {node} {} =>", input(&record.input))?;
+            effects.iter().try_for_each(|asked| write!(f, " {};", effect(asked)))
+        }
+        TraceEvent::Fate { time, id, from, to, fate: end } => {
+            write!(f, "{time} {id} {from} -> {to} {}", fate(end))
+        }
+        TraceEvent::World { time, node, kind, what } => {
+            write!(f, "{time} {kind}")?;
+            if let Some(node) = node {
+                write!(f, " {node}")?;
             }
-            TraceEvent::Fate { time, id, from, to, fate: end } => {
-                write!(f, "{time} {id} {from} -> {to} {}", fate(end))
-            }
-            TraceEvent::World { time, node, kind, what } => {
-                write!(f, "{time} {kind}")?;
-                if let Some(node) = node {
-                    write!(f, " {node}")?;
-                }
-                write!(f, " {what}")
-            }
+            write!(f, " {what}")
         }
     }
 }
 
-/// What happens to a timer. If a machine has only one, it needs no name.
+/// A verb with a timer's name. If a machine has only one, it needs no name.
 pub(crate) fn named(what: &str, timer: &dyn Debug) -> String {
     let name = short(timer);
     if name == "()" { what.to_owned() } else { format!("{what} {name}") }

@@ -39,6 +39,7 @@ mod diagram;
 mod disk;
 mod display;
 mod ensemble;
+mod erased;
 mod event_queue;
 mod explain;
 pub mod explore;

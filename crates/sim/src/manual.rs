@@ -200,7 +200,7 @@ pub struct Node<M: Machine> {
 /// What is due next in a [`Cluster`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Due<T> {
-    /// The message at this place of [`Cluster::network`] arrives.
+    /// The message at this index of [`Cluster::network`] arrives.
     Message(usize),
     /// A node's timer fires.
     Timer(NodeId, T),
@@ -378,8 +378,8 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
     }
 
     /// Takes a message from the network to its receiver. Returns whether it arrived.
-    pub fn deliver(&mut self, place: usize) -> bool {
-        let message = self.network.remove(place);
+    pub fn deliver(&mut self, index: usize) -> bool {
+        let message = self.network.remove(index);
         self.receive(message)
     }
 
@@ -393,11 +393,11 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         arrives
     }
 
-    /// The places of the oldest message of each link: what can arrive next on FIFO links.
+    /// The indices of the oldest message of each link: what can arrive next on FIFO links.
     pub fn oldest_of_links(&self) -> Vec<usize> {
         let mut oldest = BTreeMap::new();
-        for (place, message) in self.network.iter().enumerate() {
-            oldest.entry((message.from, message.to)).or_insert(place);
+        for (index, message) in self.network.iter().enumerate() {
+            oldest.entry((message.from, message.to)).or_insert(index);
         }
         oldest.into_values().collect()
     }
@@ -457,10 +457,10 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
     /// What is due next, message or timer, and when.
     pub fn next_due(&self) -> Option<(Mono, Due<M::Timer>)> {
         let messages = self.network.iter().enumerate();
-        let message = messages.map(|(place, message)| (message.arrives, place)).min();
+        let message = messages.map(|(index, message)| (message.arrives, index)).min();
         match (message, self.next_timer()) {
-            (Some((at, place)), timer) if timer.as_ref().is_none_or(|(due, ..)| at <= *due) => {
-                Some((at, Due::Message(place)))
+            (Some((at, index)), timer) if timer.as_ref().is_none_or(|(due, ..)| at <= *due) => {
+                Some((at, Due::Message(index)))
             }
             (_, timer) => timer.map(|(at, id, timer)| (at, Due::Timer(id, timer))),
         }
@@ -486,7 +486,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
     fn happen(&mut self, at: Mono, due: Due<M::Timer>) {
         self.now = self.now.max(at);
         match due {
-            Due::Message(place) => drop(self.deliver(place)),
+            Due::Message(index) => drop(self.deliver(index)),
             Due::Timer(id, timer) => drop(self.fire(id, timer)),
         }
     }

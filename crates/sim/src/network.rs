@@ -13,13 +13,12 @@ use crate::event_queue::{SimTime, Slab};
 use crate::plan::NetworkShape;
 use crate::{Odds, Stream};
 
-/// A message in flight.
+/// A message in flight. The world keeps its content under the number of the packet's slot.
 #[derive(Debug)]
-pub(crate) struct Packet<M> {
+pub(crate) struct Packet {
     pub id: SendId,
     pub from: u32,
     pub to: u32,
-    pub message: M,
     bytes: u32,
     connection: u32,
     duplicated: bool,
@@ -74,15 +73,15 @@ pub(crate) enum Departure {
 }
 
 #[derive(Debug)]
-pub(crate) struct Network<M> {
+pub(crate) struct Network {
     shape: NetworkShape,
     nodes: usize,
     links: Vec<Link>,
-    packets: Slab<Packet<M>>,
+    packets: Slab<Packet>,
     copies: BTreeMap<SendId, Copies>,
 }
 
-impl<M: Clone> Network<M> {
+impl Network {
     pub(crate) fn new(shape: NetworkShape, nodes: usize, seed: u64) -> Self {
         let links = (0..nodes * nodes).map(|index| Link {
             draw: Stream::numbered(seed, "link", index as u64),
@@ -117,7 +116,6 @@ impl<M: Clone> Network<M> {
         now: SimTime,
         (from, to): (usize, usize),
         (id, kind, bytes): (SendId, &str, usize),
-        message: M,
     ) -> Departure {
         let shape = &self.shape;
         let link = &mut self.links[from * self.nodes + to];
@@ -139,37 +137,30 @@ impl<M: Clone> Network<M> {
         }
         let duplicated = from != to && shape.duplication.hit(twice_bits);
         let connection = link.connection;
-        let packet = |message| Packet {
-            id,
-            from: from as u32,
-            to: to as u32,
-            message,
-            bytes: bytes as u32,
-            connection,
-            duplicated,
-        };
+        let packet =
+            || Packet { id, from: from as u32, to: to as u32, bytes: bytes as u32, connection, duplicated };
         link.queued_bytes += bytes;
         if !duplicated {
-            let place = self.packets.insert(packet(message));
-            return Departure::InFlight { packets: [Some((place, arrives)), None] };
+            let slot = self.packets.insert(packet());
+            return Departure::InFlight { packets: [Some((slot, arrives)), None] };
         }
         // The copy arrives up to one more delay later.
         link.queued_bytes += bytes;
         let later = arrives.plus(slowed(shape.delay.draw_nanos(twice_bits.rotate_left(32)), slow));
         self.copies.insert(id, Copies { in_flight: 2, ..Copies::default() });
-        let first = self.packets.insert(packet(message.clone()));
-        let second = self.packets.insert(packet(message));
+        let first = self.packets.insert(packet());
+        let second = self.packets.insert(packet());
         Departure::InFlight { packets: [Some((first, arrives)), Some((second, later))] }
     }
 
-    pub(crate) fn receiver(&self, place: u32) -> usize {
-        self.packets.get(place).expect("an event has a packet").to as usize
+    pub(crate) fn receiver(&self, slot: u32) -> usize {
+        self.packets.get(slot).expect("an event has a packet").to as usize
     }
 
     /// Takes a packet off its link. It has a fate already if the link failed while it was in
     /// flight.
-    pub(crate) fn arrive(&mut self, place: u32) -> (Packet<M>, Option<Fate>) {
-        let packet = self.packets.take(place);
+    pub(crate) fn arrive(&mut self, slot: u32) -> (Packet, Option<Fate>) {
+        let packet = self.packets.take(slot);
         let link = &mut self.links[packet.from as usize * self.nodes + packet.to as usize];
         link.queued_bytes -= packet.bytes as usize;
         let fate = match link.blocked_by() {
@@ -181,7 +172,7 @@ impl<M: Clone> Network<M> {
     }
 
     /// Notes the fate of one packet. Returns the message's fate once no copy is in flight.
-    pub(crate) fn settle(&mut self, packet: &Packet<M>, fate: Fate) -> Option<Fate> {
+    pub(crate) fn settle(&mut self, packet: &Packet, fate: Fate) -> Option<Fate> {
         if !packet.duplicated {
             return Some(fate);
         }
@@ -281,10 +272,10 @@ impl Link {
         if let Some(fault) = self.blocked_by() {
             return Some(Fate::Blocked(fault));
         }
-        if let Some(place) = self.drops.iter().position(|(named, _)| named == "*" || named == kind) {
-            self.drops[place].1 -= 1;
-            if self.drops[place].1 == 0 {
-                self.drops.remove(place);
+        if let Some(index) = self.drops.iter().position(|(named, _)| named == "*" || named == kind) {
+            self.drops[index].1 -= 1;
+            if self.drops[index].1 == 0 {
+                self.drops.remove(index);
             }
             return Some(Fate::Dropped(Loss::ByHand));
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use synod_machine::{Effect, Input, Machine, Mono, NodeId, RequestId, SendId, Ticket, Worker};
 use thiserror::Error;
 
-use crate::world::Node;
+use crate::world::{Node, Software};
 use crate::{Intervention, LogFormat, PlainFormat, SavedLog, Stream};
 
 /// A mechanism with its clients and its properties. One value serves a whole run, and it alone sees
@@ -239,7 +239,8 @@ impl Violation {
 
 /// A global view of all nodes, which no node has.
 pub struct ClusterView<'a, S: Subject> {
-    pub(crate) nodes: &'a [Node<S>],
+    pub(crate) nodes: &'a [Node],
+    pub(crate) software: &'a [Software<S>],
     pub(crate) now: Mono,
 }
 
@@ -256,23 +257,23 @@ impl<'a, S: Subject> ClusterView<'a, S> {
 
     /// The machine of a node that is up.
     pub fn machine(&self, node: NodeId) -> Option<&'a S::Machine> {
-        self.node(node)?.machine()
+        Some(&self.software(node)?.process.as_ref()?.machine)
     }
 
     /// The worker of a node that is up.
     pub fn worker(&self, node: NodeId) -> Option<&'a S::Worker> {
-        self.node(node)?.worker()
+        Some(&self.software(node)?.process.as_ref()?.worker)
     }
 
     /// What remains of the worker of a node that is down.
     pub fn persisted(&self, node: NodeId) -> Option<&'a S::Persisted> {
-        self.node(node)?.persisted.as_ref()
+        self.software(node)?.persisted.as_ref()
     }
 
     /// The nodes that are up with their machines.
     pub fn machines(&self) -> impl Iterator<Item = (NodeId, &'a S::Machine)> + use<'a, S> {
-        let nodes = self.nodes;
-        nodes.iter().filter_map(|node| Some((node.id, node.machine()?)))
+        let nodes = self.software.iter().zip(1..);
+        nodes.filter_map(|(software, id)| Some((NodeId(id), &software.process.as_ref()?.machine)))
     }
 
     /// The last write of a node that survives any crash, as do all before it.
@@ -295,7 +296,11 @@ impl<'a, S: Subject> ClusterView<'a, S> {
         self.node(node).is_some_and(|node| node.wiped)
     }
 
-    fn node(&self, node: NodeId) -> Option<&'a Node<S>> {
+    fn software(&self, node: NodeId) -> Option<&'a Software<S>> {
+        self.software.get((node.0 as usize).checked_sub(1)?)
+    }
+
+    fn node(&self, node: NodeId) -> Option<&'a Node> {
         self.nodes.get((node.0 as usize).checked_sub(1)?)
     }
 }

@@ -1,8 +1,9 @@
 //! A [`Timeline`]: the events of a run without the types of its machine, for exports, comparisons
 //! and pictures.
 
-use synod_machine::{Fate, Input, Machine, Mono, NodeId, SendId};
+use synod_machine::{Fate, Input, Mono, NodeId, SendId};
 
+use crate::erased::{self, Erased};
 use crate::{Subject, TraceEvent, World, display};
 
 /// The recorded events of a run: each step with its input, effects, sends and state, the fate of
@@ -86,7 +87,7 @@ impl<S: Subject> World<S> {
     /// The timeline of the recorded events; see [`World::keep`] and [`World::keep_states`].
     #[expect(deprecated, reason = "the field keeps its public name")]
     pub fn timeline(&self) -> Timeline {
-        let events = self.trace_events().map(TimelineEvent::of);
+        let events = self.trace_events().map(|event| TimelineEvent::of(&erased::event(event)));
         Timeline { nodes: self.view().nodes().collect(), shots: events.collect() }
     }
 
@@ -129,7 +130,7 @@ impl TimelineEvent {
         }
     }
 
-    fn of<M: Machine>(event: &TraceEvent<M>) -> Self {
+    fn of(event: &TraceEvent<Erased>) -> Self {
         let (time, shown) = match event {
             TraceEvent::Record { record, role, kinds, state } => {
                 let sends = record.sends().zip(kinds).map(|((id, to, message), kind)| Sent {

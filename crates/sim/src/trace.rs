@@ -9,6 +9,8 @@ use std::io;
 
 use synod_machine::{Fate, Machine, Mono, NodeId, Observer, Record, SendId, TraceWriter, View};
 
+use crate::erased::Erased;
+
 /// One event of a trace.
 pub enum TraceEvent<M: Machine> {
     /// A machine took a step.
@@ -58,60 +60,43 @@ impl fmt::Write for Out {
     }
 }
 
-/// Keeps the last events of a run in memory, and writes all of them to a sink.
-pub(crate) struct Tracer<M: Machine> {
-    events_max: usize,
+/// Writes all events of a run to a sink, and collects those that the world keeps in memory.
+#[derive(Default)]
+pub(crate) struct Tracer {
+    pub events_max: usize,
     pub states: bool,
-    events: VecDeque<TraceEvent<M>>,
-    writer: Option<TraceWriter<Out>>,
-    observer: Observer,
+    /// Fates and events of the world that have not been moved into the typed list yet.
+    fresh: Vec<TraceEvent<Erased>>,
+    writer: Option<(TraceWriter<Out>, Observer)>,
 }
 
-impl<M: Machine> Tracer<M> {
-    pub(crate) fn off() -> Self {
-        Tracer {
-            events_max: 0,
-            states: false,
-            events: VecDeque::new(),
-            writer: None,
-            observer: Observer::default(),
-        }
-    }
-
-    pub(crate) fn keep(&mut self, events_max: usize) {
-        self.events_max = events_max;
-    }
-
+impl Tracer {
     pub(crate) fn write_to(&mut self, writer: TraceWriter<Out>, observer: Observer) {
-        (self.writer, self.observer) = (Some(writer), observer);
+        self.writer = Some((writer, observer));
     }
 
+    #[inline]
     pub(crate) fn active(&self) -> bool {
         self.events_max > 0 || self.writer.is_some()
     }
 
-    pub(crate) fn events(&self) -> &VecDeque<TraceEvent<M>> {
-        &self.events
-    }
-
-    pub(crate) fn record(&mut self, record: Record<M>, role: char, kinds: Vec<&'static str>, state: View) {
-        if let Some(writer) = &mut self.writer {
-            let sends = record.sends().map(|(id, _, _)| id);
-            let stamp = self.observer.stamp(record.node, record.cause, sends);
+    /// Writes a record to the sink, if there is one.
+    pub(crate) fn write(&mut self, record: &dyn Fn() -> Record<Erased>) {
+        if let Some((writer, observer)) = &mut self.writer {
+            let record = record();
+            let stamp = observer.stamp(record.node, record.cause, record.sends().map(|(id, _, _)| id));
             ignore_error(writer.record(&record, Some(&stamp)));
         }
-        self.push(TraceEvent::Record { record, role, kinds, state });
     }
 
     pub(crate) fn fate(&mut self, time: Mono, id: SendId, (from, to): (NodeId, NodeId), fate: &Fate) {
-        if !self.active() {
-            return;
-        }
-        if let Some(writer) = &mut self.writer {
+        if let Some((writer, observer)) = &mut self.writer {
             ignore_error(writer.fate(id, time, fate));
-            self.observer.settled(id);
+            observer.settled(id);
         }
-        self.push(TraceEvent::Fate { time, id, from, to, fate: fate.clone() });
+        if self.events_max > 0 {
+            self.fresh.push(TraceEvent::Fate { time, id, from, to, fate: fate.clone() });
+        }
     }
 
     pub(crate) fn world(
@@ -119,32 +104,35 @@ impl<M: Machine> Tracer<M> {
         time: Mono,
         kind: &'static str,
         node: Option<NodeId>,
-        what: impl FnOnce() -> String,
+        what: fmt::Arguments<'_>,
     ) {
-        if self.active() {
-            self.record_world(time, kind, node, what());
+        if let Some((writer, _)) = &mut self.writer {
+            ignore_error(writer.world(time, kind, node, &what.to_string()));
         }
-    }
-
-    fn record_world(&mut self, time: Mono, kind: &'static str, node: Option<NodeId>, what: String) {
-        if let Some(writer) = &mut self.writer {
-            ignore_error(writer.world(time, kind, node, &what));
+        if self.events_max > 0 {
+            self.fresh.push(TraceEvent::World { time, node, kind, what: what.to_string() });
         }
-        self.push(TraceEvent::World { time, node, kind, what });
     }
 
     pub(crate) fn end(&mut self, records: u64, fingerprint: u64) {
-        if let Some(writer) = self.writer.take() {
+        if let Some((writer, _)) = self.writer.take() {
             drop(writer.end(records, fingerprint));
         }
     }
 
-    fn push(&mut self, event: TraceEvent<M>) {
-        if self.events.len() == self.events_max {
-            self.events.pop_front();
+    /// Appends the fresh events to `events`, and drops the oldest ones beyond the limit.
+    pub(crate) fn move_to<M: Machine>(&mut self, events: &mut VecDeque<TraceEvent<M>>) {
+        for event in self.fresh.drain(..) {
+            events.push_back(match event {
+                TraceEvent::Fate { time, id, from, to, fate } => {
+                    TraceEvent::Fate { time, id, from, to, fate }
+                }
+                TraceEvent::World { time, node, kind, what } => TraceEvent::World { time, node, kind, what },
+                TraceEvent::Record { .. } => unreachable!("the world adds records to its list itself"),
+            });
         }
-        if self.events_max > 0 {
-            self.events.push_back(event);
+        while events.len() > self.events_max {
+            events.pop_front();
         }
     }
 }

@@ -30,7 +30,7 @@ impl<W: Clone> TypedWrites<W> {
         writes.push(write.clone());
         out.extend_from_slice(&number.to_le_bytes());
         out.extend_from_slice(&checksum(number).to_le_bytes());
-        out.extend((HEAD_BYTES..bytes).map(|place| (number as u8) ^ (place as u8)));
+        out.extend((HEAD_BYTES..bytes).map(|index| (number as u8) ^ (index as u8)));
     }
 
     pub(crate) fn decode(&self, bytes: &[u8]) -> Result<W, String> {
@@ -42,7 +42,7 @@ impl<W: Clone> TypedWrites<W> {
         let number =
             number.ok_or_else(|| format!("expected a write's number, found {} other bytes", bytes.len()))?;
         let tail = bytes.get(HEAD_BYTES..).unwrap_or_default();
-        if !tail.iter().zip(HEAD_BYTES..).all(|(byte, place)| *byte == (number as u8) ^ (place as u8)) {
+        if !tail.iter().zip(HEAD_BYTES..).all(|(byte, index)| *byte == (number as u8) ^ (index as u8)) {
             return Err(format!("expected the bytes of write {number}, found others"));
         }
         let writes = self.writes.borrow();
@@ -75,9 +75,9 @@ mod tests {
         let (first, second) = (bytes("promise"), bytes("accept"));
         assert_eq!((first.len(), writes.decode(&first)), (700, Ok("promise".to_owned())));
         assert_eq!(writes.decode(&second), Ok("accept".to_owned()));
-        for place in 0..second.len() {
+        for index in 0..second.len() {
             let mut damaged = second.clone();
-            damaged[place] ^= 0x10;
+            damaged[index] ^= 0x10;
             writes.decode(&damaged).expect_err("damaged");
         }
         writes.decode(&second[..9]).expect_err("torn");

@@ -1,10 +1,10 @@
 //! Space-time diagrams as text: one column per node, time running down, and each message with its
 //! fate.
 //!
-//! The end of a run with a violation is shown in full. Of a run without one, it is what follows the
-//! first fault, the first change of a node's role or the first command. Of the rest, only the most
-//! important events are kept, and the others are folded into a count. So is what happens all the
-//! time, such as connections that come up.
+//! A diagram shows one part of the run in full: the end if there is a violation, and otherwise the
+//! events after the first fault, change of a role or command. Elsewhere it keeps the most important
+//! events, and folds the others into a count. It also counts frequent events, such as connections
+//! that come up.
 
 mod rows;
 
@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::{Machine, NodeId};
 
+use crate::erased::{self, Erased};
 use crate::{RoleNames, Subject, TraceEvent, Violation, World};
 use rows::{Mark, Routine, Row, Rows, Weight};
 
@@ -59,7 +60,7 @@ impl<S: Subject> World<S> {
     pub fn draw(&self, diagram: &Diagram) -> String {
         let report = self.report();
         let violation = report.found.as_ref().map(|found| &found.violation);
-        diagram.draw_roles(self.trace_events(), violation, S::ROLES)
+        diagram.draw_roles(&mut self.trace_events().map(erased::event), violation, S::ROLES)
     }
 }
 
@@ -70,17 +71,17 @@ impl Diagram {
         events: impl Iterator<Item = &'a TraceEvent<M>>,
         violation: Option<&Violation>,
     ) -> String {
-        self.draw_roles(events, violation, &[])
+        self.draw_roles(&mut events.map(erased::event), violation, &[])
     }
 
     /// Draws events of nodes whose roles have these names.
-    pub(crate) fn draw_roles<'a, M: Machine + 'a>(
+    pub(crate) fn draw_roles(
         &self,
-        events: impl Iterator<Item = &'a TraceEvent<M>>,
+        events: &mut dyn Iterator<Item = TraceEvent<Erased>>,
         violation: Option<&Violation>,
         roles: RoleNames,
     ) -> String {
-        let mut rows = Rows::of(events, roles);
+        let mut rows = Rows::of(&events.collect::<Vec<_>>(), roles);
         // An explored path leads to what it shows.
         let is_end_telling = violation.is_some() || self.steps;
         let routine = hide_routine(&mut rows, is_end_telling);
@@ -227,7 +228,7 @@ impl Diagram {
     }
 }
 
-/// Removes what happens all the time, and returns how often it did in words. Timers and syncs may
+/// Removes the rows of frequent events, and returns their counts in words. Timers and syncs may
 /// matter to a violation.
 fn hide_routine(rows: &mut Vec<Row>, is_end_telling: bool) -> String {
     let is_hidden = |routine| match routine {

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use synod_machine::{Effect, Fate, Input, Machine, Mono, NodeId, Record, SendId};
+use synod_machine::{Effect, Fate, Input, Mono, NodeId, Record, SendId};
 
+use crate::erased::{Erased, Text};
 use crate::{RoleNames, TraceEvent, display};
 
 /// The importance of a row, which decides what is shown if there is no room for all.
@@ -17,14 +18,14 @@ pub(super) enum Weight {
     Fault,
 }
 
-/// What happens all the time, and is counted instead of shown.
+/// A frequent kind of event, which is counted instead of shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Routine {
     /// The first start of a node.
     Start,
     /// A connection came up.
     Link,
-    /// A timer fired, and nothing came of it.
+    /// A timer fired without any visible effect.
     Timer,
     /// Writes are durable.
     Sync,
@@ -33,7 +34,7 @@ pub(super) enum Routine {
 }
 
 impl Routine {
-    /// So many of them in words.
+    /// A count of such events, in words.
     pub(super) fn count(self, count: usize) -> String {
         let name = match self {
             Routine::Start => "start",
@@ -120,13 +121,9 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    pub(super) fn of<'a, M: Machine + 'a>(
-        events: impl Iterator<Item = &'a TraceEvent<M>>,
-        roles: RoleNames,
-    ) -> Vec<Row> {
-        let events: Vec<&TraceEvent<M>> = events.collect();
-        let messages = messages(&events);
-        let nodes = Rc::new(not_started(&events).into_iter().map(|node| (node, DOWN)).collect());
+    pub(super) fn of(events: &[TraceEvent<Erased>], roles: RoleNames) -> Vec<Row> {
+        let messages = messages(events);
+        let nodes = Rc::new(not_started(events).into_iter().map(|node| (node, DOWN)).collect());
         let mut rows = Rows { rows: Vec::new(), roles, nodes, started: BTreeSet::new() };
         for event in events {
             match event {
@@ -141,7 +138,7 @@ impl Rows {
         rows.rows
     }
 
-    fn record<M: Machine>(&mut self, record: &Record<M>, role: char) {
+    fn record(&mut self, record: &Record<Erased>, role: char) {
         let Record { number, node, time, input, .. } = record;
         let before = self.nodes.get(node).and_then(|state| state.role);
         self.change(*node, |state| *state = NodeState { role: Some(role), ..*state });
@@ -260,7 +257,7 @@ impl Rows {
 }
 
 /// All messages that were sent or received.
-fn messages<'a, M: Machine>(events: &[&'a TraceEvent<M>]) -> BTreeMap<SendId, &'a M::Message> {
+fn messages(events: &[TraceEvent<Erased>]) -> BTreeMap<SendId, &Text> {
     let mut messages = BTreeMap::new();
     for event in events {
         let TraceEvent::Record { record, .. } = event else { continue };
@@ -273,7 +270,7 @@ fn messages<'a, M: Machine>(events: &[&'a TraceEvent<M>]) -> BTreeMap<SendId, &'
 }
 
 /// The nodes that are not up when the trace begins: a start is their first event.
-fn not_started<M: Machine>(events: &[&TraceEvent<M>]) -> Vec<NodeId> {
+fn not_started(events: &[TraceEvent<Erased>]) -> Vec<NodeId> {
     let mut seen = BTreeSet::new();
     let mut not_started = Vec::new();
     for event in events {
@@ -289,8 +286,8 @@ fn not_started<M: Machine>(events: &[&TraceEvent<M>]) -> Vec<NodeId> {
     not_started
 }
 
-/// What a step was if nobody misses it.
-fn routine<M: Machine>(record: &Record<M>) -> Option<Routine> {
+/// The kind of a step that a diagram can leave out.
+fn routine(record: &Record<Erased>) -> Option<Routine> {
     let answers = record.effects.iter().any(|effect| matches!(effect, Effect::Reply { after: None, .. }));
     let acts = record
         .effects

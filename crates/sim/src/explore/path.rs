@@ -108,12 +108,12 @@ impl Path {
             reached = beyond;
             steps.push(std::mem::take(&mut reached.steps));
         }
-        let mut place = 0;
+        let mut index = 0;
         let mut ordinals = Vec::with_capacity(steps.len());
         for layer in steps.iter().rev() {
-            let (from, ordinal) = layer[place];
+            let (from, ordinal) = layer[index];
             ordinals.push(ordinal);
-            place = from;
+            index = from;
         }
         ordinals.reverse();
         Path(ordinals)

@@ -248,7 +248,7 @@ impl<'m, M: Model> Search<'m, M> {
 
     fn report(self, bound: Option<String>) -> Report {
         let properties = self.model.properties();
-        let name = |place: usize| properties[place].name.clone();
+        let name = |index: usize| properties[index].name.clone();
         let sometimes = properties.iter().zip(&self.reached);
         let sometimes = sometimes.filter(|(property, _)| matches!(property.demand, Demand::Sometimes(_)));
         let reached: Vec<(String, Option<Path>)> = sometimes

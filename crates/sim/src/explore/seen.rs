@@ -105,9 +105,9 @@ impl Shard {
     // phases, so relaxed ordering is enough.
     #[inline]
     fn insert(&self, fingerprint: u64, link: Link) -> Known {
-        let mut place = self.home(fingerprint);
+        let mut index = self.home(fingerprint);
         for _ in 0..self.0.len() {
-            let entry = &self.0[place];
+            let entry = &self.0[index];
             let mut found = entry.fingerprint.load(Ordering::Relaxed);
             if found == EMPTY {
                 match entry.fingerprint.compare_exchange(
@@ -134,7 +134,7 @@ impl Shard {
                 }
                 return Known::Now;
             }
-            place = if place + 1 == self.0.len() { 0 } else { place + 1 };
+            index = if index + 1 == self.0.len() { 0 } else { index + 1 };
         }
         Known::Full
     }
@@ -306,10 +306,10 @@ mod tests {
         let fingerprints: Vec<u64> = (0..8_000u64).map(|number| fingerprint(&number)).collect();
         let come = |turned: bool| {
             let mut new = 0;
-            for place in 0..fingerprints.len() {
-                let place = if turned { fingerprints.len() - 1 - place } else { place };
+            for index in 0..fingerprints.len() {
+                let index = if turned { fingerprints.len() - 1 - index } else { index };
                 let link = Link::new(1, if turned { 7 << 32 } else { 5 << 32 });
-                new += u64::from(seen.insert(fingerprints[place], link) == Known::New);
+                new += u64::from(seen.insert(fingerprints[index], link) == Known::New);
             }
             new
         };

@@ -11,34 +11,34 @@ impl<S: Subject> World<S> {
     /// Queues the commands and timers that clients asked for during a call of the subject.
     pub(super) fn send_clients(&mut self) {
         for (id, to, command) in self.clients.commands.drain(..) {
-            let delay = self.plan.client.draw_nanos(self.client_draw.bits());
-            let Some(node) = (to.0 as usize).checked_sub(1).and_then(|index| self.nodes.get_mut(index))
+            let delay = self.core.plan.client.draw_nanos(self.core.client_draw.bits());
+            let Some(node) = (to.0 as usize).checked_sub(1).and_then(|index| self.core.nodes.get_mut(index))
             else {
                 continue;
             };
-            if self.plan.commands_lost.contains(&(id.0 / CONNECTIONS_MAX)) {
-                self.counters.add("client.commands lost", 1);
+            if self.core.plan.commands_lost.contains(&(id.0 / CONNECTIONS_MAX)) {
+                self.core.counters.add("client.commands lost", 1);
                 continue;
             }
             let last = &mut node.connections[(id.0 % CONNECTIONS_MAX) as usize].0;
-            *last = self.now.plus(delay).max(*last);
+            *last = self.core.now.plus(delay).max(*last);
             let at = *last;
             let slot = self.commands.insert((id, to, command));
-            self.events.push(at, Event::Command(slot));
+            self.core.events.push(at, Event::Command(slot));
         }
         for (delay, token) in self.clients.timers.drain(..) {
-            self.events.push(self.now.plus(nanos(delay)), Event::ClientTimer(token));
+            self.core.events.push(self.core.now.plus(nanos(delay)), Event::ClientTimer(token));
         }
     }
 
     /// A command arrives at its node, which may be down.
     pub(super) fn command(&mut self, slot: u32) -> Result<(), Violation> {
         let (id, to, command) = self.commands.take(slot);
-        self.counters.add("client.commands", 1);
-        match self.index(to).filter(|index| self.nodes[*index].up()) {
+        self.core.counters.add("client.commands", 1);
+        match self.core.index(to).filter(|index| self.core.nodes[*index].up) {
             Some(index) => self.offer(index, id, command),
             None => {
-                self.counters.add("client.commands lost", 1);
+                self.core.counters.add("client.commands lost", 1);
                 Ok(())
             }
         }
@@ -46,26 +46,26 @@ impl<S: Subject> World<S> {
 
     /// Sends a reply to its client.
     pub(super) fn answer(&mut self, index: usize, id: RequestId, reply: <S::Machine as Machine>::Reply) {
-        let delay = self.plan.client.draw_nanos(self.client_draw.bits());
-        let node = &mut self.nodes[index];
+        let delay = self.core.plan.client.draw_nanos(self.core.client_draw.bits());
+        let node = &mut self.core.nodes[index];
         let last = &mut node.connections[(id.0 % CONNECTIONS_MAX) as usize].1;
-        *last = self.now.plus(delay).max(*last);
+        *last = self.core.now.plus(delay).max(*last);
         let at = *last;
         let slot = self.replies.insert((node.id, id, reply));
-        self.events.push(at, Event::Reply(slot));
+        self.core.events.push(at, Event::Reply(slot));
     }
 
     pub(super) fn reply(&mut self, slot: u32) -> Result<(), Violation> {
         let (from, id, reply) = self.replies.take(slot);
-        self.counters.add("client.replies", 1);
-        self.clients.now = self.now.mono();
+        self.core.counters.add("client.replies", 1);
+        self.clients.now = self.core.now.mono();
         self.subject.on_reply(from, id, reply, &mut self.clients)?;
         self.send_clients();
         Ok(())
     }
 
     pub(super) fn client_timer(&mut self, token: u64) -> Result<(), Violation> {
-        self.clients.now = self.now.mono();
+        self.clients.now = self.core.now.mono();
         self.subject.on_timer(token, &mut self.clients)?;
         self.send_clients();
         Ok(())

@@ -1,8 +1,11 @@
 //! Begins and ends the planned faults of a run.
 
+use std::time::Duration;
+
 use synod_machine::NodeId;
 
-use super::{Event, World};
+use super::{Core, Event, World};
+use crate::event_queue::SimTime;
 use crate::fault::{Fault, FaultKind};
 use crate::network::LinkFault;
 use crate::run::Phase;
@@ -13,29 +16,20 @@ impl<S: Subject> World<S> {
     /// Begins a fault. It is not counted if it has no effect, such as a crash of a node that is
     /// down.
     pub(super) fn fault(&mut self, number: u32) -> Result<(), Violation> {
-        if self.phase != Phase::Safety {
+        if self.core.phase != Phase::Safety {
             return Ok(());
         }
-        let Fault { what, lasts, .. } = self.faults[number as usize].clone();
-        let line = &self.faults[number as usize];
-        self.tracer.world(self.now.mono(), "fault", what.node(), || {
-            let line = line.to_string();
-            // Without the time, which diagrams show on the left.
-            let text = line.splitn(3, ' ').nth(2).unwrap_or_default();
-            format!("f{number} {text}")
-        });
+        let Fault { what, lasts, .. } = self.core.faults[number as usize].clone();
+        self.core.trace_fault(number);
         let took_effect = match what.node() {
-            Some(node) => {
-                let index = self.index(node).unwrap_or_else(|| panic!("{node} is in this world"));
-                self.node_fault(index, &what, lasts)?
-            }
-            None => self.network_fault(number, &what, lasts),
+            Some(node) => self.node_fault(self.core.known(node), &what, lasts)?,
+            None => self.core.network_fault(number, &what, lasts),
         };
         // Those three are counted when they strike.
         if took_effect
             && !matches!(what, FaultKind::CrashAtSync(_) | FaultKind::FailSync(_) | FaultKind::Fill(_))
         {
-            self.counters.add(what.counter(), 1);
+            self.core.counters.add(what.counter(), 1);
         }
         Ok(())
     }
@@ -44,27 +38,79 @@ impl<S: Subject> World<S> {
         &mut self,
         index: usize,
         what: &FaultKind,
-        lasts: Option<std::time::Duration>,
+        lasts: Option<Duration>,
     ) -> Result<bool, Violation> {
-        let lasts_nanos = lasts.map(crate::stream::nanos);
-        let node = &mut self.nodes[index];
-        let ends = self.now.plus(lasts_nanos.unwrap_or(u64::MAX / 2));
-        let up = node.up();
+        let up = self.core.nodes[index].up;
         match what {
             FaultKind::Crash(_) | FaultKind::Kill(_) | FaultKind::Upgrade(_) if !up => return Ok(false),
             FaultKind::Crash(_) => {
                 self.crash(index, Crash::Power, "power lost")?;
-                self.boot_after(index, lasts);
+                self.core.boot_after(index, lasts);
             }
             FaultKind::Kill(_) => {
                 self.crash(index, Crash::Kill, "killed")?;
-                self.boot_after(index, lasts);
+                self.core.boot_after(index, lasts);
             }
             FaultKind::Upgrade(_) => {
                 self.crash(index, Crash::Kill, "stopped for an upgrade")?;
-                self.nodes[index].version += 1;
-                self.boot_after(index, lasts.or(Some(std::time::Duration::ZERO)));
+                self.core.nodes[index].version += 1;
+                self.core.boot_after(index, lasts.or(Some(Duration::ZERO)));
             }
+            FaultKind::Restart(_) if up => return Ok(false),
+            FaultKind::Restart(_) => self.boot(index)?,
+            FaultKind::Wipe(_) => return self.wipe_fault(index, lasts),
+            FaultKind::Drift { ppm, .. } => {
+                let before = self.core.nodes[index].clock.drift_ppm();
+                self.drift(index, *ppm);
+                if let Some(lasts) = lasts {
+                    let undo = FaultKind::Drift { node: NodeId(index as u64 + 1), ppm: before };
+                    self.core.inject(undo, self.core.now.plus(nanos(lasts)), None);
+                }
+            }
+            _ => return Ok(self.core.hardware_fault(index, what, lasts)),
+        }
+        Ok(true)
+    }
+
+    fn wipe_fault(&mut self, index: usize, lasts: Option<Duration>) -> Result<bool, Violation> {
+        let returns = self.core.wipes < self.core.plan.tolerance.wipes_max;
+        if !returns && !self.core.may_lose(index) {
+            return Ok(false);
+        }
+        self.crash(index, Crash::Power, "the disk is wiped")?;
+        self.wipe(index);
+        if returns {
+            self.core.wipes += 1;
+            self.core.boot_after(index, lasts);
+        } else {
+            self.core.nodes[index].lost = true;
+        }
+        Ok(true)
+    }
+}
+
+impl Core {
+    /// Queues a fault that is not in the plan.
+    pub(super) fn inject(&mut self, what: FaultKind, at: SimTime, lasts: Option<Duration>) {
+        self.events.push(at, Event::Fault(self.faults.len() as u32));
+        self.faults.push(Fault { at: at.duration(), what, lasts });
+    }
+
+    fn trace_fault(&mut self, number: u32) {
+        if self.tracer.active() {
+            let fault = &self.faults[number as usize];
+            let line = fault.to_string();
+            // Without the time, which diagrams show on the left.
+            let text = line.splitn(3, ' ').nth(2).unwrap_or_default();
+            self.tracer.world(self.now.mono(), "fault", fault.what.node(), format_args!("f{number} {text}"));
+        }
+    }
+
+    /// Begins a fault of a node that leaves its process alone. Returns whether it had an effect.
+    fn hardware_fault(&mut self, index: usize, what: &FaultKind, lasts: Option<Duration>) -> bool {
+        let node = &mut self.nodes[index];
+        let ends = self.now.plus(lasts.map_or(u64::MAX / 2, nanos));
+        match what {
             FaultKind::CrashAtSync(_) | FaultKind::FailSync(_) => {
                 match what {
                     FaultKind::FailSync(_) => node.disk.fail_next_sync = true,
@@ -72,10 +118,7 @@ impl<S: Subject> World<S> {
                 }
                 node.back_after = lasts;
             }
-            FaultKind::Restart(_) if up => return Ok(false),
-            FaultKind::Restart(_) => self.boot(index)?,
-            FaultKind::Wipe(_) => return self.wipe_fault(index, lasts),
-            FaultKind::Pause(_) if !up => return Ok(false),
+            FaultKind::Pause(_) if !node.up => return false,
             FaultKind::Pause(_) => {
                 node.paused_until = node.paused_until.max(Some(ends));
                 let event = Event::Resume { node: index as u32, life: node.life };
@@ -87,44 +130,14 @@ impl<S: Subject> World<S> {
                 self.boot_after(index, lasts);
             }
             FaultKind::Stall(_) => node.disk.stall(self.now, lasts.unwrap_or_default()),
-            FaultKind::Rot(_) => return Ok(self.rot_fault(index)),
+            FaultKind::Rot(_) => return self.rot_fault(index),
             FaultKind::Jump { back, by, .. } => {
                 let by = nanos(*by).min(i64::MAX as u64) as i64;
                 node.clock.jump_wall(if *back { -by } else { by });
             }
-            FaultKind::Drift { ppm, .. } => {
-                let before = node.clock.drift_ppm();
-                self.drift(index, *ppm);
-                if lasts.is_some() {
-                    self.inject_later(FaultKind::Drift { node: NodeId(index as u64 + 1), ppm: before }, ends);
-                }
-            }
-            _ => unreachable!("faults of links name no single node: {what}"),
+            _ => unreachable!("expected a fault of a node, found {what}"),
         }
-        Ok(true)
-    }
-
-    /// Queues a fault that ends another one.
-    fn inject_later(&mut self, what: FaultKind, at: crate::event_queue::SimTime) {
-        let number = self.faults.len() as u32;
-        self.faults.push(Fault { at: at.duration(), what, lasts: None });
-        self.events.push(at, Event::Fault(number));
-    }
-
-    fn wipe_fault(&mut self, index: usize, lasts: Option<std::time::Duration>) -> Result<bool, Violation> {
-        let returns = self.wipes < self.plan.tolerance.wipes_max;
-        if !returns && !self.may_lose(index) {
-            return Ok(false);
-        }
-        self.crash(index, Crash::Power, "the disk is wiped")?;
-        self.wipe(index);
-        if returns {
-            self.wipes += 1;
-            self.boot_after(index, lasts);
-        } else {
-            self.nodes[index].lost = true;
-        }
-        Ok(true)
+        true
     }
 
     fn rot_fault(&mut self, index: usize) -> bool {
@@ -145,7 +158,7 @@ impl<S: Subject> World<S> {
         gone < budget && !self.nodes[index].lost && !self.nodes[index].rotten
     }
 
-    fn network_fault(&mut self, number: u32, what: &FaultKind, lasts: Option<std::time::Duration>) -> bool {
+    fn network_fault(&mut self, number: u32, what: &FaultKind, lasts: Option<Duration>) -> bool {
         let fault = u64::from(number);
         let ends = lasts.map(|lasts| self.now.plus(nanos(lasts)));
         match what {
@@ -192,7 +205,7 @@ impl<S: Subject> World<S> {
 
     pub(super) fn fault_end(&mut self, number: u32) {
         let what = self.faults[number as usize].what.clone();
-        self.tracer.world(self.now.mono(), "fault end", None, || format!("f{number} {what} ends"));
+        self.tracer.world(self.now.mono(), "fault end", None, format_args!("f{number} {what} ends"));
         self.network.end_fault(u64::from(number));
         self.schedule_all_link_notices();
     }
@@ -206,12 +219,11 @@ impl<S: Subject> World<S> {
         if ended || self.phase != Phase::Safety {
             return;
         }
-        match cut {
-            true => self.cut(u64::from(number), &groups),
-            false => {
-                self.network.end_fault(u64::from(number));
-                self.schedule_all_link_notices();
-            }
+        if cut {
+            self.cut(u64::from(number), &groups);
+        } else {
+            self.network.end_fault(u64::from(number));
+            self.schedule_all_link_notices();
         }
         let half = (nanos(period) / 2).max(1);
         self.events.push(self.now.plus(half), Event::Flap { fault: number, cut: !cut });

@@ -1,4 +1,4 @@
-//! A node: its process, and what outlives it.
+//! A node: its process, and the hardware that outlives it.
 
 use std::collections::VecDeque;
 
@@ -30,8 +30,6 @@ pub(crate) struct Process<S: Subject> {
     pub worker: S::Worker,
     pub runner: Runner<S::Machine, Deadline>,
     pub choices: NodeChoices,
-    /// The number of timer events that were queued.
-    pub timer_events: u32,
     /// Commands that the subject keeps from the machine, in order.
     pub held_commands: Vec<(RequestId, <S::Machine as Machine>::Command)>,
     pub jobs: VecDeque<<S::Machine as Machine>::Job>,
@@ -42,13 +40,23 @@ pub(crate) struct Process<S: Subject> {
     pub more_work: bool,
 }
 
-pub(crate) struct Node<S: Subject> {
-    pub id: NodeId,
+/// The parts of a node whose types depend on the subject.
+pub(crate) struct Software<S: Subject> {
     pub process: Option<Process<S>>,
+    /// The storage that the worker left behind.
+    pub persisted: Option<S::Persisted>,
+}
+
+/// The disk, the clock and the faults of a node.
+pub(crate) struct Node {
+    pub id: NodeId,
+    /// Whether it has a process.
+    pub up: bool,
     pub disk: Disk,
     /// An earlier state of its disk.
     pub copy: Option<Disk>,
-    pub persisted: Option<S::Persisted>,
+    /// The number of timer events that were queued.
+    pub timer_events: u32,
     pub clock: Clock,
     /// The number of earlier processes. Events of those are ignored.
     pub life: u32,
@@ -77,15 +85,15 @@ pub(crate) struct Node<S: Subject> {
     pub connections: Vec<(SimTime, SimTime)>,
 }
 
-impl<S: Subject> Node<S> {
+impl Node {
     pub(crate) fn new(id: NodeId, seed: u64, clock: Clock) -> Self {
         let draw = |label| Stream::numbered(seed, label, id.0);
         Node {
             id,
-            process: None,
+            up: false,
             disk: Disk::new(draw("disk")),
             copy: None,
-            persisted: None,
+            timer_events: 0,
             clock,
             life: 0,
             version: 1,
@@ -104,17 +112,5 @@ impl<S: Subject> Node<S> {
             work_draw: draw("work"),
             connections: vec![(SimTime(0), SimTime(0)); CONNECTIONS_MAX as usize],
         }
-    }
-
-    pub(crate) fn machine(&self) -> Option<&S::Machine> {
-        self.process.as_ref().map(|process| &process.machine)
-    }
-
-    pub(crate) fn worker(&self) -> Option<&S::Worker> {
-        self.process.as_ref().map(|process| &process.worker)
-    }
-
-    pub(crate) fn up(&self) -> bool {
-        self.process.is_some()
     }
 }

@@ -1,10 +1,11 @@
 //! The phases of a run: first faults, then the heal, then the end.
 
+use std::hash::Hasher;
 use std::time::Duration;
 
-use synod_machine::{Fate, Mono};
+use synod_machine::{Fate, NodeId, SendId};
 
-use super::{Event, World};
+use super::{Core, Event, World};
 use crate::event_queue::SimTime;
 use crate::run::{Found, Phase};
 use crate::stream::nanos;
@@ -16,32 +17,25 @@ const PROGRESS_CHECK_EVERY: Duration = Duration::from_millis(10);
 impl<S: Subject> World<S> {
     /// Handles the next event, or ends the phase when its time is over.
     pub(super) fn next_event(&mut self) -> Result<(), Violation> {
-        if self.records >= self.plan.records_max {
-            let sentence = format!(
-                "{} records within {:?} of simulated time, and no end",
-                self.records,
-                self.now.duration()
-            );
-            return Err(Violation::new("bounded work", [], sentence));
-        }
-        let next = self.events.next_time();
-        let phase_ends = match self.phase {
-            Phase::Safety => SimTime::of(self.plan.safety),
-            Phase::Heal => self.heal_ends,
+        self.core.check_bounded_work()?;
+        let next = self.core.events.next_time();
+        let phase_ends = match self.core.phase {
+            Phase::Safety => SimTime::of(self.core.plan.safety),
+            Phase::Heal => self.core.heal_ends,
         };
         let Some(at) = next.filter(|at| *at < phase_ends) else {
-            self.now = phase_ends;
+            self.core.now = phase_ends;
             return self.phase_over();
         };
-        if self.phase == Phase::Heal && at >= self.next_progress_check {
-            self.next_progress_check = at.plus(nanos(PROGRESS_CHECK_EVERY));
+        if self.core.phase == Phase::Heal && at >= self.core.next_progress_check {
+            self.core.next_progress_check = at.plus(nanos(PROGRESS_CHECK_EVERY));
             if self.progressed() {
                 return self.finish();
             }
         }
-        let (at, event) = self.events.pop().expect("the queue has a next event, as checked above");
-        assert!(at >= self.now, "time went back from {:?} to {at:?}", self.now);
-        self.now = at;
+        let (at, event) = self.core.events.pop().expect("the queue has a next event, as checked above");
+        assert!(at >= self.core.now, "time went back from {:?} to {at:?}", self.core.now);
+        self.core.now = at;
         self.dispatch(event)?;
         self.intervene()
     }
@@ -49,7 +43,7 @@ impl<S: Subject> World<S> {
     /// Handles an event. Events of a paused node wait.
     pub(super) fn dispatch(&mut self, event: Event) -> Result<(), Violation> {
         if let Some((index, life)) = self.node_of(event) {
-            let node = &mut self.nodes[index];
+            let node = &mut self.core.nodes[index];
             if life.is_some_and(|life| life != node.life) {
                 return Ok(());
             }
@@ -69,21 +63,20 @@ impl<S: Subject> World<S> {
             Event::ClientTimer(token) => self.client_timer(token),
             Event::Link { from, to } => self.link(from as usize, to as usize),
             Event::Resume { node, life } => {
-                let paused = &self.nodes[node as usize];
-                let due = paused.life == life && paused.paused_until.is_some_and(|until| until <= self.now);
+                let paused = &self.core.nodes[node as usize];
+                let due =
+                    paused.life == life && paused.paused_until.is_some_and(|until| until <= self.core.now);
                 if due { self.resume(node as usize) } else { Ok(()) }
             }
-            Event::Boot(node) => match self.may_boot(node as usize) {
-                true => self.boot(node as usize),
-                false => Ok(()),
-            },
+            Event::Boot(node) if self.may_boot(node as usize) => self.boot(node as usize),
+            Event::Boot(_) => Ok(()),
             Event::Fault(number) => self.fault(number),
             Event::FaultEnd(number) => {
-                self.fault_end(number);
+                self.core.fault_end(number);
                 Ok(())
             }
             Event::Flap { fault, cut } => {
-                self.flap(fault, cut);
+                self.core.flap(fault, cut);
                 Ok(())
             }
         }
@@ -93,14 +86,14 @@ impl<S: Subject> World<S> {
     /// only.
     fn node_of(&self, event: Event) -> Option<(usize, Option<u32>)> {
         match event {
-            Event::Arrive(slot) => Some((self.network.receiver(slot), None)),
+            Event::Arrive(slot) => Some((self.core.network.receiver(slot), None)),
             Event::Timer { node, life, .. }
             | Event::Synced { node, life }
             | Event::Work { node, life }
             | Event::Worked { node, life } => Some((node as usize, Some(life))),
             Event::Command(slot) => {
                 let (_, to, _) = self.commands.get(slot).expect("an event has a command");
-                self.index(*to).map(|index| (index, None))
+                self.core.index(*to).map(|index| (index, None))
             }
             Event::Link { from, .. } => Some((from as usize, None)),
             _ => None,
@@ -109,46 +102,24 @@ impl<S: Subject> World<S> {
 
     /// After the heal, only survivors start.
     fn may_boot(&self, index: usize) -> bool {
-        self.phase == Phase::Safety || self.survivors.contains(&self.nodes[index].id)
+        self.core.phase == Phase::Safety || self.core.survivors.contains(&self.core.nodes[index].id)
     }
 
     fn phase_over(&mut self) -> Result<(), Violation> {
-        if self.phase == Phase::Safety && self.plan.heal > Duration::ZERO {
+        if self.core.phase == Phase::Safety && self.core.plan.heal > Duration::ZERO {
             return self.heal();
         }
-        if self.phase == Phase::Heal && !self.progressed() {
-            let survivors: Vec<String> = self.survivors.iter().map(ToString::to_string).collect();
-            let sentence = format!(
-                "no progress within {:?} after all faults ended, although {} are up and connected",
-                self.plan.heal,
-                survivors.join(", ")
-            );
-            return Err(Violation::new("liveness", self.survivors.clone(), sentence));
+        if self.core.phase == Phase::Heal && !self.progressed() {
+            return Err(self.core.no_progress());
         }
         self.finish()
     }
 
     /// Ends all faults. A majority of the nodes is restarted; the others may stay down.
     fn heal(&mut self) -> Result<(), Violation> {
-        self.phase = Phase::Heal;
-        self.heal_ends = self.now.plus(nanos(self.plan.heal));
-        let mut sound: Vec<usize> =
-            (0..self.nodes.len()).filter(|i| !self.nodes[*i].lost && !self.nodes[*i].rotten).collect();
-        let majority = self.nodes.len() / 2 + 1;
-        if sound.len() < majority {
-            // Only a handwritten script can lose a majority. No progress is expected then.
-            self.counters.add("heal.no majority left", 1);
-            return self.finish();
-        }
-        self.heal_draw.shuffle(&mut sound);
-        let dead = (self.plan.leave_dead as usize).min(sound.len() - majority);
-        let mut survivors = sound.split_off(dead);
-        survivors.sort_unstable();
-        self.survivors = survivors.iter().map(|index| self.nodes[*index].id).collect();
-        self.tracer.world(self.now.mono(), "heal", None, || "all faults end".to_owned());
-        self.network.calm();
-        for index in 0..self.nodes.len() {
-            let node = &mut self.nodes[index];
+        let Some(survivors) = self.core.begin_heal() else { return self.finish() };
+        for index in 0..self.core.nodes.len() {
+            let node = &mut self.core.nodes[index];
             node.disk.calm();
             node.crash_at_sync = false;
             if survivors.binary_search(&index).is_err() {
@@ -159,21 +130,24 @@ impl<S: Subject> World<S> {
             self.resume(*index)?;
             self.boot(*index)?;
         }
-        self.schedule_all_link_notices();
-        self.clients.now = self.now.mono();
-        let view = ClusterView { nodes: &self.nodes, now: self.now.mono() };
-        self.subject.heal(&view, &self.survivors, &mut self.clients)?;
+        self.core.schedule_all_link_notices();
+        self.clients.now = self.core.now.mono();
+        let view =
+            ClusterView { nodes: &self.core.nodes, software: &self.software, now: self.core.now.mono() };
+        self.subject.heal(&view, &self.core.survivors, &mut self.clients)?;
         self.send_clients();
         Ok(())
     }
 
     fn progressed(&mut self) -> bool {
-        let view = ClusterView { nodes: &self.nodes, now: self.now.mono() };
-        self.subject.progressed(&view, &self.survivors)
+        let view =
+            ClusterView { nodes: &self.core.nodes, software: &self.software, now: self.core.now.mono() };
+        self.subject.progressed(&view, &self.core.survivors)
     }
 
     fn finish(&mut self) -> Result<(), Violation> {
-        let view = ClusterView { nodes: &self.nodes, now: self.now.mono() };
+        let view =
+            ClusterView { nodes: &self.core.nodes, software: &self.software, now: self.core.now.mono() };
         self.subject.check_end(&view)?;
         self.end();
         Ok(())
@@ -181,22 +155,74 @@ impl<S: Subject> World<S> {
 
     /// Ends the run. Every message without a fate gets one.
     pub(super) fn end(&mut self) {
+        let mut held = Vec::new();
+        for (software, node) in self.software.iter().zip(&self.core.nodes) {
+            if let Some(process) = &software.process {
+                held.push((node.id, process.runner.held_sends().collect()));
+            }
+        }
+        self.core.end(held);
+    }
+}
+
+impl Core {
+    fn check_bounded_work(&self) -> Result<(), Violation> {
+        if self.records >= self.plan.records_max {
+            let sentence = format!(
+                "{} records within {:?} of simulated time, and no end",
+                self.records,
+                self.now.duration()
+            );
+            return Err(Violation::new("bounded work", [], sentence));
+        }
+        Ok(())
+    }
+
+    fn no_progress(&self) -> Violation {
+        let survivors: Vec<String> = self.survivors.iter().map(ToString::to_string).collect();
+        let sentence = format!(
+            "no progress within {:?} after all faults ended, although {} are up and connected",
+            self.plan.heal,
+            survivors.join(", ")
+        );
+        Violation::new("liveness", self.survivors.clone(), sentence)
+    }
+
+    /// Begins the heal, and returns the indices of the survivors, if there is a majority.
+    fn begin_heal(&mut self) -> Option<Vec<usize>> {
+        self.phase = Phase::Heal;
+        self.heal_ends = self.now.plus(nanos(self.plan.heal));
+        let mut sound: Vec<usize> =
+            (0..self.nodes.len()).filter(|i| !self.nodes[*i].lost && !self.nodes[*i].rotten).collect();
+        let majority = self.nodes.len() / 2 + 1;
+        if sound.len() < majority {
+            // Only a handwritten script can lose a majority. No progress is expected then.
+            self.counters.add("heal.no majority left", 1);
+            return None;
+        }
+        self.heal_draw.shuffle(&mut sound);
+        let dead = (self.plan.leave_dead as usize).min(sound.len() - majority);
+        let mut survivors = sound.split_off(dead);
+        survivors.sort_unstable();
+        self.survivors = survivors.iter().map(|index| self.nodes[*index].id).collect();
+        self.tracer.world(self.now.mono(), "heal", None, format_args!("all faults end"));
+        self.network.calm();
+        Some(survivors)
+    }
+
+    fn end(&mut self, held: Vec<(NodeId, Vec<(SendId, NodeId)>)>) {
         self.ended = true;
         let in_flight: Vec<_> = self.network.in_flight().collect();
         for (id, from, to, fate) in in_flight {
             let (from, to) = (self.nodes[from as usize].id, self.nodes[to as usize].id);
             self.settle(id, from, to, &fate);
         }
-        for index in 0..self.nodes.len() {
-            let node = &self.nodes[index];
-            let held: Vec<_> = node.process.iter().flat_map(|process| process.runner.held_sends()).collect();
-            let from = node.id;
-            held.into_iter().for_each(|(id, to)| self.settle(id, from, to, &Fate::InFlight));
+        for (from, sends) in held {
+            sends.into_iter().for_each(|(id, to)| self.settle(id, from, to, &Fate::InFlight));
         }
         if let Some(Found { violation, time, .. }) = &self.found {
-            let (time, sentence): (Mono, String) = (*time, violation.to_string());
-            self.tracer.world(time, "violation", None, || sentence);
+            self.tracer.world(*time, "violation", None, format_args!("{violation}"));
         }
-        self.tracer.end(self.records, self.fingerprint());
+        self.tracer.end(self.records, self.fingerprint.finish());
     }
 }

@@ -7,12 +7,11 @@ use synod_machine::{
 };
 
 use super::{Event, Process, World, world_violation};
-use crate::disk::SyncStart;
 use crate::network::Departure;
 use crate::panics::catch_panic;
 use crate::stream::nanos;
 use crate::subject::InputKind;
-use crate::{ClusterView, Crash, Step, Subject, Violation};
+use crate::{ClusterView, Crash, Step, Subject, TraceEvent, Violation, erased};
 
 type MessageOf<S> = <<S as Subject>::Machine as Machine>::Message;
 
@@ -24,18 +23,18 @@ impl<S: Subject> World<S> {
         input: Input<S::Machine>,
         cause: Option<SendId>,
     ) -> Result<(), Violation> {
-        let (number, time, first_send) = (self.records, self.now.mono(), SendId(self.sends));
-        let node = &mut self.nodes[index];
+        let (number, time, first_send) = (self.core.records, self.core.now.mono(), SendId(self.core.sends));
+        let node = &mut self.core.nodes[index];
         let me = node.id;
-        let Some(process) = &mut node.process else { return Ok(()) };
-        self.records += 1;
+        let Some(process) = &mut self.software[index].process else { return Ok(()) };
+        self.core.records += 1;
         // In the order of `Record`'s fields, because the fingerprint is the hash of all records.
-        (number, me, time, cause, first_send).hash(&mut self.fingerprint);
-        input.hash(&mut self.fingerprint);
+        (number, me, time, cause, first_send).hash(&mut self.core.fingerprint);
+        input.hash(&mut self.core.fingerprint);
         let given = InputKind::of(&input);
-        let kept = self.tracer.active().then(|| input.clone());
-        let credit = self.network.credit(index);
-        let (now, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
+        let kept = self.core.tracer.active().then(|| input.clone());
+        let credit = self.core.network.credit(index);
+        let (now, wall) = (node.clock.mono(self.core.now), node.clock.wall(self.core.now));
         let cx = Context { me, now, wall, credit: &credit };
         let Process { machine, runner, choices, .. } = process;
         let mut effects = std::mem::take(&mut self.effects);
@@ -43,46 +42,54 @@ impl<S: Subject> World<S> {
         catch_panic(|| runner.step(machine, &cx, input, choices, &mut effects)).map_err(|message| {
             world_violation("no panic", me, format!("{me} panicked, given {given:?}: {message}"))
         })?;
-        effects.hash(&mut self.fingerprint);
+        effects.hash(&mut self.core.fingerprint);
         if let Some(input) = kept {
             let record =
                 Record { number, node: me, time, cause, input, effects: effects.clone(), first_send };
             let kinds = record.sends().map(|(_, _, message)| self.subject.message_kind(message)).collect();
             let mut state = synod_machine::View::default();
-            if self.tracer.states {
+            if self.core.tracer.states {
                 machine.inspect(&mut state);
             }
-            self.tracer.record(record, self.subject.role(machine), kinds, state);
+            self.core.tracer.write(&|| erased::record(&record, |value| format!("{value:?}")));
+            self.core.tracer.move_to(&mut self.kept);
+            self.kept.push_back(TraceEvent::Record {
+                record,
+                role: self.subject.role(machine),
+                kinds,
+                state,
+            });
         }
         let step = Step { number, node: me, time, cause, given, effects: &effects };
-        self.subject.check(&ClusterView { nodes: &self.nodes, now: time }, &step)?;
+        self.subject
+            .check(&ClusterView { nodes: &self.core.nodes, software: &self.software, now: time }, &step)?;
         for effect in effects.drain(..) {
-            let Some(Process { runner, .. }) = &mut self.nodes[index].process else { break };
+            let Some(Process { runner, .. }) = &mut self.software[index].process else { break };
             let is_forget = matches!(effect, Effect::Forget { .. });
             let action = runner.admit(effect);
-            self.sends = runner.next_send().0;
+            self.core.sends = runner.next_send().0;
             match action {
                 Some(action) => self.carry_out(index, action),
                 None if is_forget => {}
-                None => self.counters.add("disk.held effects", 1),
+                None => self.core.counters.add("disk.held effects", 1),
             }
         }
         self.effects = effects;
-        self.start_sync(index)
+        if self.core.start_sync(index) { Ok(()) } else { self.crash(index, Crash::Kill, "its disk is full") }
     }
 
     fn carry_out(&mut self, index: usize, action: Action<S::Machine>) {
-        let node = &mut self.nodes[index];
-        let Some(process) = &mut node.process else { return };
+        let node = &mut self.core.nodes[index];
+        let Some(process) = &mut self.software[index].process else { return };
         match action {
             Action::Send { id, to, message } => self.send(index, id, to, message),
             Action::Reply(id, reply) => self.answer(index, id, reply),
             Action::Emit(_) | Action::Disarmed(_) => {}
             Action::Arm(timer, least, most) => {
                 let delay = nanos(node.timer_draw.duration(least, most));
-                let reading = node.clock.read(self.now).saturating_add(delay);
+                let reading = node.clock.read(self.core.now).saturating_add(delay);
                 let queued = process.runner.deadline(&timer).map(|deadline| deadline.queued);
-                self.arm(index, timer, reading, queued);
+                process.runner.arm(timer, self.core.deadline(index, reading, queued));
             }
             Action::Write(ticket, write) => {
                 node.disk.append(ticket.0, |out| self.subject.encode(&write, out))
@@ -92,84 +99,70 @@ impl<S: Subject> World<S> {
                 process.jobs.push_back(job);
                 if !process.working {
                     process.working = true;
-                    let delay = self.plan.work.draw_nanos(node.work_draw.bits());
-                    let event = Event::Work { node: index as u32, life: node.life };
-                    self.events.push(self.now.plus(delay), event);
+                    self.core.schedule_work(index, |node, life| Event::Work { node, life });
                 }
             }
-            Action::Note(name, value) => self.notes.add(name, value.max(1)),
+            Action::Note(name, value) => self.core.notes.add(name, value.max(1)),
         }
     }
 
     fn send(&mut self, index: usize, id: SendId, to: NodeId, message: MessageOf<S>) {
-        let from = self.nodes[index].id;
-        let Some(target) = self.index(to) else {
-            self.settle(id, from, to, &Fate::Dropped(Loss::ReceiverDown));
+        let from = self.core.nodes[index].id;
+        let Some(target) = self.core.index(to) else {
+            self.core.settle(id, from, to, &Fate::Dropped(Loss::ReceiverDown));
             return;
         };
         if !self.connects(index, target) {
-            let loss = if self.nodes[target].up() { Loss::LinkDown } else { Loss::ReceiverDown };
-            self.settle(id, from, to, &Fate::Dropped(loss));
+            let loss = if self.core.nodes[target].up { Loss::LinkDown } else { Loss::ReceiverDown };
+            self.core.settle(id, from, to, &Fate::Dropped(loss));
             return;
         }
         let bytes = self.subject.message_bytes(&message);
         let kind = self.subject.message_kind(&message);
-        match self.network.send(self.now, (index, target), (id, kind, bytes), message) {
-            Departure::InFlight { packets } => {
-                for (slot, arrives) in packets.into_iter().flatten() {
-                    self.events.push(arrives, Event::Arrive(slot));
+        match self.core.network.send(self.core.now, (index, target), (id, kind, bytes)) {
+            Departure::InFlight { packets: [first, copy] } => {
+                let copy = copy.map(|copy| (copy, message.clone()));
+                for ((slot, arrives), message) in
+                    [first.map(|first| (first, message)), copy].into_iter().flatten()
+                {
+                    self.core.events.push(arrives, Event::Arrive(slot));
+                    // A slab takes a free slot, or the one after its last.
+                    match self.messages.get_mut(slot as usize) {
+                        Some(free) => *free = Some(message),
+                        None => self.messages.push(Some(message)),
+                    }
                 }
             }
-            Departure::Ended(fate) => self.settle(id, from, to, &fate),
+            Departure::Ended(fate) => self.core.settle(id, from, to, &fate),
         }
     }
 
     pub(super) fn arrive(&mut self, slot: u32) -> Result<(), Violation> {
-        let (packet, mut fate) = self.network.arrive(slot);
+        let (packet, mut fate) = self.core.network.arrive(slot);
+        let message = self.messages[slot as usize].take().expect("a packet has a message");
         let (from, to, index) =
             (NodeId(u64::from(packet.from) + 1), NodeId(u64::from(packet.to) + 1), packet.to as usize);
-        if fate.is_none() && !self.nodes[index].up() {
+        if fate.is_none() && !self.core.nodes[index].up {
             fate = Some(Fate::Dropped(Loss::ReceiverDown));
         }
-        if fate.is_none() && (packet.id < self.nodes[index].first_message || !self.subject.accepts(from, to))
+        if fate.is_none()
+            && (packet.id < self.core.nodes[index].first_message || !self.subject.accepts(from, to))
         {
             fate = Some(Fate::Dropped(Loss::LinkDown));
         }
         let received = fate.is_none();
-        let fate = fate.unwrap_or(Fate::Delivered(self.records));
-        if let Some(fate) = self.network.settle(&packet, fate) {
-            self.settle(packet.id, from, to, &fate);
+        let fate = fate.unwrap_or(Fate::Delivered(self.core.records));
+        if let Some(fate) = self.core.network.settle(&packet, fate) {
+            self.core.settle(packet.id, from, to, &fate);
         }
         if !received {
             return Ok(());
         }
-        self.step(index, Input::Receive { from, message: packet.message }, Some(packet.id))
-    }
-
-    /// Starts a sync if there are writes that wait for one.
-    pub(super) fn start_sync(&mut self, index: usize) -> Result<(), Violation> {
-        let node = &mut self.nodes[index];
-        if !node.up() {
-            return Ok(());
-        }
-        match node.disk.start_sync(&self.plan.disk, &*self.format, self.now) {
-            SyncStart::Idle => Ok(()),
-            SyncStart::Full => {
-                self.counters.add("fault.fill", 1);
-                self.crash(index, Crash::Kill, "its disk is full")
-            }
-            SyncStart::Started { nanos } => {
-                // A planned power loss happens halfway through the sync.
-                let nanos = if node.crash_at_sync { nanos / 2 } else { nanos };
-                let event = Event::Synced { node: index as u32, life: node.life };
-                self.events.push(self.now.plus(nanos), event);
-                Ok(())
-            }
-        }
+        self.step(index, Input::Receive { from, message }, Some(packet.id))
     }
 
     pub(super) fn synced(&mut self, index: usize) -> Result<(), Violation> {
-        let node = &mut self.nodes[index];
+        let node = &mut self.core.nodes[index];
         let failure = if std::mem::take(&mut node.crash_at_sync) {
             Some(("fault.crash-at-sync", "power lost during a sync"))
         } else if std::mem::take(&mut node.disk.fail_next_sync) {
@@ -178,15 +171,15 @@ impl<S: Subject> World<S> {
             None
         };
         if let Some((counter, why)) = failure {
-            self.counters.add(counter, 1);
+            self.core.counters.add(counter, 1);
             let back = node.back_after.take();
             self.crash(index, Crash::Power, why)?;
-            self.boot_after(index, back);
+            self.core.boot_after(index, back);
             return Ok(());
         }
         let durable = Ticket(node.disk.end_sync());
-        self.counters.add("disk.syncs", 1);
-        let Some(process) = &mut node.process else { return Ok(()) };
+        self.core.counters.add("disk.syncs", 1);
+        let Some(process) = &mut self.software[index].process else { return Ok(()) };
         for action in process.runner.synced(durable) {
             self.carry_out(index, action);
         }
@@ -195,9 +188,9 @@ impl<S: Subject> World<S> {
 
     /// Lets the worker do some of its jobs. Its output follows after a delay.
     pub(super) fn work(&mut self, index: usize) -> Result<(), Violation> {
-        let node = &mut self.nodes[index];
-        let Some(process) = &mut node.process else { return Ok(()) };
-        let (id, now) = (node.id, node.clock.mono(self.now));
+        let node = &mut self.core.nodes[index];
+        let Some(process) = &mut self.software[index].process else { return Ok(()) };
+        let (id, now) = (node.id, node.clock.mono(self.core.now));
         let waiting = process.jobs.len() as u64;
         // A worker may take any number of jobs at once.
         let taken = if waiting == 0 { 0 } else { node.work_draw.between(1, waiting) };
@@ -214,29 +207,26 @@ impl<S: Subject> World<S> {
             world_violation("no panic", id, format!("the worker of {id} panicked: {message}"))
         })?;
         if taken > 0 {
-            self.counters.add("worker.jobs", taken);
+            self.core.counters.add("worker.jobs", taken);
         }
-        let delay = self.plan.work.draw_nanos(node.work_draw.bits());
-        let event = Event::Worked { node: index as u32, life: node.life };
-        self.events.push(self.now.plus(delay), event);
+        self.core.schedule_work(index, |node, life| Event::Worked { node, life });
         Ok(())
     }
 
     pub(super) fn worked(&mut self, index: usize) -> Result<(), Violation> {
-        let node = &mut self.nodes[index];
+        let node = &mut self.core.nodes[index];
         let life = node.life;
-        let Some(process) = &mut node.process else { return Ok(()) };
+        let Some(process) = &mut self.software[index].process else { return Ok(()) };
         let output = std::mem::take(&mut process.output);
         process.working = process.more_work || !process.jobs.is_empty();
         if process.working {
-            let delay = self.plan.work.draw_nanos(node.work_draw.bits());
-            self.events.push(self.now.plus(delay), Event::Work { node: index as u32, life });
+            self.core.schedule_work(index, |node, life| Event::Work { node, life });
         }
         for (id, reply) in output.replies {
             self.answer(index, id, reply);
         }
         for done in output.done {
-            if self.nodes[index].life == life {
+            if self.core.nodes[index].life == life {
                 self.step(index, Input::Done(done), None)?;
             }
         }

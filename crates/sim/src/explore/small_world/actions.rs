@@ -56,7 +56,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         if state.left.timeouts > 0 && (!self.timers_wait || self.quiet(state)) {
             for (node, of) in state.nodes.iter().enumerate() {
                 actions.extend(
-                    (0..of.runner.timers().len()).map(|place| Action { node, what: ActionKind::Fire(place) }),
+                    (0..of.runner.timers().len()).map(|index| Action { node, what: ActionKind::Fire(index) }),
                 );
             }
         }
@@ -87,8 +87,8 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     }
 
     fn list_messages(&self, state: &State<M, H>, actions: &mut Vec<Action>) {
-        for (place, envelope) in state.network.iter().enumerate() {
-            if let Some(before) = place.checked_sub(1).map(|before| &state.network[before]) {
+        for (index, envelope) in state.network.iter().enumerate() {
+            if let Some(before) = index.checked_sub(1).map(|before| &state.network[before]) {
                 let same_link = (before.from, before.to) == (envelope.from, envelope.to);
                 // On a FIFO link only the first message can arrive. Of equal messages, one is
                 // enough.
@@ -97,13 +97,13 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
                 }
             }
             let node = self.index(envelope.to).expect("what goes to no node is not put under way");
-            actions.push(Action { node, what: ActionKind::Deliver(place) });
+            actions.push(Action { node, what: ActionKind::Deliver(index) });
             let up = state.nodes[node].up();
             if up && state.left.duplicates > 0 {
-                actions.push(Action { node, what: ActionKind::Duplicate(place) });
+                actions.push(Action { node, what: ActionKind::Duplicate(index) });
             }
             if up && state.left.losses > 0 {
-                actions.push(Action { node, what: ActionKind::Drop(place) });
+                actions.push(Action { node, what: ActionKind::Drop(index) });
             }
         }
     }
@@ -137,15 +137,15 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         let Action { node, what } = action;
         let left = &state.left;
         let budget = |left: u32, bit: u32| if left == Budgets::UNLIMITED { 0 } else { 1 << bit };
-        let message = |place: usize| state.network[place].hash;
-        let timer = |place: usize| fingerprint(&state.nodes[node].runner.timers()[place].0);
+        let message = |index: usize| state.network[index].hash;
+        let timer = |index: usize| fingerprint(&state.nodes[node].runner.timers()[index].0);
         let (kind, key, uses) = match what {
-            ActionKind::Deliver(place) => (0u8, message(place), 0),
-            ActionKind::Drop(place) => (1, message(place), budget(left.losses, LOSSES)),
-            ActionKind::Duplicate(place) => (2, message(place), budget(left.duplicates, DUPLICATES)),
+            ActionKind::Deliver(index) => (0u8, message(index), 0),
+            ActionKind::Drop(index) => (1, message(index), budget(left.losses, LOSSES)),
+            ActionKind::Duplicate(index) => (2, message(index), budget(left.duplicates, DUPLICATES)),
             // Whether a waiting timer can fire depends on all nodes.
-            ActionKind::Fire(place) if self.timers_wait => (3, timer(place), Footprint::EVERYTHING),
-            ActionKind::Fire(place) => (3, timer(place), budget(left.timeouts, TIMEOUTS)),
+            ActionKind::Fire(index) if self.timers_wait => (3, timer(index), Footprint::EVERYTHING),
+            ActionKind::Fire(index) => (3, timer(index), budget(left.timeouts, TIMEOUTS)),
             ActionKind::Sync(count) => (4, count as u64, 0),
             ActionKind::Crash(kept) => (5, kept as u64, budget(left.crashes, CRASHES)),
             ActionKind::Wipe => (6, 0, budget(left.wipes, WIPES)),
@@ -162,7 +162,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         let arrives = state
             .network
             .iter()
-            .any(|envelope| self.index(envelope.to).is_some_and(|place| state.nodes[place].up()));
+            .any(|envelope| self.index(envelope.to).is_some_and(|index| state.nodes[index].up()));
         !arrives && state.nodes.iter().all(|node| node.unsynced.is_empty())
     }
 }

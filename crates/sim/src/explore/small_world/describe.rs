@@ -9,7 +9,7 @@ use super::transition::{NoRecorder, Recorder};
 use super::{Action, ActionKind, Explorable, History, SmallWorld, State};
 use crate::explore::path::PathStep;
 use crate::explore::{Model, Path};
-use crate::{Diagram, TraceEvent, display};
+use crate::{Diagram, TraceEvent, display, erased};
 
 /// Records trace events. Time is the number of the action, in milliseconds.
 struct TraceRecorder<'a, M: Machine> {
@@ -26,7 +26,9 @@ impl<M: Machine> TraceRecorder<'_, M> {
 }
 
 impl<M: Machine> Recorder<M> for TraceRecorder<'_, M> {
-    const RECORDS: bool = true;
+    fn records(&self) -> bool {
+        true
+    }
 
     fn record(&mut self, mut record: Record<M>, machine: &M) {
         self.records += 1;
@@ -60,7 +62,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         let role = &*self.role;
         let mut recorder = TraceRecorder { role, step: 0, records: 0, events: Vec::new() };
         let mut last = None;
-        self.replay(path, &mut recorder, |_, _, state| last = Some(state.clone()))?;
+        self.replay(path, &mut recorder, &mut |_, _, state| last = Some(state.clone()))?;
         let last: State<M, H> = last.ok_or("an empty path does not say where it begins")?;
         for envelope in &last.network {
             recorder.fate(envelope.id, envelope.from, envelope.to, Fate::InFlight);
@@ -77,13 +79,13 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     /// A path as a space-time diagram; set [`Diagram::steps`], since time is the number of the
     /// action. The error says at which step the world has no such path.
     pub fn drawn(&self, path: &Path, diagram: &Diagram) -> Result<String, String> {
-        Ok(diagram.draw_roles(self.trace_events(path)?.iter(), None, self.role_names))
+        Ok(diagram.draw_roles(&mut self.trace_events(path)?.iter().map(erased::event), None, self.role_names))
     }
 
     /// A path as text, one line for each action.
     pub(super) fn path_lines(&self, path: &Path) -> Result<Vec<String>, String> {
         let mut lines: Vec<String> = Vec::new();
-        self.replay(path, &mut NoRecorder, |before, taken, _| {
+        self.replay(path, &mut NoRecorder, &mut |before, taken, _| {
             let Some((action, options)) = taken else { return };
             let mut line = before.map_or(String::new(), |before| self.line(before, *action));
             let options: Vec<String> = options.iter().map(u32::to_string).collect();
@@ -97,11 +99,11 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
 
     /// Replays a path. `each` gets the state before, the action with the options chosen, and the
     /// state after.
-    fn replay<W: Recorder<M>>(
+    fn replay(
         &self,
         path: &Path,
-        recorder: &mut W,
-        mut each: impl FnMut(Option<&State<M, H>>, Option<(&Action, Vec<u32>)>, &State<M, H>),
+        recorder: &mut dyn Recorder<M>,
+        each: &mut dyn FnMut(Option<&State<M, H>>, Option<(&Action, Vec<u32>)>, &State<M, H>),
     ) -> Result<(), String> {
         let lost = |step: usize| format!("the path leads nowhere at step {step}");
         let mut choices = ChoiceSequence::default();
@@ -140,17 +142,17 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
 
     fn line(&self, state: &State<M, H>, action: Action) -> String {
         let (id, node) = (self.nodes[action.node], &state.nodes[action.node]);
-        let message = |place: usize| {
-            let envelope = &state.network[place];
+        let message = |index: usize| {
+            let envelope = &state.network[index];
             format!("{}→{} {}", envelope.from, envelope.to, display::short(&envelope.message))
         };
         match action.what {
-            ActionKind::Deliver(place) if node.up() => format!("{} arrives", message(place)),
-            ActionKind::Deliver(place) => format!("{} is LOST: {id} is down", message(place)),
-            ActionKind::Drop(place) => format!("{} is LOST", message(place)),
-            ActionKind::Duplicate(place) => format!("{} arrives, and is still under way", message(place)),
-            ActionKind::Fire(place) => {
-                format!("{id} {}", display::named("timer", &node.runner.timers()[place].0))
+            ActionKind::Deliver(index) if node.up() => format!("{} arrives", message(index)),
+            ActionKind::Deliver(index) => format!("{} is LOST: {id} is down", message(index)),
+            ActionKind::Drop(index) => format!("{} is LOST", message(index)),
+            ActionKind::Duplicate(index) => format!("{} arrives, and a copy stays in flight", message(index)),
+            ActionKind::Fire(index) => {
+                format!("{id} {}", display::named("timer", &node.runner.timers()[index].0))
             }
             ActionKind::Sync(count) if count == node.unsynced.len() => {
                 format!("{id} everything written is durable")

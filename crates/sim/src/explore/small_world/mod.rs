@@ -267,8 +267,8 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
 
     fn add_command(mut self, node: NodeId, command: M::Command, waits: bool) -> Self {
         let id = RequestId(1 + self.commands.iter().map(|listed| listed.len() as u64).sum::<u64>());
-        let place = self.index(node).unwrap_or_else(|| panic!("the world has no {node}"));
-        self.commands[place].push(ClientCommand { id, command, waits });
+        let index = self.index(node).unwrap_or_else(|| panic!("the world has no {node}"));
+        self.commands[index].push(ClientCommand { id, command, waits });
         self
     }
 
@@ -394,8 +394,8 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     }
 
     fn index(&self, node: NodeId) -> Option<usize> {
-        let place = usize::try_from(node.0.checked_sub(1)?).ok()?;
-        (place < self.nodes.len()).then_some(place)
+        let index = usize::try_from(node.0.checked_sub(1)?).ok()?;
+        (index < self.nodes.len()).then_some(index)
     }
 }
 

@@ -55,8 +55,8 @@ impl<M: Explorable, H: History> State<M, H> {
     /// Adds a message to those in flight.
     pub(super) fn send(&mut self, envelope: Envelope<M>, fifo: bool) {
         let key = envelope.key(fifo);
-        let place = self.network.partition_point(|other| other.key(fifo) <= key);
-        self.network.insert(place, Arc::new(envelope));
+        let index = self.network.partition_point(|other| other.key(fifo) <= key);
+        self.network.insert(index, Arc::new(envelope));
     }
 }
 

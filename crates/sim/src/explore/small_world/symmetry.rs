@@ -45,8 +45,8 @@ pub(super) struct Permutation {
 
 impl Permutation {
     fn name(&self, node: NodeId) -> NodeId {
-        let place = usize::try_from(node.0.wrapping_sub(1)).ok().and_then(|place| self.to.get(place));
-        place.map_or(node, |place| NodeId(*place as u64 + 1))
+        let index = usize::try_from(node.0.wrapping_sub(1)).ok().and_then(|index| self.to.get(index));
+        index.map_or(node, |index| NodeId(*index as u64 + 1))
     }
 }
 
@@ -90,14 +90,14 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
             command: renamed,
             history: renamed,
         });
-        let places: Vec<usize> = group.iter().filter_map(|node| self.index(*node)).collect();
-        assert_eq!(places.len(), group.len(), "expected nodes of the world, found {group:?}");
+        let indices: Vec<usize> = group.iter().filter_map(|node| self.index(*node)).collect();
+        assert_eq!(indices.len(), group.len(), "expected nodes of the world, found {group:?}");
         assert!(
             symmetry.groups.iter().flatten().all(|node| !group.contains(node)),
             "expected groups without a common node, found {group:?} beside {:?}",
             symmetry.groups
         );
-        symmetry.permute(&places);
+        symmetry.permute(&indices);
         symmetry.groups.push(group);
         self.symmetry = Some(symmetry);
         self
@@ -247,11 +247,11 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
 
 impl<M: Explorable, H: History> Symmetry<M, H> {
     /// Combines the permutations so far with all permutations of these nodes.
-    fn permute(&mut self, places: &[usize]) {
+    fn permute(&mut self, indices: &[usize]) {
         let mut all = self.permutations.clone();
-        for (place, here) in places.iter().enumerate() {
+        for (index, here) in indices.iter().enumerate() {
             // Swap this node with each of the later ones.
-            for other in &places[place + 1..] {
+            for other in &indices[index + 1..] {
                 self.permutations.extend(all.iter().cloned().map(|mut names| {
                     names.to.swap(*here, *other);
                     names

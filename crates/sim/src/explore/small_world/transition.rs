@@ -15,7 +15,7 @@ use crate::panics::catch_panic;
 /// Records what happens during an action, for diagrams. Searches use [`NoRecorder`].
 pub(super) trait Recorder<M: Machine> {
     /// Whether anything is recorded.
-    const RECORDS: bool;
+    fn records(&self) -> bool;
     /// A machine, given as it is after the step, took a step.
     fn record(&mut self, record: Record<M>, machine: &M);
     /// A message was delivered or lost.
@@ -32,7 +32,9 @@ pub(super) trait Recorder<M: Machine> {
 pub(super) struct NoRecorder;
 
 impl<M: Machine> Recorder<M> for NoRecorder {
-    const RECORDS: bool = false;
+    fn records(&self) -> bool {
+        false
+    }
     fn record(&mut self, _: Record<M>, _: &M) {}
     fn fate(&mut self, _: SendId, _: NodeId, _: NodeId, _: Fate) {}
     fn world(&mut self, _: NodeId, _: &'static str, _: String) {}
@@ -43,22 +45,18 @@ impl<M: Machine> Recorder<M> for NoRecorder {
 }
 
 /// A transition in progress, with the state that it is changing.
-struct Transition<'a, M: Explorable, H: History, W> {
+struct Transition<'a, M: Explorable, H: History> {
     world: &'a SmallWorld<M, H>,
     state: State<M, H>,
     /// The new history, if it has changed.
     history: Option<H>,
     choices: &'a mut ChoiceSequence,
-    recorder: &'a mut W,
+    recorder: &'a mut dyn Recorder<M>,
 }
 
 impl<M: Explorable, H: History> SmallWorld<M, H> {
     /// The state in which every node has started.
-    pub(super) fn start<W: Recorder<M>>(
-        &self,
-        choices: &mut ChoiceSequence,
-        recorder: &mut W,
-    ) -> State<M, H> {
+    pub(super) fn start(&self, choices: &mut ChoiceSequence, recorder: &mut dyn Recorder<M>) -> State<M, H> {
         let state = State {
             nodes: self.nodes.iter().map(|_| Arc::new(Node::new())).collect(),
             network: Vec::new(),
@@ -68,21 +66,21 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
             sends: 0,
         };
         let mut transition = Transition { world: self, state, history: None, choices, recorder };
-        for place in 0..self.nodes.len() {
+        for index in 0..self.nodes.len() {
             let mut node = Node::new();
-            transition.boot(place, &mut node);
-            transition.put_back(place, node);
+            transition.boot(index, &mut node);
+            transition.put_back(index, node);
         }
         transition.end()
     }
 
     /// The state after `action`.
-    pub(super) fn next_state<W: Recorder<M>>(
+    pub(super) fn next_state(
         &self,
         state: &State<M, H>,
         action: Action,
         choices: &mut ChoiceSequence,
-        recorder: &mut W,
+        recorder: &mut dyn Recorder<M>,
     ) -> State<M, H> {
         let mut transition =
             Transition { world: self, state: state.clone(), history: None, choices, recorder };
@@ -91,15 +89,15 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     }
 }
 
-impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
-    fn carry_out(&mut self, Action { node: place, what }: Action) {
-        let id = self.world.nodes[place];
-        let mut node = Node::clone(&self.state.nodes[place]);
+impl<M: Explorable, H: History> Transition<'_, M, H> {
+    fn carry_out(&mut self, Action { node: index, what }: Action) {
+        let id = self.world.nodes[index];
+        let mut node = Node::clone(&self.state.nodes[index]);
         match what {
             ActionKind::Deliver(message) => {
                 let envelope = self.state.network.remove(message);
                 if node.up() {
-                    self.deliver(place, &mut node, &envelope, Fate::Delivered(self.recorder.next_record()));
+                    self.deliver(index, &mut node, &envelope, Fate::Delivered(self.recorder.next_record()));
                 } else {
                     self.lost(&envelope, Loss::ReceiverDown);
                 }
@@ -108,7 +106,7 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
                 spend(&mut self.state.left.duplicates);
                 let envelope = Arc::clone(&self.state.network[message]);
                 let fate = Fate::Duplicated(vec![self.recorder.next_record()]);
-                self.deliver(place, &mut node, &envelope, fate);
+                self.deliver(index, &mut node, &envelope, fate);
             }
             ActionKind::Drop(message) => {
                 spend(&mut self.state.left.losses);
@@ -120,38 +118,38 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
                 let (timer, ()) = node.runner.timers()[timer].clone();
                 node.runner.disarm(&timer);
                 node.now = node.now + self.world.clock_step;
-                self.step(place, &mut node, Input::Fire(timer), None);
+                self.step(index, &mut node, Input::Fire(timer), None);
             }
-            ActionKind::Sync(count) => self.sync(place, &mut node, count),
+            ActionKind::Sync(count) => self.sync(index, &mut node, count),
             ActionKind::Command => {
-                let ClientCommand { id: request, command, .. } = &self.world.commands[place][node.asked];
+                let ClientCommand { id: request, command, .. } = &self.world.commands[index][node.asked];
                 node.asked += 1;
                 node.answered = false;
                 self.observe(Observation::Command { node: id, id: *request, command });
                 let input = Input::Command { id: *request, command: command.clone() };
-                self.step(place, &mut node, input, None);
+                self.step(index, &mut node, input, None);
             }
-            ActionKind::Crash(_) | ActionKind::Wipe => self.crash(place, &mut node, what),
+            ActionKind::Crash(_) | ActionKind::Wipe => self.crash(index, &mut node, what),
             ActionKind::Restart => {
                 spend(&mut self.state.left.restarts);
                 self.observe(Observation::Restart { node: id });
-                self.boot(place, &mut node);
+                self.boot(index, &mut node);
             }
         }
-        self.put_back(place, node);
+        self.put_back(index, node);
     }
 
-    fn put_back(&mut self, place: usize, mut node: Node<M>) {
+    fn put_back(&mut self, index: usize, mut node: Node<M>) {
         node.update_hash();
         if let Some(symmetry) = &self.world.symmetry {
-            let id = self.world.nodes[place];
+            let id = self.world.nodes[index];
             assert!(
                 node.drawn == 0 || !symmetry.renames(id),
                 "expected that {id} draws no entropy, since it was said to be interchangeable"
             );
             node.renamed = symmetry.node_hashes(&node);
         }
-        self.state.nodes[place] = Arc::new(node);
+        self.state.nodes[index] = Arc::new(node);
     }
 
     fn end(mut self) -> State<M, H> {
@@ -171,7 +169,7 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
             return;
         }
         let deliverable =
-            |envelope: &Envelope<M>| world.index(envelope.to).is_some_and(|place| nodes[place].up());
+            |envelope: &Envelope<M>| world.index(envelope.to).is_some_and(|index| nodes[index].up());
         let network = std::mem::take(&mut self.state.network);
         let (kept, gone): (Vec<_>, Vec<_>) = network.into_iter().partition(|envelope| deliverable(envelope));
         self.state.network = kept;
@@ -182,24 +180,24 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
         self.recorder.fate(envelope.id, envelope.from, envelope.to, Fate::Dropped(loss));
     }
 
-    fn deliver(&mut self, place: usize, node: &mut Node<M>, envelope: &Envelope<M>, fate: Fate) {
+    fn deliver(&mut self, index: usize, node: &mut Node<M>, envelope: &Envelope<M>, fate: Fate) {
         self.recorder.fate(envelope.id, envelope.from, envelope.to, fate);
         let input = Input::Receive { from: envelope.from, message: envelope.message.clone() };
-        self.step(place, node, input, Some(envelope.id));
+        self.step(index, node, input, Some(envelope.id));
     }
 
-    fn boot(&mut self, place: usize, node: &mut Node<M>) {
-        let id = self.world.nodes[place];
-        if W::RECORDS {
+    fn boot(&mut self, index: usize, node: &mut Node<M>) {
+        let id = self.world.nodes[index];
+        if self.recorder.records() {
             self.recorder.world(id, "start", "starts".to_owned());
         }
         node.machine = Some((self.world.boot)(id));
         let saved = node.durable.iter().map(|(_, write)| write.clone()).collect();
-        self.step(place, node, Input::Start { saved }, None);
+        self.step(index, node, Input::Start { saved }, None);
     }
 
-    fn crash(&mut self, place: usize, node: &mut Node<M>, what: ActionKind) {
-        let id = self.world.nodes[place];
+    fn crash(&mut self, index: usize, node: &mut Node<M>, what: ActionKind) {
+        let id = self.world.nodes[index];
         let unsynced = node.unsynced.len();
         for (send, to) in node.runner.held_sends() {
             self.recorder.fate(send, id, to, Fate::Dropped(Loss::NeverLeft));
@@ -219,26 +217,26 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
                 "crashes, its disk is lost".to_owned()
             }
         };
-        if W::RECORDS {
+        if self.recorder.records() {
             self.recorder.world(id, "crash", text);
         }
         self.observe(Observation::Crash { node: id });
     }
 
     /// Makes the oldest `count` writes durable.
-    fn sync(&mut self, place: usize, node: &mut Node<M>, count: usize) {
+    fn sync(&mut self, index: usize, node: &mut Node<M>, count: usize) {
         let durable = node.unsynced[count - 1].0;
         node.durable.extend(node.unsynced.drain(..count));
         for action in node.runner.synced(durable) {
-            self.act(place, node, action);
+            self.act(index, node, action);
         }
-        self.step(place, node, Input::Durable(durable), None);
+        self.step(index, node, Input::Durable(durable), None);
     }
 
-    fn step(&mut self, place: usize, node: &mut Node<M>, input: Input<M>, cause: Option<SendId>) {
-        let id = self.world.nodes[place];
+    fn step(&mut self, index: usize, node: &mut Node<M>, input: Input<M>, cause: Option<SendId>) {
+        let id = self.world.nodes[index];
         let Some(machine) = &mut node.machine else { return };
-        let kept = W::RECORDS.then(|| input.clone());
+        let kept = self.recorder.records().then(|| input.clone());
         self.choices.entropy = Entropy { node: id.0, drawn: node.drawn };
         let (cx, first_send) = (Context::at(id, node.now), SendId(self.state.sends));
         node.runner.number_sends_from(first_send);
@@ -256,21 +254,21 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
         }
         for effect in effects {
             if let Some(action) = node.runner.admit(effect) {
-                self.act(place, node, action);
+                self.act(index, node, action);
             }
         }
         self.state.sends = node.runner.next_send().0;
         if self.world.synchronous_disk && !node.unsynced.is_empty() {
-            self.sync(place, node, node.unsynced.len());
+            self.sync(index, node, node.unsynced.len());
         }
     }
 
-    fn act(&mut self, place: usize, node: &mut Node<M>, action: machine::Action<M>) {
+    fn act(&mut self, index: usize, node: &mut Node<M>, action: machine::Action<M>) {
         match action {
-            machine::Action::Send { id, to, message } => self.depart(place, id, to, message),
-            machine::Action::Reply(id, reply) => self.answer(place, node, id, &reply),
+            machine::Action::Send { id, to, message } => self.depart(index, id, to, message),
+            machine::Action::Reply(id, reply) => self.answer(index, node, id, &reply),
             machine::Action::Emit(event) => {
-                self.observe(Observation::Event { node: self.world.nodes[place], event: &event });
+                self.observe(Observation::Event { node: self.world.nodes[index], event: &event });
             }
             machine::Action::Arm(timer, ..) => node.runner.arm(timer, ()),
             machine::Action::Write(ticket, write) => node.unsynced.push((ticket, write)),
@@ -280,18 +278,18 @@ impl<M: Explorable, H: History, W: Recorder<M>> Transition<'_, M, H, W> {
         }
     }
 
-    fn depart(&mut self, place: usize, id: SendId, to: NodeId, message: M::Message) {
-        let envelope = self.world.envelope(id, self.world.nodes[place], to, message);
+    fn depart(&mut self, index: usize, id: SendId, to: NodeId, message: M::Message) {
+        let envelope = self.world.envelope(id, self.world.nodes[index], to, message);
         match self.world.index(to) {
             Some(_) => self.state.send(envelope, self.world.fifo),
             None => self.lost(&envelope, Loss::ReceiverDown),
         }
     }
 
-    fn answer(&mut self, place: usize, node: &mut Node<M>, id: RequestId, reply: &M::Reply) {
-        let last = node.asked.checked_sub(1).map(|last| self.world.commands[place][last].id);
+    fn answer(&mut self, index: usize, node: &mut Node<M>, id: RequestId, reply: &M::Reply) {
+        let last = node.asked.checked_sub(1).map(|last| self.world.commands[index][last].id);
         node.answered |= last == Some(id);
-        self.observe(Observation::Reply { node: self.world.nodes[place], id, reply });
+        self.observe(Observation::Reply { node: self.world.nodes[index], id, reply });
     }
 
     fn observe(&mut self, observation: Observation<'_, M>) {

@@ -13,8 +13,8 @@ pub struct StateView<'a, M: Machine, H> {
 impl<'a, M: Explorable, H: History> StateView<'a, M, H> {
     /// The machine of a node that is up.
     pub fn machine(&self, node: NodeId) -> Option<&'a M> {
-        let place = self.nodes.iter().position(|known| *known == node)?;
-        self.state.nodes[place].machine.as_ref()
+        let index = self.nodes.iter().position(|known| *known == node)?;
+        self.state.nodes[index].machine.as_ref()
     }
 
     /// The nodes that are up, with their machines.
@@ -31,9 +31,9 @@ impl<'a, M: Explorable, H: History> StateView<'a, M, H> {
 
     /// The writes of a node that survive any crash, oldest first.
     pub fn durable(&self, node: NodeId) -> impl Iterator<Item = &'a M::Write> + use<'a, M, H> {
-        let place = self.nodes.iter().position(|known| *known == node);
+        let index = self.nodes.iter().position(|known| *known == node);
         let nodes = &self.state.nodes;
-        place.into_iter().flat_map(move |place| nodes[place].durable.iter().map(|(_, write)| write))
+        index.into_iter().flat_map(move |index| nodes[index].durable.iter().map(|(_, write)| write))
     }
 
     /// The messages in flight: sender, receiver, message.

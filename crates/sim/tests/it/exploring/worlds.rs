@@ -305,9 +305,12 @@ fn a_counterexample_shows_the_fate_of_every_message() {
     let found = report.assert_violates("harmony");
     assert_eq!(found.path.steps(), 5);
     let lines = found.lines.join("\n");
-    for part in
-        ["n1 command Send([1, 2, 3, 4])", "n1→n2 2 arrives, and is still under way", "is LOST", "n3 CRASHES"]
-    {
+    for part in [
+        "n1 command Send([1, 2, 3, 4])",
+        "n1→n2 2 arrives, and a copy stays in flight",
+        "is LOST",
+        "n3 CRASHES",
+    ] {
         assert!(lines.contains(part), "no {part} in\n{lines}");
     }
     let diagram = found.diagram.as_ref().expect("a world has a diagram");

@@ -1,10 +1,8 @@
 //! Each kind of fault takes effect and does what it should.
 
-mod ledger;
-
 use std::time::Duration;
 
-use ledger::*;
+use crate::ledger::*;
 use synod_machine::NodeId;
 use synod_sim::*;
 

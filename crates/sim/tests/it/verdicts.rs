@@ -1,10 +1,8 @@
 //! Runs are deterministic, their checks find planted bugs, and a run that proves nothing says so.
 
-mod ledger;
-
 use std::time::Duration;
 
-use ledger::*;
+use crate::ledger::*;
 use synod_machine::NodeId;
 use synod_sim::*;
 

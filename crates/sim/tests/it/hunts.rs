@@ -1,10 +1,8 @@
 //! Hunts over drawn plans.
 
-mod ledger;
-
 use std::time::Duration;
 
-use ledger::*;
+use crate::ledger::*;
 use synod_sim::*;
 
 fn swarm() -> Swarm {

@@ -1,7 +1,7 @@
 //! This explorer and `stateright` find the same numbers of states for the same models, which are
 //! also those known from the literature.
 
-#[path = "../../benches/models/mod.rs"]
+#[path = "../../../benches/models/mod.rs"]
 mod models;
 
 use std::fmt::Debug;

@@ -1,11 +1,9 @@
 //! Diagrams and traces.
 
-mod ledger;
-
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ledger::*;
+use crate::ledger::*;
 use synod_sim::*;
 
 const STORY: &str =

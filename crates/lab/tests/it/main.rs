@@ -1,0 +1,12 @@
+//! The tests of `synod-lab`, as one program that is linked once.
+
+mod campaign;
+mod catalogue;
+mod exports;
+mod histories;
+mod long_runs;
+mod planted;
+mod shrinking;
+mod stories;
+mod template;
+mod units;

@@ -1,0 +1,5 @@
+//! The tests of `synod-machine`, as one program that is linked once.
+
+mod contract;
+mod observer;
+mod runner;

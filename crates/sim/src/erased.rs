@@ -1,0 +1,88 @@
+//! Trace events with texts in place of the machine's values.
+//!
+//! Diagrams, timelines and trace files only print these values. They work on erased events, so that
+//! their code is compiled once, and not for every machine.
+
+use std::fmt::{self, Debug};
+
+use synod_machine::{Context, Effect, Effects, Input, Machine, Needs, Record, View};
+
+use crate::TraceEvent;
+
+/// The `Debug` text of a value.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Text(String);
+
+impl Debug for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Stands for any machine in an erased event.
+pub(crate) enum Erased {}
+
+impl Machine for Erased {
+    type Message = Text;
+    type Timer = Text;
+    type Command = Text;
+    type Reply = Text;
+    type Event = Text;
+    type Write = Text;
+    type Job = Text;
+    type Done = Text;
+    const NEEDS: Needs = Needs::NONE;
+
+    fn step(&mut self, _: &Context<'_>, _: Input<Self>, _: &mut Effects<'_, Self>) {}
+    fn inspect(&self, _: &mut View) {}
+}
+
+/// Prints a value, in full or cut short.
+type Print = fn(&dyn Debug) -> String;
+
+/// Erases a record.
+pub(crate) fn record<M: Machine>(record: &Record<M>, print: Print) -> Record<Erased> {
+    let text = |value: &dyn Debug| Text(print(value));
+    let input = match &record.input {
+        // Only the number of the writes is shown.
+        Input::Start { saved } => Input::Start { saved: vec![Text(String::new()); saved.len()] },
+        Input::Receive { from, message } => Input::Receive { from: *from, message: text(message) },
+        Input::Fire(timer) => Input::Fire(text(timer)),
+        Input::Command { id, command } => Input::Command { id: *id, command: text(command) },
+        Input::Durable(ticket) => Input::Durable(*ticket),
+        Input::Done(done) => Input::Done(text(done)),
+        &Input::Link { peer, up } => Input::Link { peer, up },
+    };
+    let mut effects = Vec::new();
+    for effect in &record.effects {
+        effects.push(match *effect {
+            Effect::Send { to, ref message, after } => Effect::Send { to, message: text(message), after },
+            Effect::Reply { id, ref reply, after } => Effect::Reply { id, reply: text(reply), after },
+            Effect::Emit(ref event) => Effect::Emit(text(event)),
+            Effect::Arm { ref timer, least, most } => Effect::Arm { timer: text(timer), least, most },
+            Effect::Disarm(ref timer) => Effect::Disarm(text(timer)),
+            Effect::Write { ticket, ref write } => Effect::Write { ticket, write: text(write) },
+            Effect::Forget { before } => Effect::Forget { before },
+            Effect::Work(ref job) => Effect::Work(text(job)),
+            Effect::Note { name, value } => Effect::Note { name, value },
+        });
+    }
+    let &Record { number, node, time, cause, first_send, .. } = record;
+    Record { number, node, time, cause, input, effects, first_send }
+}
+
+/// Erases an event, and cuts long texts short.
+pub(crate) fn event<M: Machine>(event: &TraceEvent<M>) -> TraceEvent<Erased> {
+    match *event {
+        TraceEvent::Record { record: ref typed, role, ref kinds, ref state } => {
+            let record = record(typed, crate::display::short);
+            TraceEvent::Record { record, role, kinds: kinds.clone(), state: state.clone() }
+        }
+        TraceEvent::Fate { time, id, from, to, ref fate } => {
+            TraceEvent::Fate { time, id, from, to, fate: fate.clone() }
+        }
+        TraceEvent::World { time, node, kind, ref what } => {
+            TraceEvent::World { time, node, kind, what: what.clone() }
+        }
+    }
+}

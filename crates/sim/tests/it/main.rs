@@ -1,0 +1,11 @@
+//! The tests of `synod-sim`, as one program that is linked once.
+
+mod agreement;
+mod exploring;
+mod faults;
+mod forgetting;
+mod hunts;
+mod interventions;
+mod ledger;
+mod pictures;
+mod verdicts;
