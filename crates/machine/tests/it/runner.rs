@@ -26,7 +26,7 @@ const PEER: NodeId = NodeId(2);
 
 /// The messages, replies and deletions among the actions.
 fn departures(actions: impl IntoIterator<Item = Action<Puppet>>) -> String {
-    let text = |action| match action {
+    let text = |action: Action<Puppet>| match action {
         Action::Send { message: letter, .. } | Action::Reply(_, letter) => letter.to_string(),
         Action::Forget(before) => format!("<{}", before.0),
         _ => String::new(),
