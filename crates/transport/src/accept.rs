@@ -1,4 +1,4 @@
-//! Accepts connections, and admits those whose hello proves them to be a peer's.
+//! Accepts connections, and admits those whose hello is that of a peer.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,13 +12,13 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::greeting::{self, read_greeting, write_message};
-use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, Refusal};
+use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, MAGIC_HELLO, Refusal};
 use crate::introduction;
 use crate::log_throttle::LogThrottle;
 use crate::peer::{Admission, Peer};
 use crate::receive::receive;
-use crate::shared::{Shared, Stream};
-use crate::socket::FileListener;
+use crate::shared::Shared;
+use crate::socket::{FileListener, Stream};
 use crate::tls_errors::explain_tls;
 
 /// The wait after a failed accept. Usually there are no free file descriptors.
@@ -52,7 +52,7 @@ pub(crate) struct Handshakes {
 #[derive(Debug, Default)]
 struct Pending {
     next_id: u64,
-    /// By id, so the oldest is first.
+    /// The tasks by id, so the oldest is first.
     tasks: BTreeMap<u64, AbortHandle>,
 }
 
@@ -100,6 +100,13 @@ impl Listener {
     }
 }
 
+/// An accepted connection before its handshake.
+struct Incoming {
+    stream: Stream,
+    remote: String,
+    is_plain: bool,
+}
+
 /// Runs until the task is aborted.
 pub(crate) async fn accept_all(
     shared: Arc<Shared>,
@@ -109,7 +116,9 @@ pub(crate) async fn accept_all(
 ) {
     loop {
         match listener.accept().await {
-            Ok((stream, remote)) => start_handshake(&shared, &handshakes, stream, remote, is_plain),
+            Ok((stream, remote)) => {
+                start_handshake(&shared, &handshakes, Incoming { stream, remote, is_plain })
+            }
             Err(error) => {
                 shared.accept_counters.errors.add(1);
                 if let Some(suppressed) = handshakes.admit_log() {
@@ -121,19 +130,13 @@ pub(crate) async fn accept_all(
     }
 }
 
-fn start_handshake(
-    shared: &Arc<Shared>,
-    handshakes: &Arc<Handshakes>,
-    stream: Stream,
-    remote: String,
-    is_plain: bool,
-) {
+fn start_handshake(shared: &Arc<Shared>, handshakes: &Arc<Handshakes>, incoming: Incoming) {
     shared.accept_counters.connections.add(1);
-    // Locked while spawning, so that the task cannot finish before it is registered.
+    // The lock is held while spawning, so that the task cannot finish before it is registered.
     let mut pending = handshakes.pending();
     let id = pending.next_id;
     pending.next_id += 1;
-    let task = serve(Arc::clone(shared), Arc::clone(handshakes), stream, remote, is_plain, id);
+    let task = serve(Arc::clone(shared), Arc::clone(handshakes), incoming, id);
     let Some(handle) = shared.spawn(task) else { return };
     pending.tasks.insert(id, handle);
     if pending.tasks.len() > shared.config.limits.handshakes_max
@@ -144,14 +147,8 @@ fn start_handshake(
     }
 }
 
-async fn serve(
-    shared: Arc<Shared>,
-    handshakes: Arc<Handshakes>,
-    stream: Stream,
-    remote: String,
-    is_plain: bool,
-    id: u64,
-) {
+async fn serve(shared: Arc<Shared>, handshakes: Arc<Handshakes>, incoming: Incoming, id: u64) {
+    let Incoming { stream, remote, is_plain } = incoming;
     let limit = shared.config.timeouts.handshake;
     let outcome = timeout(limit, shake_hands(&shared, stream, is_plain))
         .await
@@ -161,7 +158,7 @@ async fn serve(
     }
     match outcome {
         // A question was answered.
-        Ok(None) => debug!(%remote, "told a process that is to become a member who we are"),
+        Ok(None) => debug!(%remote, "sent the members to a joining node"),
         Ok(Some((mut stream, peer, admitted))) => {
             debug!(peer = format_args!("{:x}", peer.id), %remote, "peer connected");
             let ended = receive(&shared, &mut stream, &peer, admitted).await;
@@ -207,15 +204,9 @@ async fn shake_hands(
         judged.map_err(|reason| HandshakeError::Greeting { from: hello.from, reason })?;
     }
     let verdict = version.and_then(|version| admit(shared, &hello, version));
-    answer(
-        shared,
-        &hello,
-        verdict.as_ref().map(|(version, ..)| *version).map_err(|refusal| *refusal),
-        &mut stream,
-    )
-    .await?;
+    answer(shared, &hello, verdict.as_ref().map_err(|refusal| *refusal).and(version), &mut stream).await?;
     match verdict {
-        Ok((_, peer, admitted)) => Ok(Some((stream, peer, admitted))),
+        Ok((peer, admitted)) => Ok(Some((stream, peer, admitted))),
         Err(refusal) => {
             stream.shutdown().await?;
             let Hello { from, cluster, to, .. } = hello;
@@ -242,16 +233,16 @@ async fn answer(
     stream.flush().await
 }
 
-/// `None` if it is a question instead. Fails as soon as the magic bytes are wrong: a stranger that
-/// speaks another protocol may never send a whole hello.
+/// Returns `None` if a joining node sends a question instead. Fails as soon as the magic bytes are
+/// wrong: a stranger that speaks another protocol may never send a whole hello.
 async fn read_hello(stream: &mut Stream) -> Result<Option<Hello>, HandshakeError> {
     let mut bytes = [0; HELLO_BYTES];
     let (magic, rest) = bytes.split_first_chunk_mut::<8>().expect("a hello is longer than its magic");
     stream.read_exact(magic).await?;
-    if introduction::is_question(magic) {
+    if *magic == introduction::MAGIC_QUESTION {
         return Ok(None);
     }
-    if !Hello::starts_with_magic(magic) {
+    if *magic != MAGIC_HELLO {
         return Err(HelloError::Magic.into());
     }
     stream.read_exact(rest).await?;
@@ -273,12 +264,12 @@ fn judge(shared: &Shared, hello: &Hello) -> Result<u16, Refusal> {
     Ok(version)
 }
 
-fn admit(shared: &Shared, hello: &Hello, version: u16) -> Result<(u16, Arc<Peer>, Admission), Refusal> {
+fn admit(shared: &Shared, hello: &Hello, version: u16) -> Result<(Arc<Peer>, Admission), Refusal> {
     let peer = shared.peer(hello.from).ok_or(Refusal::UnknownMember)?;
     let is_greeted = shared.greeter_for(version).is_some();
     if !is_greeted && shared.config.homes.of(hello.from).is_some_and(|home| home != hello.home) {
         return Err(Refusal::OtherHome);
     }
     let admitted = peer.admit(hello.instance, hello.attempt)?;
-    Ok((version, peer, admitted))
+    Ok((peer, admitted))
 }

@@ -5,22 +5,18 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{ResolvesClientCert, verify_server_name};
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, ResolvesServerCert, VerifierBuilderError};
+use rustls::client::ResolvesClientCert;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ResolvesServerCert, VerifierBuilderError};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    DigitallySignedStruct, DistinguishedName, Error, ExtendedKeyPurpose, InconsistentKeys, SignatureScheme,
-};
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use x509_parser::extensions::GeneralName;
+use rustls::{Error, InconsistentKeys};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::chain::TrustAnchors;
-use crate::stand_in::{parse, stand_in};
+use crate::stand_in::parse;
+use crate::verifiers::{AnyServer, Trusted};
 
 /// The trusted authorities.
 #[derive(Clone, Debug)]
@@ -57,14 +53,14 @@ impl Authorities {
         Ok(Arc::new(self.verifier()?))
     }
 
-    fn verifier(&self) -> Result<Verifier, VerifierBuilderError> {
+    fn verifier(&self) -> Result<Trusted, VerifierBuilderError> {
         if self.anchors.roots.is_empty() {
             return Err(VerifierBuilderError::NoRootAnchors);
         }
-        Ok(Verifier {
+        Ok(Trusted {
             anchors: Arc::clone(&self.anchors),
             subjects: self.anchors.roots.subjects(),
-            algorithms: self.provider.signature_verification_algorithms,
+            keys: AnyServer(Arc::clone(&self.provider)),
         })
     }
 }
@@ -104,122 +100,4 @@ fn identity(
         return Err(InconsistentKeys::KeyMismatch.into());
     }
     Ok(CertifiedKey::new(chain, key).into())
-}
-
-/// The subject's common name. If there are several it is the last, as in Go and so in etcd.
-pub fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
-    let certificate = parse(certificate).ok()?;
-    let name = certificate.subject().iter_common_name().last()?;
-    std::str::from_utf8(name.as_slice()).ok().map(ToOwned::to_owned)
-}
-
-/// Checks that a certificate is valid for a host.
-pub(crate) fn check_host(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Error> {
-    let verdict = verify_server_name(&ParsedCertificate::try_from(&stand_in(certificate))?, host);
-    verdict.or_else(|refusal| if has_wildcard_for(certificate, host) { Ok(()) } else { Err(refusal) })
-}
-
-/// Unlike webpki, Go takes a wildcard before a single label, as `*.etcd` for the pods of a service.
-fn has_wildcard_for(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
-    let (Ok(certificate), ServerName::DnsName(host)) = (parse(certificate), host) else { return false };
-    let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
-    let Some((_, domain)) = host.as_ref().trim_end_matches('.').split_once('.') else { return false };
-    let wildcard = format!("*.{domain}");
-    let is_wildcard = |name: &GeneralName<'_>| matches!(name, GeneralName::DNSName(name) if name.eq_ignore_ascii_case(&wildcard));
-    names.value.general_names.iter().any(is_wildcard)
-}
-
-#[derive(Debug)]
-struct Verifier {
-    anchors: Arc<TrustAnchors>,
-    /// Of the anchors. They tell a client which of its certificates to show.
-    subjects: Vec<DistinguishedName>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        self.anchors.verify(
-            end_entity,
-            intermediates,
-            &ExtendedKeyPurpose::ServerAuth,
-            self.algorithms.all,
-            now,
-        )?;
-        check_host(end_entity, server_name)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, &stand_in(certificate), signed, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, &stand_in(certificate), signed, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
-}
-
-impl ClientCertVerifier for Verifier {
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.subjects
-    }
-
-    fn verify_client_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        self.anchors.verify(
-            end_entity,
-            intermediates,
-            &ExtendedKeyPurpose::ClientAuth,
-            self.algorithms.all,
-            now,
-        )?;
-        Ok(ClientCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ServerCertVerifier::verify_tls12_signature(self, message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ServerCertVerifier::verify_tls13_signature(self, message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
 }

@@ -117,52 +117,18 @@ mod tests {
     use crate::frame::{Decoder, HEADER_BYTES};
     use tokio::io::AsyncReadExt;
 
-    /// Records the sizes of the slices of each write.
-    #[derive(Default)]
-    struct Sink(Vec<Vec<usize>>);
-
-    impl AsyncWrite for Sink {
-        fn poll_write(
-            self: std::pin::Pin<&mut Self>,
-            cx: &mut std::task::Context<'_>,
-            bytes: &[u8],
-        ) -> std::task::Poll<io::Result<usize>> {
-            self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
-        }
-        fn poll_write_vectored(
-            mut self: std::pin::Pin<&mut Self>,
-            _: &mut std::task::Context<'_>,
-            slices: &[IoSlice<'_>],
-        ) -> std::task::Poll<io::Result<usize>> {
-            self.0.push(slices.iter().map(|slice| slice.len()).filter(|length| *length > 0).collect());
-            std::task::Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()))
-        }
-        fn poll_flush(
-            self: std::pin::Pin<&mut Self>,
-            _: &mut std::task::Context<'_>,
-        ) -> std::task::Poll<io::Result<()>> {
-            std::task::Poll::Ready(Ok(()))
-        }
-        fn poll_shutdown(
-            self: std::pin::Pin<&mut Self>,
-            _: &mut std::task::Context<'_>,
-        ) -> std::task::Poll<io::Result<()>> {
-            std::task::Poll::Ready(Ok(()))
-        }
-    }
-
-    #[tokio::test]
-    async fn small_frames_leave_as_one_and_large_ones_uncopied() {
+    #[test]
+    fn small_frames_leave_as_one_and_large_ones_uncopied() {
         let mut batch = Batch::default();
         for _ in 0..100 {
             batch.push(Kind::Data, &[Bytes::from_static(b"small")]);
         }
         batch.push(Kind::Data, &[Bytes::from_static(b"head"), vec![1; 100_000].into()]);
         batch.push(Kind::Data, &[Bytes::from_static(b"small")]);
-        let mut sink = Sink::default();
-        batch.write(&mut sink, Duration::from_secs(1)).await.unwrap();
+        batch.close_segment();
+        let slices = batch.slices().map(|slice| slice.len());
         let small_bytes = HEADER_BYTES + 5;
-        assert_eq!(sink.0, [[100 * small_bytes + HEADER_BYTES + 4, 100_000, small_bytes]]);
+        assert_eq!(slices[..4], [100 * small_bytes + HEADER_BYTES + 4, 100_000, small_bytes, 0]);
     }
 
     #[tokio::test]

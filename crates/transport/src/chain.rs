@@ -78,18 +78,17 @@ impl TrustAnchors {
                 webpki::Error::UnknownIssuer
             })
         };
-        end_entity
-            .verify_for_usage(
-                &algorithms,
-                &self.roots.roots,
-                intermediates,
-                now,
-                AnyPurpose,
-                None,
-                Some(&check),
-            )
-            .map(drop)
-            .map_err(|error| own_refusal.take().unwrap_or_else(|| refusal(error)))
+        let roots = &self.roots.roots;
+        let verified = end_entity.verify_for_usage(
+            &algorithms,
+            roots,
+            intermediates,
+            now,
+            AnyPurpose,
+            None,
+            Some(&check),
+        );
+        verified.map(drop).map_err(|error| own_refusal.take().unwrap_or_else(|| refusal(error)))
     }
 
     /// Does Go's further checks on a chain that webpki accepts.
@@ -148,12 +147,10 @@ fn check_purpose(certificate: &X509Certificate<'_>, required: &ExtendedKeyPurpos
         usages.client_auth.then_some(ExtendedKeyPurpose::ClientAuth),
     ];
     let presented: Vec<_> = known.into_iter().flatten().collect();
-    match usages.any || presented.contains(required) {
-        true => Ok(()),
-        false => {
-            Err(CertificateError::InvalidPurposeContext { required: required.clone(), presented }.into())
-        }
+    if usages.any || presented.contains(required) {
+        return Ok(());
     }
+    Err(CertificateError::InvalidPurposeContext { required: required.clone(), presented }.into())
 }
 
 fn may_sign(issuer: &X509Certificate<'_>) -> bool {

@@ -48,7 +48,7 @@ impl CipherSuites {
     /// names choose among the suites of TLS 1.2 only.
     ///
     /// # Errors
-    /// What is wrong with the names, or that none of the wished versions has a suite left.
+    /// When a name is unknown, or none of the requested versions has a suite left.
     pub fn choose(names: &[String], has_tls12: bool, has_tls13: bool) -> Result<CipherSuites, String> {
         let all = ring::default_provider().cipher_suites;
         let mut wished = Vec::new();
@@ -64,20 +64,20 @@ impl CipherSuites {
                 None => return Err(format!("{name:?} is no cipher suite")),
             }
         }
-        let is_chosen = |suite: &SupportedCipherSuite| match suite.version() == &TLS13 {
-            true => has_tls13,
-            false => has_tls12 && (names.is_empty() || wished.contains(suite)),
+        let is_chosen = |suite: &SupportedCipherSuite| {
+            if suite.version() == &TLS13 {
+                has_tls13
+            } else {
+                has_tls12 && (names.is_empty() || wished.contains(suite))
+            }
         };
         let chosen: Vec<_> = all.into_iter().filter(is_chosen).collect();
         let has_tls12 = chosen.iter().any(|suite| suite.version() != &TLS13);
         if chosen.is_empty() {
             return Err("none of these cipher suites is supported".to_owned());
         }
-        Ok(CipherSuites {
-            chosen: chosen.iter().map(SupportedCipherSuite::suite).collect(),
-            has_tls12,
-            left_out,
-        })
+        let chosen = chosen.iter().map(SupportedCipherSuite::suite).collect();
+        Ok(CipherSuites { chosen, has_tls12, left_out })
     }
 
     /// Whether TLS 1.2 is offered.
@@ -117,23 +117,16 @@ mod tests {
     fn suites_are_chosen_by_gos_names() {
         let all = choose(&[], true, true).unwrap().0;
         assert_eq!(all.len(), ring::default_provider().cipher_suites.len());
-        let (chosen, left_out) = choose(
-            &[
-                "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
-                "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305",
-                "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA",
-                "TLS_RSA_WITH_AES_256_GCM_SHA384",
-            ],
-            true,
-            false,
-        )
-        .unwrap();
-        let mut expected =
-            ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"];
-        expected.sort_unstable();
-        let mut chosen: Vec<_> = chosen.iter().map(String::as_str).collect();
+        let names = [
+            "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+            "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305",
+            "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA",
+            "TLS_RSA_WITH_AES_256_GCM_SHA384",
+        ];
+        let (mut chosen, left_out) = choose(&names, true, false).unwrap();
         chosen.sort_unstable();
-        assert_eq!((chosen, left_out), (expected.to_vec(), 2));
+        assert_eq!(chosen, ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", names[0]]);
+        assert_eq!(left_out, 2);
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Address, Introduction, TlsFiles, TlsOptions};
+use crate::{Address, Introduction, TlsFiles, TlsOptions, random};
 
 /// The configuration for [`crate::Transport::start`]. Begin with [`Config::new`].
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct Config {
     pub home: u64,
     /// The ids of the members' data directories.
     pub homes: Homes,
-    /// The answer to a process that is to become a member.
+    /// The answer to a joining node.
     pub introduction: Introduction,
     /// A random number for this run of the process. [`Config::new`] draws it.
     pub instance: u64,
@@ -30,9 +30,9 @@ pub struct Config {
     pub listen: Vec<SocketAddr>,
     /// The other members. [`crate::Transport::set_peers`] changes them later.
     pub peers: Vec<PeerAddresses>,
-    /// If set, connections use TLS, but for those below.
+    /// If set, connections use TLS, except for plain listeners and peers.
     pub tls: Option<TlsFiles>,
-    /// More about TLS.
+    /// Further settings of TLS.
     pub tls_options: TlsOptions,
     /// Peers' addresses without TLS. [`crate::Transport::set_plain_peers`] changes them later.
     pub plain_peers: BTreeSet<Address>,
@@ -45,35 +45,27 @@ pub struct Config {
 impl Config {
     /// A node with no peers, no TLS, and default bounds.
     pub fn new(cluster: u64, member: u64, listen: Vec<SocketAddr>) -> Config {
-        // The standard library seeds its hasher from the system's random source.
-        let instance = RandomState::new().hash_one((cluster, member, std::process::id()));
-        let (peers, tls) = (Vec::new(), None);
-        let (tls_options, plain_peers) = (TlsOptions::default(), BTreeSet::new());
-        let (home, homes) = (0, Homes::default());
-        let introduction = Introduction::default();
-        let (limits, timeouts) = (Limits::default(), Timeouts::default());
         Config {
             cluster,
             member,
-            home,
-            homes,
-            introduction,
-            instance,
+            home: 0,
+            homes: Homes::default(),
+            introduction: Introduction::default(),
+            instance: random(),
             listen,
-            peers,
-            tls,
-            tls_options,
-            plain_peers,
-            limits,
-            timeouts,
+            peers: Vec::new(),
+            tls: None,
+            tls_options: TlsOptions::default(),
+            plain_peers: BTreeSet::new(),
+            limits: Limits::default(),
+            timeouts: Timeouts::default(),
         }
     }
 
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
         let Limits { frame_bytes_max, peer_queue_bytes_max, peer_queue_frames_max, .. } = self.limits;
-        let least = |name, found: usize, expected_min: usize| match found >= expected_min {
-            true => Ok(()),
-            false => Err(ConfigError::Limit { name, found, expected_min }),
+        let least = |name, found: usize, expected_min: usize| {
+            if found >= expected_min { Ok(()) } else { Err(ConfigError::Limit { name, found, expected_min }) }
         };
         least("frame_bytes_max", frame_bytes_max, 1)?;
         // A frame of the largest size must fit into the queue, or it could never be sent.
@@ -100,17 +92,17 @@ pub enum ConfigError {
     /// A limit is too low.
     #[error("{name}: expected at least {expected_min}, found {found}")]
     Limit {
-        /// Which.
+        /// The name of the limit.
         name: &'static str,
-        /// What was given.
+        /// The value that was given.
         found: usize,
-        /// The least that works.
+        /// The smallest valid value.
         expected_min: usize,
     },
     /// A frame's length has 32 bits.
     #[error("frame_bytes_max: expected at most {}, found {found}", u32::MAX)]
     FrameBytes {
-        /// What was given.
+        /// The value that was given.
         found: usize,
     },
     /// The interval between pings must be shorter than the timeout for silence.
@@ -160,7 +152,7 @@ impl fmt::Debug for Homes {
 pub struct PeerAddresses {
     /// Its member id.
     pub id: u64,
-    /// Tried in turn.
+    /// The addresses, which are tried in turn.
     pub addresses: Vec<Address>,
 }
 
@@ -195,16 +187,16 @@ impl Default for Limits {
 /// Timeouts and intervals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For a TCP connection, name resolution included.
+    /// The timeout for a TCP connection, name resolution included.
     pub connect: Duration,
-    /// For the whole handshake with TLS, on either side.
+    /// The timeout for the whole handshake with TLS, on either side.
     pub handshake: Duration,
     /// How often a dialer pings: a few times within `silence`, so that a late pong does not close
-    /// the link. Not more often, since each ping and each pong wakes a task.
+    /// the link. Shorter intervals cost more, since each ping and each pong wakes a task.
     pub ping_interval: Duration,
     /// The connection is closed if nothing arrives for this long.
     pub silence: Duration,
-    /// The same within a frame.
+    /// The connection is closed if a frame stays incomplete for this long.
     pub frame_stall: Duration,
     /// The connection is closed if the system takes no bytes for this long.
     pub write_stall: Duration,

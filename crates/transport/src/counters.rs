@@ -7,9 +7,9 @@ use std::time::Duration;
 /// A reading of all counters. They start at zero with the transport, or when a peer is added.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// By member id.
+    /// The counters of each peer, by member id.
     pub peers: BTreeMap<u64, PeerCounts>,
-    /// Of accepted connections, until they belong to a peer.
+    /// The counters of accepted connections, until they belong to a peer.
     pub accept: AcceptCounts,
 }
 

@@ -21,7 +21,8 @@ use crate::hello::{ANSWER_BYTES, Answer, Hello, HelloError, Refusal, Versions};
 use crate::log_throttle::LogThrottle;
 use crate::peer::Peer;
 use crate::receive::{ReceiveEnd, read_some};
-use crate::shared::{Shared, Stream};
+use crate::shared::Shared;
+use crate::socket::Stream;
 use crate::tls::{Tls, TlsError, server_name};
 use crate::tls_errors::explain_tls;
 use crate::{Address, Timeouts};
@@ -69,7 +70,7 @@ pub(crate) enum LinkError {
 /// Runs until the task is aborted.
 pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
     let Timeouts { backoff_min, backoff_max, .. } = shared.config.timeouts;
-    let mut backoff = Backoff::new(backoff_min, backoff_max, shared.config.instance ^ peer.id);
+    let mut backoff = Backoff::new(backoff_min, backoff_max);
     let mut log = LogThrottle::new(LOG_INTERVAL);
     for turn in 0.. {
         let begun = Instant::now();
@@ -101,10 +102,7 @@ async fn dial(shared: &Shared, peer: &Peer, turn: usize) -> LinkError {
     let mut addresses = peer.addresses.subscribe();
     let address = {
         let addresses = addresses.borrow_and_update();
-        match addresses.len() {
-            0 => None,
-            count => Some(addresses[turn % count].clone()),
-        }
+        turn.checked_rem(addresses.len()).map(|index| addresses[index].clone())
     };
     let connecting = async {
         let Some(address) = address else {
@@ -285,7 +283,7 @@ async fn write_frames<W>(mut stream: W, peer: &Peer, begun: Instant, timeouts: &
 where
     W: AsyncWrite + Unpin,
 {
-    // Kept for its buffer.
+    // The batch is kept for its buffer.
     let mut spare = Batch::default();
     let mut taken = Vec::new();
     let ping = sleep_until(begun);

@@ -28,7 +28,7 @@ const DIRECT_BYTES_MAX: usize = 64 * 1024;
 /// calls, so a caller with longer gaps can afford to write.
 const STREAM_GAP: Duration = Duration::from_micros(10);
 
-/// Usable by any thread. It has a socket while a link without TLS is up. Otherwise it leaves all
+/// Any thread may use it. It has a socket while a link without TLS is up. Otherwise it leaves all
 /// writes to the task.
 #[derive(Debug, Default)]
 pub(crate) struct DirectWriter(Mutex<State>);
@@ -52,7 +52,8 @@ impl DirectWriter {
         self.open(None);
     }
 
-    /// The rest of a caller's incomplete write. Only for who has begun to write ([`Queue::begin`]).
+    /// The rest of a caller's incomplete write. Only the current writer may take it
+    /// ([`Queue::begin`]).
     pub(crate) fn take_rest(&self) -> Batch {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner).batch)
     }

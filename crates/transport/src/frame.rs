@@ -37,17 +37,6 @@ pub enum Kind {
     Pong = 3,
 }
 
-impl Kind {
-    fn from_byte(byte: u8) -> Option<Kind> {
-        match byte {
-            1 => Some(Kind::Data),
-            2 => Some(Kind::Ping),
-            3 => Some(Kind::Pong),
-            _ => None,
-        }
-    }
-}
-
 /// A received frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
@@ -95,11 +84,17 @@ pub fn encode_header<'a>(kind: Kind, parts: impl Iterator<Item = &'a [u8]> + Clo
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(&length.to_le_bytes());
     header[4] = kind as u8;
+    let checksum = checksum(&header, parts);
+    header[5..].copy_from_slice(&checksum.to_le_bytes());
+    header
+}
+
+/// The checksum of the length and kind in `header`, and of the payload.
+fn checksum<'a>(header: &[u8], parts: impl IntoIterator<Item = &'a [u8]>) -> u32 {
     let mut checksum = crc32fast::Hasher::new();
     checksum.update(&header[..5]);
-    parts.for_each(|part| checksum.update(part));
-    header[5..].copy_from_slice(&checksum.finalize().to_le_bytes());
-    header
+    parts.into_iter().for_each(|part| checksum.update(part));
+    checksum.finalize()
 }
 
 /// Decodes a stream of frames. Read into [`Decoder::room`], then call [`Decoder::next`] until it
@@ -142,10 +137,7 @@ impl Decoder {
         if self.buffer.len() < HEADER_BYTES + header.payload_bytes {
             return Ok(None);
         }
-        let mut checksum = crc32fast::Hasher::new();
-        checksum.update(&self.buffer[..5]);
-        checksum.update(&self.buffer[HEADER_BYTES..HEADER_BYTES + header.payload_bytes]);
-        let found = checksum.finalize();
+        let found = checksum(&self.buffer, [&self.buffer[HEADER_BYTES..][..header.payload_bytes]]);
         if found != header.checksum {
             return Err(FrameError::Checksum { expected: header.checksum, found });
         }
@@ -167,7 +159,8 @@ impl Decoder {
         let Some(bytes) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         let [l0, l1, l2, l3, kind, c0, c1, c2, c3] = *bytes;
         let payload_bytes = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
-        let kind = Kind::from_byte(kind).ok_or(FrameError::UnknownKind(kind))?;
+        let known = [Kind::Data, Kind::Ping, Kind::Pong].into_iter().find(|known| *known as u8 == kind);
+        let kind = known.ok_or(FrameError::UnknownKind(kind))?;
         match kind {
             Kind::Data if payload_bytes > self.frame_bytes_max => Err(FrameError::TooLarge {
                 claimed_bytes: payload_bytes,
@@ -207,11 +200,7 @@ pub fn fuzz_frames(input: &[u8]) {
     let whole = decode_in_pieces(input, input.len().max(1), FRAME_BYTES_MAX);
     let piece_bytes = 1 + usize::from(input.first().copied().unwrap_or(0) % 19);
     let pieces = decode_in_pieces(input, piece_bytes, FRAME_BYTES_MAX);
-    assert_eq!(
-        whole, pieces,
-        "expected the same frames however the stream is cut into pieces of {piece_bytes} bytes"
-    );
-
+    assert_eq!(whole, pieces, "expected the same frames from pieces of {piece_bytes} bytes");
     let mut encoded = Vec::new();
     for frame in &whole.0 {
         encoded.extend_from_slice(&encode_header(frame.kind, [&frame.payload[..]].into_iter()));

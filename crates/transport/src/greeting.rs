@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::shared::Stream;
+use crate::socket::Stream;
 
 /// The first version of the handshake with greetings.
 pub(crate) const GREETING_VERSION: u16 = 2;
@@ -34,7 +34,7 @@ pub trait Greeter: Send + Sync + 'static {
     fn judge(&self, peer: u64, greeting: Bytes) -> Result<(), String>;
 }
 
-/// Has the greeter judge on a thread that may block.
+/// Runs [`Greeter::judge`] on a thread that may block.
 pub(crate) async fn judge(greeter: &Arc<dyn Greeter>, peer: u64, greeting: Bytes) -> Result<(), String> {
     let greeter = Arc::clone(greeter);
     let judged = tokio::task::spawn_blocking(move || greeter.judge(peer, greeting)).await;

@@ -11,7 +11,9 @@
 //!
 //! Both messages end with a CRC-32. It detects damage, not forgery; only TLS proves an identity.
 
-const MAGIC_HELLO: [u8; 8] = *b"synod-he";
+use bytes::{Buf, BufMut};
+
+pub(crate) const MAGIC_HELLO: [u8; 8] = *b"synod-he";
 const MAGIC_ANSWER: [u8; 8] = *b"synod-an";
 /// The size of an encoded [`Hello`].
 pub const HELLO_BYTES: usize = 8 + 2 * 2 + 6 * 8 + 4;
@@ -101,7 +103,7 @@ pub enum Refusal {
     )]
     OtherHome = 6,
     /// The dialer was removed from the cluster.
-    #[error("it says that this member was removed from the cluster")]
+    #[error("it reports that this member was removed from the cluster")]
     Removed = 7,
 }
 
@@ -125,10 +127,8 @@ pub enum HelloError {
 impl Hello {
     /// Encodes the message.
     pub fn encode(&self) -> [u8; HELLO_BYTES] {
-        let mut writer = Writer::<HELLO_BYTES>::new(MAGIC_HELLO);
-        writer.put_u16s([self.versions.min, self.versions.max]);
-        writer.put_u64s([self.cluster, self.from, self.to, self.home, self.instance, self.attempt]);
-        writer.finish()
+        let Hello { versions, cluster, from, to, home, instance, attempt } = *self;
+        seal(MAGIC_HELLO, &[versions.min, versions.max], &[cluster, from, to, home, instance, attempt])
     }
 
     /// Decodes the message.
@@ -136,15 +136,9 @@ impl Hello {
     /// # Errors
     /// [`HelloError`].
     pub fn decode(bytes: &[u8; HELLO_BYTES]) -> Result<Hello, HelloError> {
-        let mut reader = Reader::open(bytes, MAGIC_HELLO)?;
-        let versions = reader.versions()?;
-        let [cluster, from, to, home, instance, attempt] = std::array::from_fn(|_| reader.u64());
+        let (versions, mut fields) = unseal(bytes, MAGIC_HELLO)?;
+        let [cluster, from, to, home, instance, attempt] = std::array::from_fn(|_| fields.get_u64_le());
         Ok(Hello { versions, cluster, from, to, home, instance, attempt })
-    }
-
-    /// Whether a stream that begins with `bytes` can be a hello.
-    pub(crate) fn starts_with_magic(bytes: &[u8; 8]) -> bool {
-        *bytes == MAGIC_HELLO
     }
 }
 
@@ -155,10 +149,8 @@ impl Answer {
             Ok(version) => (version, 0),
             Err(refusal) => (0, refusal as u16),
         };
-        let mut writer = Writer::<ANSWER_BYTES>::new(MAGIC_ANSWER);
-        writer.put_u16s([self.versions.min, self.versions.max, version, refusal]);
-        writer.put_u64s([self.from, self.instance, self.hello_instance, self.hello_attempt]);
-        writer.finish()
+        let numbers = [self.from, self.instance, self.hello_instance, self.hello_attempt];
+        seal(MAGIC_ANSWER, &[self.versions.min, self.versions.max, version, refusal], &numbers)
     }
 
     /// Decodes the message.
@@ -166,10 +158,9 @@ impl Answer {
     /// # Errors
     /// [`HelloError`].
     pub fn decode(bytes: &[u8; ANSWER_BYTES]) -> Result<Answer, HelloError> {
-        let mut reader = Reader::open(bytes, MAGIC_ANSWER)?;
-        let versions = reader.versions()?;
-        let [version, refusal] = std::array::from_fn(|_| reader.u16());
-        let [from, instance, hello_instance, hello_attempt] = std::array::from_fn(|_| reader.u64());
+        let (versions, mut fields) = unseal(bytes, MAGIC_ANSWER)?;
+        let [version, refusal] = std::array::from_fn(|_| fields.get_u16_le());
+        let [from, instance, hello_instance, hello_attempt] = std::array::from_fn(|_| fields.get_u64_le());
         let verdict = match refusal {
             0 => Ok(version),
             1 => Err(Refusal::WrongCluster),
@@ -206,73 +197,24 @@ pub fn fuzz_hello(input: &[u8]) {
     }
 }
 
-struct Writer<const SIZE: usize> {
-    bytes: [u8; SIZE],
-    at: usize,
+/// A message: the magic bytes, the fields and a checksum.
+fn seal<const SIZE: usize>(magic: [u8; 8], short: &[u16], long: &[u64]) -> [u8; SIZE] {
+    let mut bytes = magic.to_vec();
+    short.iter().for_each(|field| bytes.put_u16_le(*field));
+    long.iter().for_each(|field| bytes.put_u64_le(*field));
+    bytes.put_u32_le(crc32fast::hash(&bytes));
+    bytes.try_into().expect("the fields fill the message")
 }
 
-impl<const SIZE: usize> Writer<SIZE> {
-    fn new(magic: [u8; 8]) -> Self {
-        let mut writer = Writer { bytes: [0; SIZE], at: 0 };
-        writer.put(&magic);
-        writer
+/// Checks the magic bytes and the checksum. Returns the versions, and the fields that follow them.
+fn unseal(bytes: &[u8], magic: [u8; 8]) -> Result<(Versions, &[u8]), HelloError> {
+    let (checked, checksum) = bytes.split_last_chunk::<4>().ok_or(HelloError::Checksum)?;
+    let mut fields = checked.strip_prefix(&magic).ok_or(HelloError::Magic)?;
+    if crc32fast::hash(checked) != u32::from_le_bytes(*checksum) {
+        return Err(HelloError::Checksum);
     }
-
-    fn put(&mut self, bytes: &[u8]) {
-        self.bytes[self.at..self.at + bytes.len()].copy_from_slice(bytes);
-        self.at += bytes.len();
-    }
-
-    fn put_u16s<const COUNT: usize>(&mut self, values: [u16; COUNT]) {
-        values.iter().for_each(|value| self.put(&value.to_le_bytes()));
-    }
-
-    fn put_u64s<const COUNT: usize>(&mut self, values: [u64; COUNT]) {
-        values.iter().for_each(|value| self.put(&value.to_le_bytes()));
-    }
-
-    fn finish(mut self) -> [u8; SIZE] {
-        let checksum = crc32fast::hash(&self.bytes[..self.at]);
-        self.put(&checksum.to_le_bytes());
-        assert_eq!(self.at, SIZE, "expected a handshake message of {SIZE} bytes, found {}", self.at);
-        self.bytes
-    }
-}
-
-struct Reader<'a> {
-    rest: &'a [u8],
-}
-
-impl<'a> Reader<'a> {
-    /// Checks the magic bytes and the checksum. The caller knows which fields follow.
-    fn open(bytes: &'a [u8], magic: [u8; 8]) -> Result<Self, HelloError> {
-        let fields = bytes.strip_prefix(&magic).ok_or(HelloError::Magic)?;
-        let (fields, checksum) = fields.split_last_chunk::<4>().ok_or(HelloError::Checksum)?;
-        if crc32fast::hash(&bytes[..bytes.len() - 4]) != u32::from_le_bytes(*checksum) {
-            return Err(HelloError::Checksum);
-        }
-        Ok(Reader { rest: fields })
-    }
-
-    fn take<const SIZE: usize>(&mut self) -> [u8; SIZE] {
-        let (field, rest) =
-            self.rest.split_first_chunk::<SIZE>().expect("the array type holds all of the fields");
-        self.rest = rest;
-        *field
-    }
-
-    fn u16(&mut self) -> u16 {
-        u16::from_le_bytes(self.take())
-    }
-
-    fn u64(&mut self) -> u64 {
-        u64::from_le_bytes(self.take())
-    }
-
-    fn versions(&mut self) -> Result<Versions, HelloError> {
-        let versions = Versions { min: self.u16(), max: self.u16() };
-        if versions.min <= versions.max { Ok(versions) } else { Err(HelloError::Versions) }
-    }
+    let versions = Versions { min: fields.get_u16_le(), max: fields.get_u16_le() };
+    if versions.min <= versions.max { Ok((versions, fields)) } else { Err(HelloError::Versions) }
 }
 
 #[cfg(test)]
@@ -285,17 +227,10 @@ mod tests {
     }
 
     fn any_hello() -> impl Strategy<Value = Hello> {
-        (any_versions(), any::<[u64; 6]>()).prop_map(
-            |(versions, [cluster, from, to, home, instance, attempt])| Hello {
-                versions,
-                cluster,
-                from,
-                to,
-                home,
-                instance,
-                attempt,
-            },
-        )
+        (any_versions(), any::<[u64; 6]>()).prop_map(|(versions, numbers)| {
+            let [cluster, from, to, home, instance, attempt] = numbers;
+            Hello { versions, cluster, from, to, home, instance, attempt }
+        })
     }
 
     fn any_answer() -> impl Strategy<Value = Answer> {
@@ -303,16 +238,10 @@ mod tests {
         let refusals =
             vec![WrongCluster, WrongMember, UnknownMember, UnsupportedVersion, Overtaken, OtherHome, Removed];
         let verdict = prop_oneof![any::<u16>().prop_map(Ok), prop::sample::select(refusals).prop_map(Err)];
-        (any_versions(), any::<[u64; 4]>(), verdict).prop_map(
-            |(versions, [from, instance, i, a], verdict)| Answer {
-                versions,
-                from,
-                instance,
-                hello_instance: i,
-                hello_attempt: a,
-                verdict,
-            },
-        )
+        (any_versions(), any::<[u64; 4]>(), verdict).prop_map(|(versions, numbers, verdict)| {
+            let [from, instance, hello_instance, hello_attempt] = numbers;
+            Answer { versions, from, instance, hello_instance, hello_attempt, verdict }
+        })
     }
 
     proptest! {

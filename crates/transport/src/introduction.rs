@@ -1,9 +1,9 @@
-//! A question to a member by a process that is to become one: what must I know?
+//! The request with which a joining node learns about the cluster.
 //!
-//! Who joins a running cluster has addresses from its operator, but no id yet, without which no
-//! member is admitted. So it may ask at these addresses once, and gets an answer of the layer above
-//! instead of a link. With TLS it needs a certificate like a member. Without, anybody who reaches
-//! the port can ask, so the answer must not hold secrets.
+//! A node that joins a running cluster has addresses from its operator, but no id yet, without
+//! which no member is admitted. So it may ask at these addresses once, and gets an answer of the
+//! layer above instead of a link. With TLS it needs a certificate like a member. Without, anybody
+//! who reaches the port can ask, so the answer must not hold secrets.
 //!
 //! The question is a magic number, the answer a length, a CRC-32 and the text.
 
@@ -17,15 +17,15 @@ use tokio::time::timeout;
 
 use crate::dial::{LinkError, connect_stream};
 use crate::greeting::{read_message, write_message};
-use crate::shared::Stream;
+use crate::socket::Stream;
 use crate::tls::Tls;
 use crate::{Address, Timeouts, TlsFiles, TlsOptions};
 
-const MAGIC_QUESTION: [u8; 8] = *b"synod-qu";
+pub(crate) const MAGIC_QUESTION: [u8; 8] = *b"synod-qu";
 /// The longest answer.
 const ANSWER_BYTES_MAX: u32 = 4 << 20;
 
-/// What a member answers to a process that is to become one.
+/// A member's answer to a joining node.
 #[derive(Clone)]
 pub struct Introduction(Arc<dyn Fn() -> Bytes + Send + Sync>);
 
@@ -36,7 +36,7 @@ impl Introduction {
     }
 }
 
-/// Nothing is answered.
+/// The default answer is empty.
 impl Default for Introduction {
     fn default() -> Introduction {
         Introduction::new(Bytes::new)
@@ -54,10 +54,6 @@ impl fmt::Debug for Introduction {
 #[error("{0}")]
 pub struct NotIntroduced(String);
 
-pub(crate) fn is_question(magic: &[u8; 8]) -> bool {
-    *magic == MAGIC_QUESTION
-}
-
 pub(crate) async fn answer(stream: &mut Stream, introduction: &Introduction) -> io::Result<()> {
     write_message(stream, &(introduction.0)()).await?;
     stream.shutdown().await
@@ -72,10 +68,8 @@ pub async fn ask_introduction(
     tls: Option<(&TlsFiles, &TlsOptions)>,
     timeouts: &Timeouts,
 ) -> Result<Bytes, NotIntroduced> {
-    let tls = tls
-        .map(|(files, options)| Tls::load(files, options))
-        .transpose()
-        .map_err(|error| NotIntroduced(error.to_string()))?;
+    let tls = tls.map(|(files, options)| Tls::load(files, options)).transpose();
+    let tls = tls.map_err(|error| NotIntroduced(error.to_string()))?;
     let asked = async {
         let mut stream = connect_stream(tls.as_ref(), address, timeouts.connect).await?;
         exchange(&mut stream).await.map_err(LinkError::Handshake)

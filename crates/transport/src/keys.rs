@@ -33,7 +33,7 @@ const RSA_SCHEMES: [(SignatureScheme, Sign); 6] = [
     (SignatureScheme::RSA_PKCS1_SHA256, rsa::PrivateKey::pkcs1v15_sign::<Sha256>),
 ];
 
-/// See the module.
+/// Loads private keys for rustls.
 #[derive(Debug)]
 pub struct Keys;
 

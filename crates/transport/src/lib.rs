@@ -33,7 +33,7 @@
 //!   the time the peer returns.
 //! - Frames that were delivered and not yet handled are bounded, too. Each carries a [`Permit`].
 //!   While these hold [`Limits::peer_inbound_bytes_max`], nothing more is read from that peer.
-//! - Who is to become a member may ask once for an [`Introduction`], and gets no link.
+//! - A joining node may request an [`Introduction`], and gets no link.
 //! - Nothing is delivered about a peer that was removed by [`Transport::set_peers`], or after the
 //!   transport was dropped.
 //!
@@ -52,7 +52,7 @@
 
 mod accept;
 mod address;
-mod any_server;
+
 mod authorities;
 mod backoff;
 mod batch;
@@ -71,6 +71,7 @@ mod keys;
 mod log_throttle;
 mod peer;
 mod queue;
+mod random;
 mod receive;
 mod reloadable;
 mod restrictions;
@@ -81,11 +82,12 @@ mod stand_in;
 mod tls;
 mod tls_errors;
 mod transport;
+mod verifiers;
 mod window;
 
 pub use address::{Address, AddressError};
-pub use any_server::AnyServer;
-pub use authorities::{Authorities, client_identity, common_name, server_identity};
+
+pub use authorities::{Authorities, client_identity, server_identity};
 pub use cipher_suites::{CipherSuites, provider};
 pub use config::{Config, ConfigError, Homes, Limits, PeerAddresses, Timeouts};
 pub use counters::{AcceptCounts, Counts, PeerCounts};
@@ -93,13 +95,15 @@ pub use greeting::Greeter;
 pub use hello::{ANSWER_BYTES, Answer, HELLO_BYTES, Hello, HelloError, Refusal, Versions, fuzz_hello};
 pub use introduction::{Introduction, NotIntroduced, ask_introduction};
 pub use queue::{Credit, NotSent, Payload};
+pub use random::{random, random_fraction};
 pub use reloadable::Reloadable;
 #[allow(deprecated, reason = "kept for users of the former name")]
 pub use reloadable::Renewed;
-pub use restrictions::{Restricted, Restrictions, Revoked};
+pub use restrictions::{Restrictions, Revoked, common_name};
 pub use resumption::{disable_client_resumption, disable_server_resumption};
 pub use socket::{FileListener, ListenOptions, SocketOptions, bind_tcp};
 pub use tls::{TlsError, TlsFiles, TlsOptions};
 pub use tls_errors::explain_tls;
 pub use transport::{Delivery, StartError, Transport};
+pub use verifiers::{AnyServer, Restricted};
 pub use window::Permit;

@@ -92,7 +92,7 @@ impl Peer {
         assert!(!status.up, "expected one link to peer {:x} at a time, found it up already", self.id);
         status.up = true;
         self.counters.ups.add(1);
-        // Before the report, so that its receiver can send.
+        // The link opens before the report, so that its receiver can send.
         self.direct.open(socket);
         self.queue.open();
         deliver(Delivery::Up { peer: self.id });
@@ -207,7 +207,7 @@ impl Drop for LinkUp<'_> {
     fn drop(&mut self) {
         let mut status = self.peer.status();
         status.up = false;
-        // First, since nobody may be writing when the queue drops what is being written.
+        // This comes first: no caller may be writing when the queue drops its frames.
         self.peer.direct.close();
         self.peer.counters.frames_dropped_lost.add(self.peer.queue.close());
         if !status.removed {
@@ -236,7 +236,7 @@ mod tests {
         assert!(send(old, b"old"));
         assert_eq!(peer.admit(7, 1), Err(Refusal::Overtaken));
         let new = peer.admit(7, 2).unwrap();
-        // Before its reader learns of the newer connection.
+        // This happens before its reader notices the newer connection.
         assert!(!send(old, b"late"));
         assert!(send(new, b"new"));
         peer.remove();

@@ -87,7 +87,7 @@ pub(crate) struct Queue {
 struct State {
     open: bool,
     frames: VecDeque<Payload>,
-    /// Of `frames`.
+    /// The payload of `frames`.
     waiting_bytes: usize,
     /// Frames that were taken and are not written yet.
     writing_frames: usize,

@@ -11,7 +11,8 @@ use crate::Timeouts;
 use crate::batch::Batch;
 use crate::frame::{Decoder, FrameError, Kind};
 use crate::peer::{Admission, Peer};
-use crate::shared::{Shared, Stream};
+use crate::shared::Shared;
+use crate::socket::Stream;
 
 /// Why receiving has ended.
 #[derive(Debug, thiserror::Error)]

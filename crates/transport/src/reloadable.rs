@@ -41,12 +41,13 @@ impl<T> Reloadable<T> {
     /// Loads the value for the first time.
     ///
     /// # Errors
-    /// Those of `load`.
+    /// When `load` fails.
     pub fn read<E: Display>(
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + Sync + 'static,
     ) -> Result<Reloadable<T>, E> {
-        // Before the content, so that a change in between is noticed the next time.
+        // The stamps are read before the content, so that a change in between is noticed the next
+        // time.
         let seen = stamps(&files);
         let last = Mutex::new(Last { seen, value: Arc::new(load()?) });
         Ok(Reloadable { files, load: Box::new(move || load().map_err(|error| error.to_string())), last })

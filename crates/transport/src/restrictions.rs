@@ -1,21 +1,21 @@
 //! Restrictions on verified certificates: revocation lists and names.
 //!
-//! As in etcd a list is believed because of who can write its file: its signature and its dates are
-//! not checked, and authorities without a list revoke nothing.
+//! As in etcd, a list is trusted because only an operator can write its file. Its signature and its
+//! dates are not checked, and authorities without a list revoke nothing.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::client::verify_server_name;
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, Error};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName};
 use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 
-use crate::authorities::{check_host, common_name};
+use crate::stand_in::{parse, stand_in};
 
 /// Certificates that their authorities have revoked, by issuer and serial number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl Revoked {
     /// Reads revocation lists: several in PEM, or one in DER.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// When the file has no valid list.
     pub fn read(file: &[u8]) -> Result<Revoked, String> {
         let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(file).collect();
         let mut lists = lists.map_err(|error| format!("it is not PEM: {error}"))?;
@@ -52,13 +52,13 @@ impl Revoked {
     }
 }
 
-/// Begins what is said of a valid certificate that has no allowed name.
+/// The beginning of the description of a valid certificate that has no allowed name.
 pub(crate) const COMMON_NAME: &str = "the common name ";
 
-/// Whom a valid certificate does not admit.
+/// The conditions that a valid certificate must meet in addition.
 #[derive(Clone, Debug, Default)]
 pub struct Restrictions {
-    /// Refused wherever they are in the chain.
+    /// These certificates are refused wherever they are in the chain.
     pub revoked: Revoked,
     /// Unless empty, the certificate must be valid for one of these hosts.
     pub host_names: Vec<ServerName<'static>>,
@@ -68,7 +68,11 @@ pub struct Restrictions {
 
 impl Restrictions {
     /// The other side gets an alert, and this side's log says which name there is.
-    fn check(&self, end_entity: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<(), Error> {
+    pub(crate) fn check(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+    ) -> Result<(), Error> {
         if std::iter::once(end_entity).chain(others).any(|certificate| self.revoked.contains(certificate)) {
             return Err(CertificateError::Revoked.into());
         }
@@ -93,88 +97,25 @@ impl Restrictions {
     }
 }
 
-/// Accepts the other side if another verifier does, and it meets the restrictions.
-#[derive(Debug)]
-pub struct Restricted<V> {
-    /// Verifies the certificate itself.
-    pub verifier: V,
-    /// What it must meet besides.
-    pub restrictions: Restrictions,
+/// The subject's common name. If there are several it is the last, as in Go and so in etcd.
+pub fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    let certificate = parse(certificate).ok()?;
+    let name = certificate.subject().iter_common_name().last()?;
+    std::str::from_utf8(name.as_slice()).ok().map(ToOwned::to_owned)
 }
 
-impl ClientCertVerifier for Restricted<Arc<dyn ClientCertVerifier>> {
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.verifier.root_hint_subjects()
-    }
-
-    fn verify_client_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        let verified = self.verifier.verify_client_cert(end_entity, intermediates, now)?;
-        self.restrictions.check(end_entity, intermediates)?;
-        Ok(verified)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
-    }
+/// Checks that a certificate is valid for a host.
+pub(crate) fn check_host(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Error> {
+    let verdict = verify_server_name(&ParsedCertificate::try_from(&stand_in(certificate))?, host);
+    verdict.or_else(|refusal| if has_wildcard_for(certificate, host) { Ok(()) } else { Err(refusal) })
 }
 
-impl ServerCertVerifier for Restricted<Arc<dyn ServerCertVerifier>> {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let verified =
-            self.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)?;
-        self.restrictions.check(end_entity, intermediates)?;
-        Ok(verified)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
-    }
+/// Unlike webpki, Go takes a wildcard before a single label, as `*.etcd` for the pods of a service.
+fn has_wildcard_for(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
+    let (Ok(certificate), ServerName::DnsName(host)) = (parse(certificate), host) else { return false };
+    let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
+    let Some((_, domain)) = host.as_ref().trim_end_matches('.').split_once('.') else { return false };
+    let wildcard = format!("*.{domain}");
+    let mut names = names.value.general_names.iter();
+    names.any(|name| matches!(name, GeneralName::DNSName(name) if name.eq_ignore_ascii_case(&wildcard)))
 }

@@ -1,11 +1,10 @@
-//! What the tasks of a transport share.
+//! The state that the tasks of a transport share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -15,12 +14,6 @@ use crate::peer::{Deliver, Peer};
 use crate::reloadable::Reloadable;
 use crate::tls::Tls;
 use crate::{Address, Config, Delivery, Versions};
-
-/// A connection, with or without TLS.
-pub(crate) type Stream = Box<dyn Duplex>;
-
-pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 pub(crate) struct Shared {
     pub(crate) config: Config,

@@ -6,10 +6,18 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
 use socket2::{Domain, Protocol, Socket, Type};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
 /// Connections that the system keeps until they are accepted.
 const BACKLOG_CONNECTIONS: i32 = 4_096;
+
+/// A connection, with or without TLS.
+pub(crate) type Stream = Box<dyn Duplex>;
+
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// Options of listening TCP sockets. Begin with the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,7 +62,7 @@ pub fn bind_tcp(address: SocketAddr, options: SocketOptions) -> io::Result<TcpLi
     }
     let listener = bind_exactly((Ipv4Addr::UNSPECIFIED, port).into(), options)?;
     if is_taken {
-        tracing::warn!(%address, "listens with IPv4 only: another socket has the port for IPv6");
+        tracing::warn!(%address, "listening with IPv4 only: another socket has the port for IPv6");
     }
     Ok(listener)
 }

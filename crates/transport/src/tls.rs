@@ -19,12 +19,12 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::any_server::AnyServer;
 use crate::authorities::{Authorities, client_identity, server_identity};
 use crate::cipher_suites::provider;
 use crate::reloadable::Reloadable;
-use crate::restrictions::{Restricted, Restrictions, Revoked};
+use crate::restrictions::{Restrictions, Revoked};
 use crate::resumption::{disable_client_resumption, disable_server_resumption};
+use crate::verifiers::{AnyServer, Restricted};
 
 /// The configuration of peer TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +47,8 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
-    /// Peers whose certificates nobody has signed (`--peer-auto-tls`): what they say is encrypted,
-    /// and nothing proves who they are.
+    /// Peers with self-signed certificates (`--peer-auto-tls`): their traffic is encrypted, but
+    /// their identity is not verified.
     pub fn self_signed(cert_file: PathBuf, key_file: PathBuf) -> TlsFiles {
         TlsFiles {
             cert_file,
@@ -65,7 +65,7 @@ impl TlsFiles {
     }
 }
 
-/// What [`TlsFiles`] has no place for. Begin with the default.
+/// Further settings of peer TLS. Begin with the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsOptions {
@@ -88,7 +88,7 @@ pub enum TlsError {
         path: PathBuf,
         /// The expected content.
         expected: &'static str,
-        /// Why.
+        /// The reason.
         reason: String,
     },
     /// The certificate and the key do not match, or the library cannot use them.
@@ -98,7 +98,7 @@ pub enum TlsError {
         cert_file: PathBuf,
         /// The key's file.
         key_file: PathBuf,
-        /// Why.
+        /// The reason.
         reason: String,
     },
     /// Two settings contradict each other.
@@ -156,10 +156,8 @@ impl Tls {
         if files.is_self_signed() && files.client_cert_auth {
             return Err(TlsError::Contradiction("client certificates need an authority that signs them"));
         }
-        let authorities = match files.is_self_signed() {
-            true => None,
-            false => Some(read_authorities(&files.trusted_ca_file)?),
-        };
+        let authorities =
+            (!files.is_self_signed()).then(|| read_authorities(&files.trusted_ca_file)).transpose()?;
         let mut dialing = files.clone();
         if let Some(pair) = &options.client_pair {
             (dialing.cert_file, dialing.key_file) = pair.clone();
@@ -167,10 +165,7 @@ impl Tls {
         let authorities = authorities.as_ref();
         let acceptor = server_config(files, authorities, restrictions.clone())?;
         let connector = client_config(&dialing, authorities, restrictions)?;
-        Ok(Tls {
-            acceptor: TlsAcceptor::from(Arc::new(acceptor)),
-            connector: TlsConnector::from(Arc::new(connector)),
-        })
+        Ok(Tls { acceptor: Arc::new(acceptor).into(), connector: Arc::new(connector).into() })
     }
 }
 
@@ -185,13 +180,12 @@ fn server_config(
     authorities: Option<&Authorities>,
     restrictions: Restrictions,
 ) -> Result<ServerConfig, TlsError> {
-    let library = |error: &dyn std::fmt::Display| TlsError::Library(error.to_string());
     let builder = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .map_err(|error| library(&error))?;
+        .map_err(library)?;
     let builder = match authorities.filter(|_| files.client_cert_auth) {
         Some(authorities) => {
-            let verifier = authorities.client_verifier().map_err(|error| library(&error))?;
+            let verifier = authorities.client_verifier().map_err(library)?;
             builder.with_client_cert_verifier(Arc::new(Restricted { verifier, restrictions }))
         }
         None => builder.with_no_client_auth(),
@@ -208,15 +202,14 @@ fn client_config(
     authorities: Option<&Authorities>,
     restrictions: Restrictions,
 ) -> Result<ClientConfig, TlsError> {
-    let library = |error: &dyn std::fmt::Display| TlsError::Library(error.to_string());
     let (chain, key) = read_pair(files)?;
     let identity = client_identity(chain, key, &provider()).map_err(|error| pair_error(files, &error))?;
     let builder = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .map_err(|error| library(&error))?;
+        .map_err(library)?;
     let verifier: Arc<dyn ServerCertVerifier> = match authorities {
         Some(authorities) => {
-            let verifier = authorities.server_verifier().map_err(|error| library(&error))?;
+            let verifier = authorities.server_verifier().map_err(library)?;
             Arc::new(Restricted { verifier, restrictions })
         }
         None => Arc::new(AnyServer(provider())),
@@ -250,10 +243,15 @@ fn read_certificates(path: &Path, expected: &'static str) -> Result<Vec<Certific
     let certificates = CertificateDer::pem_file_iter(path)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
         .map_err(|error| file_error(path, expected, &error))?;
-    match certificates.is_empty() {
-        true => Err(file_error(path, expected, &"no certificate found")),
-        false => Ok(certificates),
+    if certificates.is_empty() {
+        Err(file_error(path, expected, &"no certificate found"))
+    } else {
+        Ok(certificates)
     }
+}
+
+fn library(error: impl std::fmt::Display) -> TlsError {
+    TlsError::Library(error.to_string())
 }
 
 fn file_error(path: &Path, expected: &'static str, reason: &dyn std::fmt::Display) -> TlsError {

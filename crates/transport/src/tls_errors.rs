@@ -48,7 +48,7 @@ fn go_name(alert: AlertDescription) -> Option<&'static str> {
     })
 }
 
-/// What to do, from the view of the side that got the error.
+/// The advice for the side that got the error.
 fn remedy(error: &Error) -> Option<&'static str> {
     Some(match error {
         Error::InvalidCertificate(problem) => for_certificate(problem)?,
@@ -63,7 +63,7 @@ fn remedy(error: &Error) -> Option<&'static str> {
     })
 }
 
-/// For a certificate of the other side that this one does not accept.
+/// The advice when this side refuses the other side's certificate.
 fn for_certificate(problem: &CertificateError) -> Option<&'static str> {
     Some(match problem {
         CertificateError::UnknownIssuer => {
@@ -97,12 +97,12 @@ fn for_certificate(problem: &CertificateError) -> Option<&'static str> {
     })
 }
 
-/// For an alert: the other side does not accept this one's certificate.
+/// The advice when the other side refuses this side's certificate with an alert.
 fn for_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateRequired => "the other side demands a certificate of this one",
         AlertDescription::UnknownCA => {
-            "the other side's trusted CA file has not the authority that signed this side's certificate"
+            "the other side's trusted CA file lacks the authority that signed this side's certificate"
         }
         AlertDescription::CertificateExpired => {
             "this side's certificate has expired, or the other machine's clock is wrong"

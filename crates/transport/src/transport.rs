@@ -52,7 +52,7 @@ pub enum Delivery {
         /// The peer.
         peer: u64,
     },
-    /// The peer says that this member was removed from the cluster.
+    /// The peer reports that this member was removed from the cluster.
     Removed {
         /// The peer.
         peer: u64,
@@ -73,7 +73,7 @@ pub enum StartError {
     Listen {
         /// The address; `0.0.0.0:0` for a Unix domain socket, whose path is in `source`.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
 }
@@ -237,8 +237,7 @@ impl Transport {
         *self.shared.plain_peers.write().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
-    /// Replaces the members that were removed for good. Their hello is refused, and they are told
-    /// why.
+    /// Replaces the members that were removed for good. Their hello is refused with that reason.
     pub fn set_removed(&self, members: impl IntoIterator<Item = u64>) {
         let mut removed = self.shared.removed.write().unwrap_or_else(PoisonError::into_inner);
         *removed = members.into_iter().collect();
@@ -271,9 +270,10 @@ impl Transport {
 
     fn enqueue(&self, peer: u64, payload: Payload) -> Result<Arc<Peer>, NotSent> {
         let peer = self.shared.peer(peer).ok_or(NotSent::UnknownPeer)?;
-        let queued = match payload.len() > self.shared.config.limits.frame_bytes_max {
-            true => Err(NotSent::TooLarge),
-            false => peer.queue.push(payload),
+        let queued = if payload.len() > self.shared.config.limits.frame_bytes_max {
+            Err(NotSent::TooLarge)
+        } else {
+            peer.queue.push(payload)
         };
         match queued {
             Ok(()) => return Ok(peer),
@@ -291,7 +291,7 @@ impl Drop for Transport {
     }
 }
 
-/// Binds all sockets, and says of each whether it is without TLS.
+/// Binds all sockets, and returns with each whether it is without TLS.
 fn listen(
     config: &Config,
     options: &ListenOptions,

@@ -9,10 +9,10 @@ use rcgen::{
     KeyPair, NameConstraints, SigningKey as _, date_time_ymd,
 };
 use rustls::client::ResolvesClientCert;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::server::ResolvesServerCert;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    ClientConfig, ClientConnection, Error, ServerConfig, ServerConnection, SupportedProtocolVersion, version,
-};
+use rustls::{ClientConfig, ClientConnection, Connection, Error, ServerConfig, ServerConnection, version};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, UnixTime};
 use synod_transport::{Authorities, client_identity, explain_tls, provider};
 use x509_parser::certificate::X509Certificate;
@@ -33,21 +33,44 @@ impl Identity {
         PrivatePkcs8KeyDer::from(self.key.serialize_der()).into()
     }
 
-    /// Without a check that the key matches.
+    /// The same certificate with another key.
+    fn stolen(&self) -> Identity {
+        Identity { certificate: self.certificate.clone(), key: KeyPair::generate().unwrap() }
+    }
+
+    /// The certificate for a handshake, without a check that the key matches.
     fn shown(&self) -> Arc<SingleCertAndKey> {
         let key = provider().key_provider.load_private_key(self.key_der()).unwrap();
         Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![self.certificate.clone()], key)))
     }
 }
 
-/// As `openssl req -x509` creates it: self-signed, and able to sign others.
-fn authority(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Identity {
+/// As `openssl req -x509` creates it: marked as an authority, whatever it is for.
+fn params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
+    params
+}
+
+/// A self-signed certificate.
+fn authority(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Identity {
+    let (mut params, key) = (params(name), KeyPair::generate().unwrap());
     change(&mut params);
-    let key = KeyPair::generate().unwrap();
     Identity { certificate: params.self_signed(&key).unwrap().der().clone(), key }
+}
+
+/// A certificate that is signed with the key `signer`, in the name `signer_name`.
+fn issued(
+    name: &str,
+    signer: &KeyPair,
+    signer_name: &str,
+    change: impl FnOnce(&mut CertificateParams),
+) -> Identity {
+    let (mut own, key) = (params(name), KeyPair::generate().unwrap());
+    change(&mut own);
+    let certificate = own.signed_by(&key, &Issuer::new(params(signer_name), signer)).unwrap();
+    Identity { certificate: certificate.der().clone(), key }
 }
 
 fn unchanged(_: &mut CertificateParams) {}
@@ -58,14 +81,8 @@ fn expired(params: &mut CertificateParams) {
 
 /// As `openssl x509 -req` creates it: version 1, without extensions.
 fn version_1(signer: &Identity, signer_name: &str, change: impl FnOnce(&mut CertificateParams)) -> Identity {
-    let mut params = CertificateParams::new(vec![]).unwrap();
-    params.distinguished_name.push(DnType::CommonName, "client");
-    change(&mut params);
-    let mut signing = CertificateParams::new(vec![]).unwrap();
-    signing.distinguished_name.push(DnType::CommonName, signer_name);
-    let key = KeyPair::generate().unwrap();
-    let version_3 = params.signed_by(&key, &Issuer::new(signing, &signer.key)).unwrap();
-    let (_, parsed) = X509Certificate::from_der(version_3.der()).unwrap();
+    let Identity { certificate: version_3, key } = issued("client", &signer.key, signer_name, change);
+    let (_, parsed) = X509Certificate::from_der(&version_3).unwrap();
     // The version is the first field, and the extensions follow the key.
     let (fields, public_key) = (parsed.tbs_certificate.as_ref(), parsed.public_key().raw);
     let begin = fields.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap() + 5;
@@ -97,67 +114,56 @@ fn trusting(identities: &[&Identity]) -> Authorities {
     Authorities::new(certificates, provider()).unwrap()
 }
 
-const VERSIONS: [&SupportedProtocolVersion; 2] = [&version::TLS12, &version::TLS13];
+/// Makes a handshake with TLS 1.2 and one with 1.3, which must end alike. `client` has the
+/// verifier for the client's certificate, and that certificate.
+fn meet(
+    verifier: Arc<dyn ServerCertVerifier>,
+    server: Arc<dyn ResolvesServerCert>,
+    client: Option<(&Authorities, Arc<dyn ResolvesClientCert>)>,
+) -> Result<(), Error> {
+    let [old, new] = [&version::TLS12, &version::TLS13].map(|version| {
+        let dialing = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[version])?;
+        let dialing = dialing.dangerous().with_custom_certificate_verifier(verifier.clone());
+        let accepting = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[version])?;
+        let (dialing, accepting) = match &client {
+            Some((authorities, shown)) => (
+                dialing.with_client_cert_resolver(shown.clone()),
+                accepting.with_client_cert_verifier(authorities.client_verifier().unwrap()),
+            ),
+            None => (dialing.with_no_client_auth(), accepting.with_no_client_auth()),
+        };
+        shake_hands(dialing, accepting.with_cert_resolver(server.clone()))
+    });
+    assert_eq!(old.is_ok(), new.is_ok(), "{old:?}, {new:?}");
+    new
+}
 
 /// A handshake of a client that trusts `authorities`.
 fn meet_server(authorities: &Authorities, server: &Identity) -> Result<(), Error> {
-    let mut outcomes = VERSIONS.map(|version| {
-        let client =
-            ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap();
-        let client =
-            client.dangerous().with_custom_certificate_verifier(authorities.server_verifier().unwrap());
-        let accepting =
-            ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap();
-        let accepting = accepting.with_no_client_auth().with_cert_resolver(server.shown());
-        shake_hands(client.with_no_client_auth(), accepting)
-    });
-    assert_eq!(outcomes[0].is_ok(), outcomes[1].is_ok(), "{outcomes:?}");
-    std::mem::replace(&mut outcomes[1], Ok(()))
+    meet(authorities.server_verifier().unwrap(), server.shown(), None)
 }
 
 /// A handshake of a server that trusts `authorities`.
 fn meet_client(authorities: &Authorities, client: Arc<dyn ResolvesClientCert>) -> Result<(), Error> {
     let server = authority("server", unchanged);
-    let mut outcomes = VERSIONS.map(|version| {
-        let dialing =
-            ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap();
-        let verifier = trusting(&[&server]).server_verifier().unwrap();
-        let dialing = dialing.dangerous().with_custom_certificate_verifier(verifier);
-        let accepting =
-            ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap();
-        let accepting = accepting
-            .with_client_cert_verifier(authorities.client_verifier().unwrap())
-            .with_cert_resolver(server.shown());
-        shake_hands(dialing.with_client_cert_resolver(client.clone()), accepting)
-    });
-    assert_eq!(outcomes[0].is_ok(), outcomes[1].is_ok(), "{outcomes:?}");
-    std::mem::replace(&mut outcomes[1], Ok(()))
+    meet(trusting(&[&server]).server_verifier().unwrap(), server.shown(), Some((authorities, client)))
 }
 
 /// Exchanges bytes until the handshake is complete or fails.
 fn shake_hands(client: ClientConfig, server: ServerConfig) -> Result<(), Error> {
-    let mut client = ClientConnection::new(Arc::new(client), HOST.try_into().unwrap())?;
-    let mut server = ServerConnection::new(Arc::new(server))?;
-    while client.is_handshaking() || server.is_handshaking() || client.wants_write() || server.wants_write() {
+    let client = ClientConnection::new(Arc::new(client), HOST.try_into().unwrap())?;
+    let mut sides: [Connection; 2] = [client.into(), ServerConnection::new(Arc::new(server))?.into()];
+    while sides.iter().any(|side| side.wants_write()) {
         let mut bytes = Vec::new();
-        while client.wants_write() {
-            client.write_tls(&mut bytes).unwrap();
-        }
+        sides[0].write_tls(&mut bytes).unwrap();
         let mut rest = &bytes[..];
         while !rest.is_empty() {
-            server.read_tls(&mut rest).unwrap();
-            server.process_new_packets()?;
+            sides[1].read_tls(&mut rest).unwrap();
+            sides[1].process_new_packets()?;
         }
-        bytes.clear();
-        while server.wants_write() {
-            server.write_tls(&mut bytes).unwrap();
-        }
-        let mut rest = &bytes[..];
-        while !rest.is_empty() {
-            client.read_tls(&mut rest).unwrap();
-            client.process_new_packets()?;
-        }
+        sides.swap(0, 1);
     }
+    assert!(sides.iter().all(|side| !side.is_handshaking()), "the handshake is stuck");
     Ok(())
 }
 
@@ -180,8 +186,7 @@ fn a_trusted_certificate_of_a_server_is_checked_as_any() {
     // The same name with another key.
     let (own, other) = (authority("all", unchanged), authority("all", unchanged));
     assert!(meet_server(&trusting(&[&own]), &other).is_err(), "not the one that is trusted");
-    let thief = Identity { certificate: own.certificate.clone(), key: KeyPair::generate().unwrap() };
-    assert_refused(meet_server(&trusting(&[&own]), &thief), "BadSignature");
+    assert_refused(meet_server(&trusting(&[&own]), &own.stolen()), "BadSignature");
     let old = authority("old", expired);
     assert_refused(meet_server(&trusting(&[&old]), &old), "ExpiredContext");
     let early = authority("early", |params| params.not_before = date_time_ymd(4000, 1, 1));
@@ -207,8 +212,7 @@ fn a_client_may_show_the_trusted_certificate_itself() {
 fn a_trusted_certificate_of_a_client_is_checked_as_any() {
     let (own, other) = (authority("all", unchanged), authority("all", unchanged));
     assert!(meet_client(&trusting(&[&own]), other.shown()).is_err(), "not the one that is trusted");
-    let thief = Identity { certificate: own.certificate.clone(), key: KeyPair::generate().unwrap() };
-    assert_refused(meet_client(&trusting(&[&own]), thief.shown()), "BadSignature");
+    assert_refused(meet_client(&trusting(&[&own]), own.stolen().shown()), "BadSignature");
     let old = authority("old", expired);
     assert_refused(meet_client(&trusting(&[&old]), old.shown()), "ExpiredContext");
     let server = authority("server", |params| {
@@ -237,8 +241,7 @@ fn a_clients_certificate_of_version_1_is_checked_as_any() {
     refused(&[&authority("another", unchanged)], &client, "UnknownIssuer");
     // An authority of the same name that has not signed it.
     refused(&[&authority("ca", unchanged)], &client, "BadSignature");
-    let thief = Identity { certificate: client.certificate.clone(), key: KeyPair::generate().unwrap() };
-    refused(&[&ca], &thief, "BadSignature");
+    refused(&[&ca], &client.stolen(), "BadSignature");
     refused(&[&ca], &version_1(&ca, "ca", expired), "ExpiredContext");
     let old = authority("old", expired);
     refused(&[&old], &version_1(&old, "old", unchanged), "ExpiredContext");
@@ -272,9 +275,7 @@ fn a_damaged_certificate_of_version_1_is_refused() {
 /// The certificate of the authority "ca" with this key, from the beginning of one year to that of
 /// another.
 fn authority_between(key: &KeyPair, from: i32, to: i32) -> Identity {
-    let mut params = CertificateParams::new(vec![]).unwrap();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.distinguished_name.push(DnType::CommonName, "ca");
+    let mut params = params("ca");
     (params.not_before, params.not_after) = (date_time_ymd(from, 1, 1), date_time_ymd(to, 1, 1));
     let certificate = params.self_signed(key).unwrap().der().clone();
     Identity { certificate, key: KeyPair::try_from(key.serialized_der()).unwrap() }
@@ -282,14 +283,7 @@ fn authority_between(key: &KeyPair, from: i32, to: i32) -> Identity {
 
 /// A certificate for a server or a client that outlasts "ca", which signs it with this key.
 fn signed_with(signer: &KeyPair) -> Identity {
-    let mut signing = CertificateParams::new(vec![]).unwrap();
-    signing.distinguished_name.push(DnType::CommonName, "ca");
-    let (params, key) =
-        (CertificateParams::new(vec![HOST.to_owned()]).unwrap(), KeyPair::generate().unwrap());
-    Identity {
-        certificate: params.signed_by(&key, &Issuer::new(signing, signer)).unwrap().der().clone(),
-        key,
-    }
+    issued("leaf", signer, "ca", |params| params.is_ca = IsCa::NoCa)
 }
 
 /// Returns the verdicts on a server and on a client, some seconds after the beginning of a year.
@@ -300,12 +294,8 @@ fn verdicts(authorities: &[&Identity]) -> impl Fn(&Identity, i32, i64) -> [Resul
     move |shown, year, seconds| {
         let seconds = date_time_ymd(year, 1, 1).unix_timestamp() + seconds;
         let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds.unsigned_abs()));
-        [
-            servers
-                .verify_server_cert(&shown.certificate, &[], &HOST.try_into().unwrap(), &[], now)
-                .map(drop),
-            clients.verify_client_cert(&shown.certificate, &[], now).map(drop),
-        ]
+        let server = servers.verify_server_cert(&shown.certificate, &[], &HOST.try_into().unwrap(), &[], now);
+        [server.map(drop), clients.verify_client_cert(&shown.certificate, &[], now).map(drop)]
     }
 }
 

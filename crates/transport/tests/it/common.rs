@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -53,6 +53,10 @@ pub struct Node {
 }
 
 impl Node {
+    pub fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.inbox.seen.lock().unwrap()
+    }
+
     pub fn start(runtime: &Runtime, config: Config) -> Node {
         Node::start_with(runtime, config, None)
     }
@@ -88,18 +92,14 @@ impl Node {
     #[track_caller]
     pub fn until<T>(&self, what: &str, mut condition: impl FnMut(&mut Seen) -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
-        let mut seen = self.inbox.seen.lock().unwrap();
+        let mut seen = self.seen();
         loop {
             if let Some(value) = condition(&mut seen) {
                 return value;
             }
             let left = deadline.saturating_duration_since(Instant::now());
-            assert!(
-                !left.is_zero(),
-                "expected {what}; links {:?}, counts {:#?}",
-                seen.links,
-                self.transport.counts()
-            );
+            let counts = || self.transport.counts();
+            assert!(!left.is_zero(), "expected {what}; links {:?}, counts {:#?}", seen.links, counts());
             seen = self.inbox.changed.wait_timeout(seen, left).unwrap().0;
         }
     }
@@ -114,6 +114,13 @@ impl Node {
         self.until(&format!("peer {peer} down {times} times"), |seen| {
             (seen.downs(peer) >= times).then_some(())
         });
+    }
+
+    /// Waits for so many frames, and returns the payloads of all.
+    #[track_caller]
+    pub fn until_frames(&self, count: usize) -> Vec<Bytes> {
+        self.until(&format!("{count} frames"), |seen| (seen.frames.len() >= count).then_some(()));
+        self.seen().frames.iter().map(|(_, bytes)| bytes.clone()).collect()
     }
 
     pub fn counts(&self, peer: u64) -> PeerCounts {

@@ -41,7 +41,7 @@ fn a_hundred_thousand_frames_arrive_in_order_both_ways() {
     for (at, from) in [(2, 1), (1, 2)] {
         let node = &nodes[&at];
         node.until("all frames", |seen| (seen.frames.len() == FRAMES).then_some(()));
-        let seen = node.inbox.seen.lock().unwrap();
+        let seen = node.seen();
         for (number, (sender, bytes)) in seen.frames.iter().enumerate() {
             assert_eq!((*sender, &bytes[..8]), (from, &(number as u64).to_le_bytes()[..]));
             if number % 1000 == 0 {
@@ -78,9 +78,9 @@ fn a_peer_that_restarts_is_reported_down_at_once_and_linked_again() {
     new.until_up(1);
     send_surely(&nodes[&1], 2, &Bytes::from_static(b"welcome back").into());
     send_surely(&new, 1, &Bytes::from_static(b"thanks").into());
-    assert_eq!(new.until("a frame", |seen| seen.frames.first().cloned()).1, "welcome back");
-    assert_eq!(nodes[&1].until("a frame", |seen| seen.frames.first().cloned()).1, "thanks");
-    let seen = nodes[&1].inbox.seen.lock().unwrap();
+    assert_eq!(new.until_frames(1), ["welcome back"]);
+    assert_eq!(nodes[&1].until_frames(1), ["thanks"]);
+    let seen = nodes[&1].seen();
     let links: Vec<_> = seen.links.iter().filter(|(id, _)| *id == 2).map(|(_, up)| *up).collect();
     assert_eq!(links, [true, false, true]);
 }
@@ -97,7 +97,7 @@ fn nothing_is_delivered_about_a_removed_peer_and_it_is_refused() {
         let told = counts.last_error.is_some_and(|error| error.contains("does not know this member"));
         (told && counts.refusals_received > 0).then_some(())
     });
-    assert_eq!(nodes[&1].inbox.seen.lock().unwrap().links, [(2, true)]);
+    assert_eq!(nodes[&1].seen().links, [(2, true)]);
 
     // A peer that is added again is dialed again.
     nodes[&1].transport.set_peers([peer(2, nodes[&2].address)]);
@@ -117,7 +117,7 @@ fn a_peer_that_moved_is_dialed_at_its_new_address() {
     nodes[&1].transport.set_peers([peer(2, elsewhere.address)]);
     nodes[&1].until("down and up", |seen| (seen.links.ends_with(&[(2, false), (2, true)])).then_some(()));
     send_surely(&nodes[&1], 2, &Bytes::from_static(b"hello").into());
-    elsewhere.until("a frame", |seen| seen.frames.first().cloned());
+    assert_eq!(elsewhere.until_frames(1), ["hello"]);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_full_queue_drops_and_counts() {
     assert_eq!(nodes[&1].transport.send(2, too_large), Err(NotSent::TooLarge));
 
     // The receiver handles nothing, so it stops reading. The system's buffers fill, then the queue.
-    nodes[&2].inbox.seen.lock().unwrap().keep_permits = true;
+    nodes[&2].seen().keep_permits = true;
     let payload = Bytes::from(vec![5; 50_000]);
     let mut sent = 0_usize;
     let mut full = 0;
@@ -151,19 +151,12 @@ fn a_full_queue_drops_and_counts() {
     assert!(counts.frames_dropped_full >= 10_000);
     assert_eq!(counts.frames_dropped_large, 1);
     assert!(nodes[&1].transport.credit(2).bytes < 50_000);
-    let held: usize = nodes[&2].inbox.seen.lock().unwrap().frames.iter().map(|(_, bytes)| bytes.len()).sum();
-    assert!(
-        held <= 1000 + 2 * 100_000,
-        "expected the receiver to stop reading, found {held} bytes delivered"
-    );
+    let held: usize = nodes[&2].seen().frames.iter().map(|(_, bytes)| bytes.len()).sum();
+    assert!(held <= 1000 + 2 * 100_000, "expected the receiver to stop reading, found {held} bytes");
 
     // Once it does, all accepted frames arrive.
-    let permits = {
-        let mut seen = nodes[&2].inbox.seen.lock().unwrap();
-        seen.keep_permits = false;
-        std::mem::take(&mut seen.permits)
-    };
-    drop(permits);
+    nodes[&2].seen().keep_permits = false;
+    nodes[&2].seen().permits.clear();
     nodes[&2].until("all that was accepted", |seen| (seen.frames.len() == sent).then_some(()));
     until("an empty queue", || (nodes[&1].transport.credit(2).bytes == 400_000).then_some(()));
 }
@@ -180,7 +173,7 @@ fn a_peer_that_answers_no_ping_is_reported_down() {
     window_full.limits.peer_inbound_bytes_max = 1;
     window_full.peers = vec![peer(1, nodes[&1].address)];
     let deaf = Node::start(&runtime, window_full);
-    deaf.inbox.seen.lock().unwrap().keep_permits = true;
+    deaf.seen().keep_permits = true;
     nodes[&1].transport.set_peers([peer(2, nodes[&2].address), peer(3, deaf.address)]);
     nodes[&1].until_up(3);
     send_surely(&nodes[&1], 3, &Bytes::from_static(b"too much").into());
@@ -188,7 +181,7 @@ fn a_peer_that_answers_no_ping_is_reported_down() {
     let counts = nodes[&1].counts(3);
     assert!(counts.stalls >= 1, "{counts:?}");
     // The link to a peer that answers stays up.
-    assert_eq!(nodes[&1].inbox.seen.lock().unwrap().downs(2), 0);
+    assert_eq!(nodes[&1].seen().downs(2), 0);
 }
 
 #[test]
@@ -239,12 +232,12 @@ fn frames_keep_their_order_whoever_writes_them() {
         }
     });
     nodes[&2].until("all frames", |seen| (seen.frames.len() == 2 * FRAMES as usize).then_some(()));
-    let seen = nodes[&2].inbox.seen.lock().unwrap();
+    let seen = nodes[&2].seen();
     for thread in 0..2_u32 {
         let of_thread = seen.frames.iter().filter(|(_, bytes)| bytes[..4] == thread.to_le_bytes());
         for ((_, bytes), number) in of_thread.zip(0..FRAMES) {
             assert_eq!(bytes[4..8], number.to_le_bytes());
-            assert!(bytes[8..].iter().all(|byte| *byte == number as u8));
+            assert!(bytes[8..] == vec![number as u8; bytes.len() - 8], "frame {number} is damaged");
         }
     }
     let counts = nodes[&1].counts(2);

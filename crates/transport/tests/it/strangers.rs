@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crate::common::{self, CLUSTER, Node, PATIENCE, config, peer, runtime, until};
-use bytes::Bytes;
+
 use synod_transport::frame::{Kind, encode_header};
 use synod_transport::{ANSWER_BYTES, Answer, Config, HELLO_BYTES, Hello, Homes, Refusal, Versions};
 
@@ -82,7 +82,7 @@ fn a_dialer_learns_why_it_is_refused() {
     let stranger = Node::start(&runtime, stranger);
     let error = until("a refusal", || stranger.counts(1).last_error);
     assert!(error.contains("another cluster"), "{error}");
-    assert!(stranger.inbox.seen.lock().unwrap().links.is_empty());
+    assert!(stranger.seen().links.is_empty());
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_member_with_another_directory_is_refused_and_told() {
     let mut wiped = Config::new(CLUSTER, 2, common::loopback());
     (wiped.peers, wiped.home) = (vec![peer(1, node.address)], 22);
     let wiped = Node::start(&runtime, wiped);
-    until("a refusal", || wiped.inbox.seen.lock().unwrap().refused.contains(&1).then_some(()));
+    until("a refusal", || wiped.seen().refused.contains(&1).then_some(()));
 }
 
 #[test]
@@ -144,10 +144,7 @@ fn an_oversize_frame_closes_the_connection_and_what_came_before_is_delivered() {
     bytes.extend_from_slice(&frame(&[0; 1001])[..9]);
     stream.write_all(&bytes).unwrap();
     until_closed(stream);
-    let lengths = node.until("two frames", |seen| {
-        (seen.frames.len() >= 2).then(|| seen.frames.iter().map(|(_, bytes)| bytes.len()).collect::<Vec<_>>())
-    });
-    assert_eq!(lengths, [4, 1000]);
+    assert_eq!(node.until_frames(2), [&b"fine"[..], &[0; 1000]]);
     until("the bad frame to be counted", || (node.counts(2).bad_frames == 1).then_some(()));
 }
 
@@ -160,7 +157,7 @@ fn a_damaged_frame_closes_the_connection() {
     stream.write_all(&damaged).unwrap();
     until_closed(stream);
     until("the bad frame to be counted", || (node.counts(2).bad_frames == 1).then_some(()));
-    assert!(node.inbox.seen.lock().unwrap().frames.is_empty());
+    assert!(node.seen().frames.is_empty());
 }
 
 #[test]
@@ -187,7 +184,7 @@ fn a_newer_connection_silences_the_older_and_an_overtaken_one_is_refused() {
     let (_runtime, node) = node(|_| {});
     let (mut old, _) = greet(node.address, &Hello { attempt: 5, ..hello() });
     old.write_all(&frame(b"old")).unwrap();
-    node.until("the first frame", |seen| (seen.frames.len() == 1).then_some(()));
+    node.until_frames(1);
     let (mut new, answer) = greet(node.address, &Hello { attempt: 6, ..hello() });
     assert!(answer.verdict.is_ok());
     // The newer connection was admitted, so the older one may not deliver any more.
@@ -197,17 +194,13 @@ fn a_newer_connection_silences_the_older_and_an_overtaken_one_is_refused() {
     assert_eq!(answer.verdict, Err(Refusal::Overtaken));
     until_closed(late);
     new.write_all(&frame(b"new")).unwrap();
-    node.until("the second frame", |seen| (seen.frames.len() == 2).then_some(()));
+    node.until_frames(2);
     // A new process counts from the beginning.
     let (mut other, answer) = greet(node.address, &Hello { instance: 8, attempt: 1, ..hello() });
     assert!(answer.verdict.is_ok());
     other.write_all(&frame(b"other")).unwrap();
     until_closed(new);
-    let frames = node.until("the third frame", |seen| {
-        (seen.frames.len() == 3)
-            .then(|| seen.frames.iter().map(|(_, bytes)| bytes.clone()).collect::<Vec<_>>())
-    });
-    assert_eq!(frames, ["old", "new", "other"].map(|text| Bytes::from_static(text.as_bytes())));
+    assert_eq!(node.until_frames(3), ["old", "new", "other"]);
 }
 
 #[test]
@@ -231,15 +224,15 @@ fn pings_are_answered_with_their_bytes_and_a_flood_of_them_once_a_read() {
     assert!(answers < 100, "expected fewer answers than pings of one write");
 }
 
-/// Plays peer 2: admits one connection and then stays silent.
-fn welcome(listener: &std::net::TcpListener, instance: u64) -> TcpStream {
+/// Plays peer 2: answers the hello of one connection, and then stays silent.
+fn welcome(listener: &std::net::TcpListener, change: impl FnOnce(&mut Answer)) -> TcpStream {
     let (mut stream, _) = listener.accept().unwrap();
     let mut bytes = [0; HELLO_BYTES];
     stream.read_exact(&mut bytes).unwrap();
     let Hello { instance: hello_instance, attempt: hello_attempt, .. } = Hello::decode(&bytes).unwrap();
-    let verdict = Ok(Versions::SPOKEN.max);
-    let answer =
-        Answer { versions: Versions::SPOKEN, from: 2, instance, hello_instance, hello_attempt, verdict };
+    let (versions, verdict) = (Versions::SPOKEN, Ok(Versions::SPOKEN.max));
+    let mut answer = Answer { versions, from: 2, instance: 7, hello_instance, hello_attempt, verdict };
+    change(&mut answer);
     stream.write_all(&answer.encode()).unwrap();
     stream
 }
@@ -251,40 +244,29 @@ fn a_new_run_of_a_peer_is_evidence_that_the_old_one_is_dead() {
         config.peers = vec![peer(2, listener.local_addr().unwrap())];
         config.timeouts.silence = PATIENCE;
     });
-    let old = welcome(&listener, 7);
+    let old = welcome(&listener, |_| {});
     node.until_up(2);
     let (_stream, _) = greet(node.address, &Hello { instance: 7, attempt: 1, ..hello() });
     let (_stream, _) = greet(node.address, &Hello { instance: 7, attempt: 2, ..hello() });
-    assert_eq!(node.inbox.seen.lock().unwrap().downs(2), 0, "the same run may connect again");
+    assert_eq!(node.seen().downs(2), 0, "the same run may connect again");
     // The old process's connection is still open, as after a power failure.
     let (_stream, _) = greet(node.address, &Hello { instance: 8, attempt: 1, ..hello() });
     node.until_down(2, 1);
     drop(old);
-    let _new = welcome(&listener, 8);
+    let _new = welcome(&listener, |answer| answer.instance = 8);
     node.until_up(2);
 }
 
 #[test]
 fn an_answer_to_another_hello_or_of_another_member_is_not_believed() {
-    for (from, attempt_off_by) in [(3, 0), (2, 1)] {
+    let changes: [fn(&mut Answer); 2] = [|answer| answer.from = 3, |answer| answer.hello_attempt += 1];
+    for change in changes {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (_runtime, node) = node(|config| config.peers = vec![peer(2, listener.local_addr().unwrap())]);
-        let (mut stream, _) = listener.accept().unwrap();
-        let mut bytes = [0; HELLO_BYTES];
-        stream.read_exact(&mut bytes).unwrap();
-        let hello = Hello::decode(&bytes).unwrap();
-        let answer = Answer {
-            versions: Versions::SPOKEN,
-            from,
-            instance: 7,
-            hello_instance: hello.instance,
-            hello_attempt: hello.attempt + attempt_off_by,
-            verdict: Ok(1),
-        };
-        stream.write_all(&answer.encode()).unwrap();
+        let _stream = welcome(&listener, change);
         until("a complaint", || {
             node.counts(2).last_error.filter(|error| error.contains("not to our question"))
         });
-        assert!(node.inbox.seen.lock().unwrap().links.is_empty());
+        assert!(node.seen().links.is_empty());
     }
 }

@@ -10,19 +10,6 @@ use super::*;
 
 type Change = fn(&mut CertificateParams);
 
-/// As `openssl req -x509 -CA` creates it: marked as an authority, whatever it is for.
-fn issued(name: &str, signer: &Identity, signer_name: &str, change: Change) -> Identity {
-    let mut params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.distinguished_name.push(DnType::CommonName, name);
-    change(&mut params);
-    let mut signing = CertificateParams::default();
-    signing.distinguished_name.push(DnType::CommonName, signer_name);
-    let key = KeyPair::generate().unwrap();
-    let certificate = params.signed_by(&key, &Issuer::new(signing, &signer.key)).unwrap();
-    Identity { certificate: certificate.der().clone(), key }
-}
-
 /// The verdicts on a server of this host and on a client.
 fn judge(
     root: &Identity,
@@ -39,47 +26,40 @@ fn judge(
 }
 
 /// The verdicts on a chain of root, intermediate and leaf, of which one is changed.
-fn judge_changed(changed: &str, change: Change) -> [Result<(), Error>; 2] {
-    let change_of = |name| if name == changed { change } else { unchanged };
+fn judge_changed(changed: &str, change: &dyn Fn(&mut CertificateParams)) -> [Result<(), Error>; 2] {
+    let change_of = |name| if name == changed { change } else { &unchanged };
     let root = authority("root", change_of("root"));
-    let middle = issued("middle", &root, "root", change_of("middle"));
-    judge(&root, &middle, &issued("leaf", &middle, "middle", change_of("leaf")).certificate, HOST)
+    let middle = issued("middle", &root.key, "root", change_of("middle"));
+    judge(&root, &middle, &issued("leaf", &middle.key, "middle", change_of("leaf")).certificate, HOST)
 }
 
 #[test]
 fn a_server_or_client_may_be_marked_as_an_authority() {
     let root = authority("root", unchanged);
-    let (trusted, leaf) = (trusting(&[&root]), issued("leaf", &root, "root", unchanged));
+    let (trusted, leaf) = (trusting(&[&root]), issued("leaf", &root.key, "root", unchanged));
     assert_eq!((meet_server(&trusted, &leaf), meet_client(&trusted, leaf.shown())), (Ok(()), Ok(())));
-    let thief = Identity { certificate: leaf.certificate, key: KeyPair::generate().unwrap() };
+    let thief = leaf.stolen();
     assert_refused(meet_server(&trusted, &thief), "BadSignature");
     assert_refused(meet_client(&trusted, thief.shown()), "BadSignature");
-    assert_eq!(
-        judge_changed("middle", |params| params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0))),
-        [Ok(()), Ok(())]
-    );
-    assert_eq!(
-        judge_changed("root", |params| params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1))),
-        [Ok(()), Ok(())]
-    );
+    for (changed, length) in [("middle", 0), ("root", 1)] {
+        let verdicts =
+            judge_changed(changed, &|params| params.is_ca = IsCa::Ca(BasicConstraints::Constrained(length)));
+        assert_eq!(verdicts, [Ok(()), Ok(())], "{changed}");
+    }
 }
 
 #[test]
 fn the_purposes_of_every_certificate_in_a_chain_count() {
     for changed in ["root", "middle", "leaf"] {
-        let any =
-            judge_changed(changed, |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Any]);
-        assert_eq!(any, [Ok(()), Ok(())], "{changed}");
-        let [server, client] = judge_changed(changed, |params| {
-            params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]
-        });
-        assert_eq!(server, Ok(()), "{changed}");
-        assert_refused(client, "InvalidPurpose");
-        let [server, client] = judge_changed(changed, |params| {
-            params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]
-        });
-        assert_eq!(client, Ok(()), "{changed}");
-        assert_refused(server, "InvalidPurpose");
+        let with = |usage: ExtendedKeyUsagePurpose| {
+            judge_changed(changed, &|params| params.extended_key_usages = vec![usage.clone()])
+        };
+        assert_eq!(with(ExtendedKeyUsagePurpose::Any), [Ok(()), Ok(())], "{changed}");
+        let [server, wrong_client] = with(ExtendedKeyUsagePurpose::ServerAuth);
+        let [wrong_server, client] = with(ExtendedKeyUsagePurpose::ClientAuth);
+        assert_eq!((server, client), (Ok(()), Ok(())), "{changed}");
+        assert_refused(wrong_client, "InvalidPurpose");
+        assert_refused(wrong_server, "InvalidPurpose");
     }
 }
 
@@ -110,11 +90,9 @@ fn a_chain_with_a_fault_is_refused() {
         ("middle", unknown_extension, "UnsupportedCriticalExtension"),
     ];
     for (changed, change, expected) in cases {
-        for verdict in judge_changed(changed, change) {
-            assert!(
-                format!("{verdict:?}").contains(expected),
-                "{changed}: expected {expected}, found {verdict:?}"
-            );
+        for verdict in judge_changed(changed, &change) {
+            let found = format!("{verdict:?}");
+            assert!(found.contains(expected), "{changed}: expected {expected}, found {found}");
         }
     }
 }
@@ -122,8 +100,8 @@ fn a_chain_with_a_fault_is_refused() {
 #[test]
 fn the_signature_covers_every_byte_of_a_certificate_that_is_marked_as_an_authority() {
     let root = authority("root", unchanged);
-    let middle = issued("middle", &root, "root", unchanged);
-    let leaf = issued("leaf", &middle, "middle", unchanged).certificate;
+    let middle = issued("middle", &root.key, "root", unchanged);
+    let leaf = issued("leaf", &middle.key, "middle", unchanged).certificate;
     let signed_bytes = X509Certificate::from_der(&leaf).unwrap().1.tbs_certificate.as_ref().len();
     for at in 4..4 + signed_bytes {
         let mut damaged = leaf.to_vec();
@@ -136,8 +114,8 @@ fn the_signature_covers_every_byte_of_a_certificate_that_is_marked_as_an_authori
 #[test]
 fn a_wildcard_stands_for_one_label_also_before_a_single_one() {
     let root = authority("root", unchanged);
-    let middle = issued("middle", &root, "root", unchanged);
-    let leaf = issued("leaf", &middle, "middle", |params| {
+    let middle = issued("middle", &root.key, "root", unchanged);
+    let leaf = issued("leaf", &middle.key, "middle", |params| {
         params.subject_alt_names = vec![SanType::DnsName("*.etcd".try_into().unwrap())];
     });
     let hosts =
@@ -151,20 +129,14 @@ fn a_wildcard_stands_for_one_label_also_before_a_single_one() {
 #[test]
 fn a_certificate_of_version_1_may_have_an_intermediate_issuer_and_names_no_host() {
     let root = authority("root", unchanged);
-    let middle = issued("middle", &root, "root", unchanged);
+    let middle = issued("middle", &root.key, "root", unchanged);
     let leaf = version_1(&middle, "middle", unchanged);
     let [server, client] = judge(&root, &middle, &leaf.certificate, HOST);
     assert_eq!(client, Ok(()));
     assert_refused(server, "NotValidForName");
     // It serves clients that do not verify it.
-    let dialing =
-        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
-    let dialing = dialing.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer(provider())));
     let identity = server_identity(vec![leaf.certificate.clone()], leaf.key_der(), &provider()).unwrap();
-    let accepting =
-        ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
-    let accepting = accepting.with_no_client_auth().with_cert_resolver(identity);
-    assert_eq!(shake_hands(dialing.with_no_client_auth(), accepting), Ok(()));
+    assert_eq!(meet(Arc::new(AnyServer(provider())), identity, None), Ok(()));
 }
 
 /// `openssl` made the files. Authorities of the curves P-384 and P-256 have signed with SHA-512.
@@ -183,12 +155,8 @@ fn keys_are_read_with_a_wrong_label_or_no_public_key_and_weak_ones_are_refused()
     let mislabelled = PrivateSec1KeyDer::from(KeyPair::generate().unwrap().serialize_der());
     assert!(keys.load_private_key(mislabelled.into()).is_ok());
     let bare = PrivateKeyDer::from_pem_slice(include_bytes!("../../openssl/no_public_key.pem")).unwrap();
-    assert!(
-        keys.load_private_key(bare)
-            .unwrap()
-            .choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256])
-            .is_some()
-    );
+    let bare = keys.load_private_key(bare).unwrap();
+    assert!(bare.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]).is_some());
     let weak = PrivateKeyDer::from_pem_slice(include_bytes!("../../openssl/rsa1024.pem")).unwrap();
     let refusal = keys.load_private_key(weak).unwrap_err().to_string();
     assert!(refusal.contains("expected an RSA key of 2048 to 8192 bits"), "{refusal}");
