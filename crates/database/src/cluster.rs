@@ -16,12 +16,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::mvcc::Revision;
 
 use crate::Level;
+use crate::codec::{record, variants};
 
 /// The most alarms at a time: two for each possible member and for member 0.
 const ALARMS_MAX: usize = 256;
@@ -92,6 +92,13 @@ pub struct Comparison {
     pub hashes: BTreeMap<NodeId, u64>,
 }
 
+// The level is stored with the last applied entry.
+record!(ClusterState { level as skipped, alarms, comparison });
+record!(Comparison { at, revision, compacted, hashes });
+record!(Alarm { member, kind });
+variants!(AlarmKind { 1 => NoSpace, 2 => Corrupt });
+variants!(MemberChange { 0 => Raise(alarm), 1 => Lower(alarm), 2 => Compare, 3 => Compared { at, hash } });
+
 impl ClusterState {
     /// Applies a change by `origin`. `now` returns a comparison that begins at this entry.
     pub(crate) fn change(
@@ -117,46 +124,6 @@ impl ClusterState {
             }
         }
     }
-
-    /// The binary form, as it is in the store; without the level.
-    pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_u32_le(self.alarms.len() as u32);
-        for alarm in &self.alarms {
-            put_alarm(*alarm, &mut out);
-        }
-        out.put_u8(u8::from(self.comparison.is_some()));
-        if let Some(Comparison { at, revision, compacted, hashes }) = &self.comparison {
-            out.put_u64_le(at.0);
-            out.put_i64_le(*revision);
-            out.put_i64_le(*compacted);
-            out.put_u32_le(hashes.len() as u32);
-            for (member, hash) in hashes {
-                out.put_u64_le(member.0);
-                out.put_u64_le(*hash);
-            }
-        }
-        out.freeze()
-    }
-
-    /// Decodes what [`ClusterState::encode`] wrote; `None` for anything else.
-    pub(crate) fn decode(level: Level, mut bytes: Bytes) -> Option<ClusterState> {
-        let count = bytes.try_get_u32_le().ok()?;
-        let alarms = (0..count).map(|_| get_alarm(&mut bytes)).collect::<Option<_>>()?;
-        let comparison = match bytes.try_get_u8().ok()? {
-            0 => None,
-            1 => {
-                let at = Index(bytes.try_get_u64_le().ok()?);
-                let (revision, compacted) = (bytes.try_get_i64_le().ok()?, bytes.try_get_i64_le().ok()?);
-                let count = bytes.try_get_u32_le().ok()?;
-                let mut hash = || Some((NodeId(bytes.try_get_u64_le().ok()?), bytes.try_get_u64_le().ok()?));
-                let hashes = (0..count).map(|_| hash()).collect::<Option<_>>()?;
-                Some(Comparison { at, revision, compacted, hashes })
-            }
-            _ => return None,
-        };
-        bytes.is_empty().then_some(ClusterState { level, alarms, comparison })
-    }
 }
 
 impl Comparison {
@@ -172,59 +139,4 @@ impl Comparison {
         let wrong: Vec<NodeId> = wrong.map(|(member, _)| *member).collect();
         wrong.into_iter().chain(undecided.then_some(NodeId(0)))
     }
-}
-
-impl MemberChange {
-    /// Appends the binary form.
-    pub(crate) fn encode(&self, out: &mut impl BufMut) {
-        match self {
-            MemberChange::Raise(alarm) => {
-                out.put_u8(0);
-                put_alarm(*alarm, out);
-            }
-            MemberChange::Lower(alarm) => {
-                out.put_u8(1);
-                put_alarm(*alarm, out);
-            }
-            MemberChange::Compare => out.put_u8(2),
-            MemberChange::Compared { at, hash } => {
-                out.put_u8(3);
-                out.put_u64_le(at.0);
-                out.put_u64_le(*hash);
-            }
-        }
-    }
-
-    /// Decodes the binary form.
-    pub(crate) fn decode(mut bytes: Bytes) -> Option<MemberChange> {
-        let change = match bytes.try_get_u8().ok()? {
-            0 => MemberChange::Raise(get_alarm(&mut bytes)?),
-            1 => MemberChange::Lower(get_alarm(&mut bytes)?),
-            2 => MemberChange::Compare,
-            3 => {
-                let at = Index(bytes.try_get_u64_le().ok()?);
-                MemberChange::Compared { at, hash: bytes.try_get_u64_le().ok()? }
-            }
-            _ => return None,
-        };
-        bytes.is_empty().then_some(change)
-    }
-}
-
-fn put_alarm(alarm: Alarm, out: &mut impl BufMut) {
-    out.put_u64_le(alarm.member.0);
-    out.put_u8(match alarm.kind {
-        AlarmKind::NoSpace => 1,
-        AlarmKind::Corrupt => 2,
-    });
-}
-
-fn get_alarm(bytes: &mut Bytes) -> Option<Alarm> {
-    let member = NodeId(bytes.try_get_u64_le().ok()?);
-    let kind = match bytes.try_get_u8().ok()? {
-        1 => AlarmKind::NoSpace,
-        2 => AlarmKind::Corrupt,
-        _ => return None,
-    };
-    Some(Alarm { member, kind })
 }

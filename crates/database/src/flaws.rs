@@ -25,7 +25,7 @@ pub struct Flaws {
     pub outdated_logins_count: bool,
     /// Members that were removed from the list stay voters.
     pub removed_voter_counts: bool,
-    /// A leader judges a change of the members at once, and takes the members that it has not heard
-    /// since its election for absent.
+    /// A leader judges a change of the members at once, and counts members as absent if they have
+    /// not answered since its election.
     pub silence_counts_as_absence: bool,
 }

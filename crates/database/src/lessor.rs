@@ -18,7 +18,7 @@
 //!   later one.
 //!
 //! # Guarantee
-//! If a client sends a request at time `t` and is told `ttl`, the lease exists at least until `t +
+//! If a client sends a request at time `t` and gets `ttl`, the lease exists at least until `t +
 //! ttl` on the leader's clock.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ use crate::LeaseTime;
 /// allow more either.
 pub const LEASE_SECONDS_MAX: i64 = 9_000_000_000;
 
-/// After as many checkpoints as were asked for. All leases are due together five minutes after a
+/// The pause after a full batch of checkpoints. All leases are due together five minutes after a
 /// change of the leader, and clients' changes must not wait for a million of them.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -41,7 +41,7 @@ const CHECKPOINT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, Default)]
 pub struct Lessor {
     granted: BTreeMap<LeaseId, Duration>,
-    /// What remained at the last checkpoint of leases that were not renewed since.
+    /// The time that remained at the last checkpoint of leases that were not renewed since.
     recorded: BTreeMap<LeaseId, Duration>,
     leads: bool,
     /// When leases expire. Empty unless this node leads, as is all that follows.
@@ -88,8 +88,8 @@ impl Deadlines {
 }
 
 impl Lessor {
-    /// Has leases checkpointed that were not renewed for this time, if as much of theirs is left.
-    /// Otherwise there are no checkpoints.
+    /// Enables checkpoints of leases that were not renewed for this time and have more than that
+    /// left.
     pub fn with_checkpoints(self, every: Duration) -> Self {
         Lessor { checkpoint_every: Some(every), ..self }
     }
@@ -128,7 +128,7 @@ impl Lessor {
         self.revoke(id);
     }
 
-    /// Takes over what the log recorded: the remaining time of a lease, or `None` for a renewal.
+    /// Applies a record of the log: the remaining time of a lease, or `None` for a renewal.
     pub fn record(&mut self, id: LeaseId, remaining: Option<Duration>) {
         match remaining {
             Some(remaining) if self.granted.contains_key(&id) => {

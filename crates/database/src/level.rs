@@ -16,9 +16,9 @@
 //!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). One that does not answer reads the
 //!    first.
 //! 3. A leader accepts a change into its log only if the group has reached its level, or if every
-//!    member has said that it reads it. Until then, whoever wanted the change does what programs of
-//!    the level before did. A change of the members waits only for those that are connected: one
-//!    that is lost says nothing any more, and must be removable.
+//!    member has said that it reads it. Until then, the proposer behaves like a program of the
+//!    level before. A change of the members waits only for those that are connected: a lost member
+//!    never answers, and must be removable.
 //! 4. The first such entry raises the group's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start.

@@ -46,6 +46,7 @@
 
 pub mod auth;
 mod cluster;
+pub mod codec;
 mod debug;
 mod flaws;
 pub mod lessor;

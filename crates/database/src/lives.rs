@@ -18,16 +18,16 @@
 //!   have their numbers and other tags, so restarts do not make up for them.
 //! - A copy of a running member ends its life with fewer records than the peer has seen.
 //!
-//! # What is assumed
-//! A peer can only tell what it has seen: a member is admitted by one that has been away since the
-//! copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
+//! # Assumptions A peer can only tell what it has seen: a member is admitted by one that has been
+//! away since the copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 
 use crate::MEMBERS_MAX;
+use crate::codec::{Codec, decode, record};
 
 /// The most lives in the list of a directory.
 pub const LIVES_MAX: usize = 256;
@@ -42,11 +42,11 @@ pub const REPLACE: &str =
 pub struct Life {
     /// Counts the starts on a directory and its originals, from 1.
     pub number: u64,
-    /// Drawn at the start.
+    /// A random number that is drawn at the start.
     pub tag: u64,
 }
 
-/// How far a member was seen to come.
+/// The furthest state in which a member was seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Sighting {
@@ -81,7 +81,7 @@ pub enum Estrangement {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lives {
     directory: u64,
-    /// Oldest first, each with the records at its end. The present one has `u64::MAX`.
+    /// The lives, oldest first, each with the records at its end. The present one has `u64::MAX`.
     own: Vec<(Life, u64)>,
     /// The numbers of lives for which this member was refused. They stay in the list, or a
     /// supervisor that restarts the member again and again would make it forget them.
@@ -99,6 +99,10 @@ pub struct Credentials {
     peer: Option<Sighting>,
 }
 
+record!(Lives { directory, own, disputed, sightings });
+record!(Life { number, tag });
+record!(Sighting { directory, life, records });
+
 impl Lives {
     /// The lives of a directory in which no member has started yet.
     pub fn new(directory: u64) -> Lives {
@@ -106,7 +110,7 @@ impl Lives {
     }
 
     /// Begins a life with a random `tag`, on a log that has been given this many `records`. It must
-    /// be durable before any peer hears of it.
+    /// be durable before any peer learns of it.
     pub fn begin(&mut self, tag: u64, records: u64) {
         let number = self.life().number + 1;
         if let Some((_, ended)) = self.own.last_mut() {
@@ -183,29 +187,6 @@ impl Lives {
     pub fn forget(&mut self, is_former: impl Fn(NodeId) -> bool) {
         self.sightings.retain(|peer, _| !is_former(*peer));
     }
-
-    /// Appends the binary form.
-    pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u64_le(self.directory);
-        put_lives(&self.own, out);
-        out.put_u32_le(self.disputed.len() as u32);
-        self.disputed.iter().for_each(|number| out.put_u64_le(*number));
-        out.put_u32_le(self.sightings.len() as u32);
-        for (peer, sighting) in &self.sightings {
-            out.put_u64_le(peer.0);
-            sighting.encode(out);
-        }
-    }
-
-    /// Decodes one from the front of `bytes`.
-    pub fn decode(bytes: &mut Bytes) -> Option<Lives> {
-        let (directory, own) = (bytes.try_get_u64_le().ok()?, get_lives(bytes)?);
-        let count = bytes.try_get_u32_le().ok()?;
-        let disputed = (0..count).map(|_| bytes.try_get_u64_le().ok()).collect::<Option<_>>()?;
-        let count = bytes.try_get_u32_le().ok()?;
-        let sighting = |_| Some((NodeId(bytes.try_get_u64_le().ok()?), Sighting::decode(bytes)?));
-        Some(Lives { directory, own, disputed, sightings: (0..count).map(sighting).collect::<Option<_>>()? })
-    }
 }
 
 impl Credentials {
@@ -221,52 +202,23 @@ impl Credentials {
         };
         if is_included { Ok(()) } else { Err(Mismatch::OlderCopy(seen)) }
     }
+}
 
-    /// Appends the binary form.
-    pub fn encode(&self, out: &mut impl BufMut) {
+/// One byte has the flags of both options, and their values are always there.
+impl Codec for Credentials {
+    fn encode(&self, out: &mut impl BufMut) {
         self.present.encode(out);
-        put_lives(&self.own, out);
+        self.own.encode(out);
         out.put_u8(u8::from(self.peer_directory.is_some()) | u8::from(self.peer.is_some()) << 1);
-        out.put_u64_le(self.peer_directory.unwrap_or_default());
-        self.peer.unwrap_or_default().encode(out);
+        (self.peer_directory.unwrap_or_default(), self.peer.unwrap_or_default()).encode(out);
     }
 
-    /// Decodes one from the front of `bytes`.
-    pub fn decode(bytes: &mut Bytes) -> Option<Credentials> {
-        let (present, own) = (Sighting::decode(bytes)?, get_lives(bytes)?);
-        let given = bytes.try_get_u8().ok()?;
-        let peer_directory = Some(bytes.try_get_u64_le().ok()?).filter(|_| given & 1 != 0);
-        let peer = Some(Sighting::decode(bytes)?).filter(|_| given & 2 != 0);
+    fn decode(bytes: &mut Bytes) -> Option<Credentials> {
+        let (present, own, given): (_, _, u8) = (decode(bytes)?, decode(bytes)?, decode(bytes)?);
+        let peer_directory = Some(decode(bytes)?).filter(|_| given & 1 != 0);
+        let peer = Some(decode(bytes)?).filter(|_| given & 2 != 0);
         Some(Credentials { present, own, peer_directory, peer })
     }
-}
-
-impl Sighting {
-    /// Appends the binary form.
-    pub fn encode(&self, out: &mut impl BufMut) {
-        for number in [self.directory, self.life.number, self.life.tag, self.records] {
-            out.put_u64_le(number);
-        }
-    }
-
-    /// Decodes one from the front of `bytes`.
-    pub fn decode(bytes: &mut Bytes) -> Option<Sighting> {
-        let mut next = || bytes.try_get_u64_le().ok();
-        Some(Sighting { directory: next()?, life: Life { number: next()?, tag: next()? }, records: next()? })
-    }
-}
-
-fn put_lives(lives: &[(Life, u64)], out: &mut impl BufMut) {
-    out.put_u32_le(lives.len() as u32);
-    for (life, ended) in lives {
-        [life.number, life.tag, *ended].into_iter().for_each(|number| out.put_u64_le(number));
-    }
-}
-
-fn get_lives(bytes: &mut Bytes) -> Option<Vec<(Life, u64)>> {
-    let count = bytes.try_get_u32_le().ok()?;
-    let mut next = || bytes.try_get_u64_le().ok();
-    (0..count).map(|_| Some((Life { number: next()?, tag: next()? }, next()?))).collect()
 }
 
 #[cfg(test)]
@@ -286,9 +238,7 @@ mod tests {
 
     /// A handshake of a member with so many `records`. Both sides must come to the same verdict.
     fn meet(member: &mut Lives, records: u64, witness: &mut Lives) -> Result<(), Mismatch> {
-        let mut bytes = Vec::new();
-        member.credentials(WITNESS, None, records).encode(&mut bytes);
-        let shown = Credentials::decode(&mut bytes.into()).unwrap();
+        let shown = Credentials::from_bytes(member.credentials(WITNESS, None, records).to_bytes()).unwrap();
         let answer = witness.credentials(MEMBER, None, 0);
         match (member.meet(WITNESS, None, &answer), witness.meet(MEMBER, None, &shown)) {
             (Ok(()), Ok(())) => Ok(()),
@@ -351,9 +301,7 @@ mod tests {
             let (mut member, mut witness) = (started(1), started(2));
             tags.iter().for_each(|tag| member.begin(*tag, records));
             meet(&mut member, records, &mut witness).unwrap();
-            let mut bytes = Vec::new();
-            member.encode(&mut bytes);
-            prop_assert_eq!(Lives::decode(&mut bytes.into()), Some(member));
+            prop_assert_eq!(Lives::from_bytes(member.to_bytes()), Some(member));
         }
 
         #[test]

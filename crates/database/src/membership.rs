@@ -7,12 +7,12 @@
 //! # How it works
 //! - The list changes by entries of the log, like keys do, so all replicas have the same list at
 //!   the same entry. It is in the store and in its snapshots.
-//! - It says who *should* be a member. The leader compares it with the configuration of consensus,
+//! - It names the *desired* members. The leader compares it with the configuration of consensus,
 //!   and has consensus change that until both are equal (`shard/members.rs`). If the leader dies in
 //!   between, the next one goes on.
-//! - Whether a change is allowed depends on what only the leader sees: who is in touch, and how far
-//!   a learner has come. So the leader writes that into the change when it takes it into its log
-//!   ([`Observed`]), and all replicas decide alike.
+//! - Whether a change is allowed depends on facts that only the leader has: which members are in
+//!   touch, and how far a learner has come. So the leader writes that into the change when it takes
+//!   it into its log ([`Observed`]), and all replicas decide alike.
 //! - Until the first change there is no list, and the members are those that founded the group.
 //!   Each change names them, and the first one begins with them.
 //! - The id of a removed member never returns: its votes and its data are void.
@@ -21,18 +21,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::{self, Index};
 
-use crate::proposal::{get_text, put_text};
+use crate::codec::{record, urls, variants};
 
 /// The most members, learners included. Consensus has the same limit.
 pub const MEMBERS_MAX: usize = 64;
 /// The most learners, as in etcd.
 pub const LEARNERS_MAX: usize = 1;
 /// The most peer URLs of a member.
-pub const PEER_URLS_MAX: usize = 64;
+pub const PEER_URLS_MAX: usize = urls::MAX;
 
 /// A member in the list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -53,8 +52,8 @@ pub struct MemberList {
     pub members: BTreeMap<NodeId, ListedMember>,
     /// The ids of all members that were removed.
     pub removed: BTreeSet<NodeId>,
-    /// The ids of those that were given up with the majority. They may still run, and must not
-    /// take this list's word for their own end.
+    /// The ids of those that were given up with the majority. They may still run, and must not stop
+    /// because of this list.
     pub lost: BTreeSet<NodeId>,
 }
 
@@ -63,13 +62,13 @@ pub struct MemberList {
 pub struct MembershipChange {
     /// The members that founded the group, for the case that there is no list yet.
     pub founders: BTreeMap<NodeId, ListedMember>,
-    /// What the leader sees. Whoever proposes the change leaves it empty.
+    /// The leader's observations. The proposer leaves them empty.
     pub observed: Observed,
-    /// What is to change.
+    /// The action.
     pub action: MembershipAction,
 }
 
-/// What is to change in the list of members.
+/// An action on the list of members.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MembershipAction {
     /// Add a member.
@@ -84,7 +83,7 @@ pub enum MembershipAction {
     Retain(NodeId),
 }
 
-/// What the leader saw when it took a change into its log.
+/// The leader's observations when it appended a change to its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Observed {
     /// The members that are in touch with it, itself included.
@@ -110,6 +109,18 @@ pub enum MembershipRefusal {
     TooManyLearners,
     TooManyMembers,
 }
+
+record!(MemberList { version, members, removed, lost });
+record!(ListedMember { peer_urls as urls, is_learner });
+record!(MembershipChange { founders, observed, action });
+record!(Observed { in_touch, in_sync });
+variants!(MembershipAction {
+    0 => Add(id, member),
+    1 => Remove(id),
+    2 => Update(id, peer_urls as urls),
+    3 => Promote(id),
+    4 => Retain(id),
+});
 
 impl MemberList {
     /// The configuration of consensus that has these members.
@@ -137,8 +148,8 @@ impl MemberList {
         MemberList { members: founders, ..MemberList::default() }
     }
 
-    /// The list after a change by the entry at `version`. `has_started` tells members that have
-    /// published themselves.
+    /// The list after a change by the entry at `version`. `has_started` is true for members that
+    /// have published themselves.
     pub(crate) fn changed(
         list: Option<&MemberList>,
         version: Index,
@@ -200,11 +211,9 @@ impl MemberList {
                     return Ok(());
                 }
                 let left = || voters().filter(|voter| voter != id);
-                require(
-                    left().filter(started).count() > left().count() / 2,
-                    MembershipRefusal::TooFewStarted,
-                )?;
-                // Who is down is missed by no majority.
+                let keeps_started = left().filter(started).count() > left().count() / 2;
+                require(keeps_started, MembershipRefusal::TooFewStarted)?;
+                // The removal of a member that is down cannot cost a majority.
                 let (all, active) = (voters().count(), voters().filter(in_touch).count());
                 let keeps_majority = !in_touch(id) || active > 1 + all.saturating_sub(1) / 2;
                 require(keeps_majority, MembershipRefusal::Unhealthy)?;
@@ -231,127 +240,13 @@ impl MemberList {
         let is_taken = others.flat_map(|(_, member)| &member.peer_urls).any(|url| peer_urls.contains(url));
         if is_taken { Err(MembershipRefusal::PeerUrlExists) } else { Ok(()) }
     }
-
-    /// The binary form, as it is in the store.
-    pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_u64_le(self.version.0);
-        put_members(&self.members, &mut out);
-        put_ids(&self.removed, &mut out);
-        put_ids(&self.lost, &mut out);
-        out.freeze()
-    }
-
-    /// Decodes what [`MemberList::encode`] wrote; `None` for anything else.
-    pub(crate) fn decode(mut bytes: Bytes) -> Option<MemberList> {
-        let version = Index(bytes.try_get_u64_le().ok()?);
-        let members = get_members(&mut bytes)?;
-        let (removed, lost) = (get_ids(&mut bytes)?, get_ids(&mut bytes)?);
-        let list = MemberList { version, members, removed, lost };
-        bytes.is_empty().then_some(list)
-    }
-}
-
-impl MembershipChange {
-    /// Appends the binary form.
-    pub(crate) fn encode(&self, out: &mut impl BufMut) {
-        put_members(&self.founders, out);
-        put_ids(&self.observed.in_touch, out);
-        put_ids(&self.observed.in_sync, out);
-        let mut head = |kind: u8, id: &NodeId| {
-            out.put_u8(kind);
-            out.put_u64_le(id.0);
-        };
-        match &self.action {
-            MembershipAction::Add(id, member) => {
-                head(0, id);
-                put_member(member, out);
-            }
-            MembershipAction::Remove(id) => head(1, id),
-            MembershipAction::Update(id, peer_urls) => {
-                head(2, id);
-                put_urls(peer_urls, out);
-            }
-            MembershipAction::Promote(id) => head(3, id),
-            MembershipAction::Retain(id) => head(4, id),
-        }
-    }
-
-    /// Decodes the binary form.
-    pub(crate) fn decode(mut bytes: Bytes) -> Option<MembershipChange> {
-        let founders = get_members(&mut bytes)?;
-        let observed = Observed { in_touch: get_ids(&mut bytes)?, in_sync: get_ids(&mut bytes)? };
-        let kind = bytes.try_get_u8().ok()?;
-        let id = NodeId(bytes.try_get_u64_le().ok()?);
-        let action = match kind {
-            0 => MembershipAction::Add(id, get_member(&mut bytes)?),
-            1 => MembershipAction::Remove(id),
-            2 => MembershipAction::Update(id, get_urls(&mut bytes)?),
-            3 => MembershipAction::Promote(id),
-            4 => MembershipAction::Retain(id),
-            _ => return None,
-        };
-        bytes.is_empty().then_some(MembershipChange { founders, observed, action })
-    }
-}
-
-fn put_members(members: &BTreeMap<NodeId, ListedMember>, out: &mut impl BufMut) {
-    out.put_u32_le(members.len() as u32);
-    for (id, member) in members {
-        out.put_u64_le(id.0);
-        put_member(member, out);
-    }
-}
-
-fn get_members(bytes: &mut Bytes) -> Option<BTreeMap<NodeId, ListedMember>> {
-    let count = bytes.try_get_u32_le().ok()?;
-    (0..count).map(|_| Some((NodeId(bytes.try_get_u64_le().ok()?), get_member(bytes)?))).collect()
-}
-
-fn put_member(member: &ListedMember, out: &mut impl BufMut) {
-    put_urls(&member.peer_urls, out);
-    out.put_u8(u8::from(member.is_learner));
-}
-
-fn get_member(bytes: &mut Bytes) -> Option<ListedMember> {
-    let peer_urls = get_urls(bytes)?;
-    let is_learner = match bytes.try_get_u8().ok()? {
-        0 => false,
-        1 => true,
-        _ => return None,
-    };
-    Some(ListedMember { peer_urls, is_learner })
-}
-
-pub(crate) fn put_urls(urls: &[String], out: &mut impl BufMut) {
-    out.put_u16_le(urls.len().min(PEER_URLS_MAX) as u16);
-    for url in urls.iter().take(PEER_URLS_MAX) {
-        put_text(out, url);
-    }
-}
-
-pub(crate) fn get_urls(bytes: &mut Bytes) -> Option<Vec<String>> {
-    let count = usize::from(bytes.try_get_u16_le().ok()?);
-    if count > PEER_URLS_MAX {
-        return None;
-    }
-    (0..count).map(|_| get_text(bytes)).collect()
-}
-
-pub(crate) fn put_ids(ids: &BTreeSet<NodeId>, out: &mut impl BufMut) {
-    out.put_u32_le(ids.len() as u32);
-    ids.iter().for_each(|id| out.put_u64_le(id.0));
-}
-
-pub(crate) fn get_ids(bytes: &mut Bytes) -> Option<BTreeSet<NodeId>> {
-    let count = bytes.try_get_u32_le().ok()?;
-    (0..count).map(|_| bytes.try_get_u64_le().ok().map(NodeId)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::MembershipAction::{Add, Promote, Remove, Retain, Update};
     use super::*;
+    use crate::codec::Codec;
 
     fn member(id: u64, is_learner: bool) -> ListedMember {
         ListedMember { peer_urls: vec![format!("http://n{id}:2380")], is_learner }
@@ -384,7 +279,7 @@ mod tests {
             let version = self.list.version.next();
             let has_started = |id: NodeId| self.started.contains(&id.0);
             self.list = MemberList::changed(Some(&self.list), version, change, has_started)?;
-            assert_eq!(MemberList::decode(self.list.encode()).as_ref(), Some(&self.list));
+            assert_eq!(MemberList::from_bytes(self.list.to_bytes()).as_ref(), Some(&self.list));
             Ok(())
         }
 

@@ -41,14 +41,10 @@ impl Node {
     /// A node that has not started yet.
     pub fn new(config: NodeConfig) -> Self {
         let me = config.me;
-        let shards = config
-            .groups
-            .into_iter()
-            .map(|(group, config, boot)| (group, Shard::new(group, me, config, boot)))
-            .collect();
+        let shard = |(group, config, boot)| (group, Shard::new(group, me, config, boot));
         Node {
             me,
-            shards,
+            shards: config.groups.into_iter().map(shard).collect(),
             boot: 0,
             boot_ticket: Ticket::default(),
             boot_durable: false,
@@ -69,7 +65,7 @@ impl Node {
         self.me
     }
 
-    /// Sets what a group's replica knows of earlier boots. To be called before the node starts.
+    /// Passes on a replica's record of earlier boots. Call this before the node starts.
     pub fn remember(&mut self, group: GroupId, remembered: Remembered) {
         self.boot = self.boot.max(remembered.boot);
         if let Some(shard) = self.shards.get_mut(&group) {
@@ -151,10 +147,7 @@ impl Node {
         let (after, last) = (self.durable, self.log.last);
         assert!(
             after < ticket && ticket <= last,
-            "expected a ticket after {} and up to {} to become durable, found {}",
-            after.0,
-            last.0,
-            ticket.0
+            "expected a durable ticket after {after:?} and up to {last:?}, found {ticket:?}"
         );
         self.durable = ticket;
         self.boot_durable |= ticket >= self.boot_ticket;

@@ -3,20 +3,20 @@
 //! The applied list of members can be long out of date: a member that joins replays every list
 //! that there ever was, a crash costs the store its last changes, and a member may have been down
 //! while the others moved. To get the newer entries, it needs the very links that they describe. So
-//! its peers are those of the newest [`Roster`] that it has applied, saved or been told, together
+//! its peers are those of the newest [`Roster`] that it has applied, saved or received, together
 //! with the members that consensus may still need and those that the end of its log adds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::{self, Index};
 
-use crate::membership::{get_ids, get_urls, put_ids, put_urls};
-use crate::proposal::{Change, Envelope};
+use crate::codec::{Codec, decode, put_all, urls};
+use crate::proposal::{Change, Envelope, command_of};
 use crate::{Attributes, MemberList, MembershipAction, Write};
 
-/// The members of a cluster at one entry of its log, as members tell each other.
+/// The members of a cluster at one entry of its log, as members send them to each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roster {
     version: Index,
@@ -47,25 +47,23 @@ impl Roster {
     pub fn new(version: Index, members: BTreeMap<NodeId, Vec<String>>) -> Roster {
         Roster { version, members, lost: BTreeSet::new() }
     }
+}
 
-    /// Appends the binary form.
-    pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u64_le(self.version.0);
-        out.put_u32_le(self.members.len() as u32);
-        for (id, urls) in &self.members {
-            out.put_u64_le(id.0);
-            put_urls(urls, out);
-        }
-        put_ids(&self.lost, out);
+impl Codec for Roster {
+    fn encode(&self, out: &mut impl BufMut) {
+        self.version.encode(out);
+        put_all(self.members.iter(), out, |(id, peer_urls), out| {
+            id.encode(out);
+            urls::encode(peer_urls, out);
+        });
+        self.lost.encode(out);
     }
 
-    /// Decodes one from the front of `bytes`.
-    pub fn decode(bytes: &mut Bytes) -> Option<Roster> {
-        let version = Index(bytes.try_get_u64_le().ok()?);
-        let count = bytes.try_get_u32_le().ok()?;
-        let member = |_| Some((NodeId(bytes.try_get_u64_le().ok()?), get_urls(bytes)?));
-        let members = (0..count).map(member).collect::<Option<_>>()?;
-        Some(Roster { version, members, lost: get_ids(bytes)? })
+    fn decode(bytes: &mut Bytes) -> Option<Roster> {
+        let (version, count): (_, u32) = decode(bytes)?;
+        let members =
+            (0..count).map(|_| Some((decode(bytes)?, urls::decode(bytes)?))).collect::<Option<_>>()?;
+        Some(Roster { version, members, lost: decode(bytes)? })
     }
 }
 
@@ -92,17 +90,11 @@ impl Peers {
         });
         let (mut added, mut configured) = (BTreeSet::new(), BTreeSet::new());
         for entry in entries.flatten() {
-            let change = match &entry.payload {
-                raft::Payload::Configuration(configuration) => {
-                    configured.extend(configuration.members());
-                    continue;
-                }
-                raft::Payload::Command(bytes) if !Envelope::is_operation(bytes) => {
-                    Envelope::decode(bytes.clone())
-                }
-                _ => continue,
-            };
-            let Some(Envelope { change, .. }) = change else { continue };
+            if let raft::Payload::Configuration(configuration) = &entry.payload {
+                configured.extend(configuration.members());
+            }
+            let command = command_of(entry).filter(|bytes| !Envelope::is_operation(bytes));
+            let Some(Envelope { change, .. }) = command.cloned().and_then(Envelope::decode) else { continue };
             if let Change::Publish(attributes) = &change {
                 self.directories.insert(attributes.member, attributes.home);
             }
@@ -164,7 +156,7 @@ impl Peers {
         self.newest = roster;
     }
 
-    /// The roster to tell peers. It includes removed members until consensus has let go of them.
+    /// The roster to send to peers. It includes removed members until consensus has let go of them.
     pub fn roster(&self) -> Roster {
         let mut roster = self.newest.clone();
         // A member that joins has no use for the configurations before its own.
@@ -195,8 +187,8 @@ impl Peers {
         self.newest.lost.contains(&id) || self.removed().any(|removed| removed == id)
     }
 
-    /// The members that are to be told of their removal. Until consensus has let go of one, a
-    /// majority may need it.
+    /// The members to notify of their removal. Until consensus has let go of one, a majority may
+    /// need it.
     pub fn removed(&self) -> impl Iterator<Item = NodeId> {
         self.removed.iter().copied().filter(|id| self.configuration.members().all(|member| member != *id))
     }
@@ -222,11 +214,8 @@ mod tests {
 
     fn list(version: u64, ids: &[u64]) -> MemberList {
         let member = |id: &u64| (NodeId(*id), ListedMember { peer_urls: urls(*id), is_learner: false });
-        MemberList {
-            version: Index(version),
-            members: ids.iter().map(member).collect(),
-            ..Default::default()
-        }
+        let members = ids.iter().map(member).collect();
+        MemberList { version: Index(version), members, ..Default::default() }
     }
 
     fn apply(peers: &mut Peers, list: &MemberList, voters: &[u64]) {
@@ -259,9 +248,7 @@ mod tests {
         let mut peers = Peers::new(NodeId(1), roster(5, &[1, 2, 3]), &[]);
         let mut moved = roster(9, &[1, 2, 3]);
         moved.members.insert(NodeId(2), urls(20));
-        let mut bytes = Vec::new();
-        moved.encode(&mut bytes);
-        assert!(peers.learn(Roster::decode(&mut bytes.into()).unwrap()));
+        assert!(peers.learn(Roster::from_bytes(moved.to_bytes()).unwrap()));
         assert!(!peers.learn(roster(8, &[1, 2, 3])) && !peers.learn(roster(10, &[2, 3])));
         assert_eq!(peers.members(), moved.members);
         apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1]) }, &[1]);

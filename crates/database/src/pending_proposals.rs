@@ -1,6 +1,7 @@
 //! The proposals of this node's clients that its replica has not applied yet.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::OccupiedEntry;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -42,7 +43,9 @@ impl PendingProposals {
 
     /// Adds a proposal.
     pub fn add(&mut self, sequence: u64, envelope: Bytes, now: Mono) {
-        self.pending.insert(sequence, Pending { envelope, since: now, sent: None, may_take_effect: false });
+        let pending = Pending { envelope, since: now, sent: None, may_take_effect: false };
+        let former = self.pending.insert(sequence, pending);
+        assert!(former.is_none(), "expected a new sequence number, found {sequence} again");
     }
 
     /// Removes a proposal that was applied. Returns whether it was pending.
@@ -98,16 +101,8 @@ impl PendingProposals {
 
     /// Removes the proposals that have been pending for `limit`.
     pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<u64> {
-        let expired: Vec<u64> = self
-            .pending
-            .iter()
-            .take_while(|(_, pending)| now.since(pending.since) >= limit)
-            .map(|(sequence, _)| *sequence)
-            .collect();
-        for sequence in &expired {
-            self.pending.remove(sequence);
-        }
-        expired
+        let is_late = |oldest: &OccupiedEntry<'_, u64, Pending>| now.since(oldest.get().since) >= limit;
+        std::iter::from_fn(|| Some(self.pending.first_entry().filter(is_late)?.remove_entry().0)).collect()
     }
 
     /// When the oldest proposal was added.

@@ -96,24 +96,16 @@ impl PendingReads {
     /// Removes and returns the reads that can be answered when the replica has applied up to
     /// `applied`.
     pub fn ready(&mut self, applied: Index) -> Vec<PendingRead> {
-        let mut ready = Vec::new();
-        while let Some(entry) = self.confirmed.first_entry() {
-            if *entry.key() > applied {
-                break;
-            }
-            ready.extend(entry.remove().into_iter().map(|(_, read)| read));
-        }
-        ready
+        let reached = self.confirmed.extract_if(..=applied, |_, _| true);
+        reached.flat_map(|(_, reads)| reads).map(|(_, read)| read).collect()
     }
 
     /// Removes and returns the reads that have waited for `limit`.
     pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<PendingRead> {
         let mut expired = Vec::new();
         for reads in self.queues_mut() {
-            let (late, rest): (Vec<Since>, Vec<Since>) =
-                std::mem::take(reads).into_iter().partition(|(since, _)| now.since(*since) >= limit);
-            *reads = rest;
-            expired.extend(late.into_iter().map(|(_, read)| read));
+            let late = reads.extract_if(.., |(since, _)| now.since(*since) >= limit);
+            expired.extend(late.map(|(_, read)| read));
         }
         self.confirmed.retain(|_, reads| !reads.is_empty());
         expired
@@ -122,12 +114,8 @@ impl PendingReads {
     /// When the oldest read was added.
     pub fn oldest(&self) -> Option<Mono> {
         let round = self.round.iter().flat_map(|(_, reads)| reads);
-        self.gathered
-            .iter()
-            .chain(round)
-            .chain(self.confirmed.values().flatten())
-            .map(|(since, _)| *since)
-            .min()
+        let all = self.gathered.iter().chain(round).chain(self.confirmed.values().flatten());
+        all.map(|(since, _)| *since).min()
     }
 
     /// Whether any read waits for a round to begin.

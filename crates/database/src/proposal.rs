@@ -2,19 +2,22 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use synod_machine::NodeId;
+use synod_protocols::consensus::raft::{Entry, Payload};
 use synod_storage::mvcc::{LeaseId, Operation};
 
 use crate::auth::{AuthChange, Caller};
+use crate::codec::{Codec, decode, record, urls};
 use crate::{Attributes, Level, MemberChange, MembershipChange};
 
-/// Level, kind, and four numbers. Equal at every level.
+/// The header has the level, the kind and four numbers. It is the same at every level.
 const HEADER_BYTES: usize = 2 + 4 * 8;
-/// Kinds of changes.
+
+/// The kinds of changes that have an operation.
+const STORE: u8 = 0;
 const GUARDED: u8 = 30;
-const AUTH: u8 = 31;
-const LEASE_CHECKPOINT: u8 = 5;
+
 /// The most client URLs that a member may publish.
-pub const CLIENT_URLS_MAX: usize = 64;
+pub const CLIENT_URLS_MAX: usize = urls::MAX;
 
 /// A change with its identity: `origin`, `boot` and `sequence`. The boots of a node are numbered on
 /// its disk, and sequence numbers grow within a boot.
@@ -39,23 +42,25 @@ pub type ChangeName = (NodeId, u64, u64);
 /// A change of the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// Of keys or leases.
+    /// A change of keys or leases.
     Store(Operation),
-    /// Of what a member publishes about itself.
+    /// A change of a member's attributes.
     Publish(Attributes),
-    /// Of the cluster's state: alarms and comparisons.
+    /// A change of the cluster's state: alarms and comparisons.
     Member(MemberChange),
-    /// Of keys or leases, by somebody who must be permitted it. While users count, the others that
-    /// come from a node are taken for [`Caller::Nobody`]'s.
+    /// A change of keys or leases by a caller who needs permission. While authentication is
+    /// enabled, a node's changes without a caller count as [`Caller::Nobody`]'s.
     Guarded(Caller, Operation),
-    /// Of users and roles, or of something else that needs the role root.
+    /// A change of users and roles, or of something else that needs the role root.
     Auth(Caller, AuthChange),
-    /// Of who is a member.
+    /// A change of the members.
     Membership(MembershipChange),
     /// Records for the next leader how many seconds remain of these leases; 0 after a renewal, for
     /// all of the time. See [`lessor`](crate::lessor).
     LeaseCheckpoint(Vec<(LeaseId, u64)>),
 }
+
+record!(Attributes { member, home, name as short_text, client_urls as urls });
 
 impl Change {
     /// The format level that it needs.
@@ -109,13 +114,13 @@ impl Envelope {
         let mut out = Vec::with_capacity(HEADER_BYTES + 256);
         out.put_u8(self.change.level().0);
         out.put_u8(match self.change {
-            Change::Store(_) => 0,
+            Change::Store(_) => STORE,
             Change::Publish(_) => 1,
             Change::Member(_) => 2,
-            Change::Guarded(..) => GUARDED,
-            Change::Auth(..) => AUTH,
             Change::Membership(_) => 4,
-            Change::LeaseCheckpoint(_) => LEASE_CHECKPOINT,
+            Change::LeaseCheckpoint(_) => 5,
+            Change::Guarded(..) => GUARDED,
+            Change::Auth(..) => 31,
         });
         for number in [self.origin.0, self.boot, self.sequence, self.floor] {
             out.put_u64_le(number);
@@ -124,6 +129,8 @@ impl Envelope {
             Change::Store(operation) => operation.encode_into(&mut out),
             Change::Publish(attributes) => attributes.encode(&mut out),
             Change::Member(change) => change.encode(&mut out),
+            Change::Membership(change) => change.encode(&mut out),
+            Change::LeaseCheckpoint(leases) => leases.encode(&mut out),
             Change::Guarded(caller, operation) => {
                 caller.encode(&mut out);
                 operation.encode_into(&mut out);
@@ -131,14 +138,6 @@ impl Envelope {
             Change::Auth(caller, change) => {
                 caller.encode(&mut out);
                 change.encode(&mut out);
-            }
-            Change::Membership(change) => change.encode(&mut out),
-            Change::LeaseCheckpoint(leases) => {
-                out.put_u32_le(leases.len() as u32);
-                for (id, seconds) in leases {
-                    out.put_i64_le(*id);
-                    out.put_u64_le(*seconds);
-                }
             }
         }
         out.into()
@@ -156,7 +155,7 @@ impl Envelope {
 
     /// Whether an encoded envelope has an operation on keys or leases.
     pub(crate) fn is_operation(bytes: &[u8]) -> bool {
-        matches!(bytes.get(1), Some(&(0 | GUARDED)))
+        matches!(bytes.get(1), Some(&(STORE | GUARDED)))
     }
 
     /// The identity in an encoded envelope, without decoding the change.
@@ -179,70 +178,40 @@ impl Envelope {
         let origin = NodeId(bytes.get_u64_le());
         let [boot, sequence, floor] = [bytes.get_u64_le(), bytes.get_u64_le(), bytes.get_u64_le()];
         let change = match kind {
-            0 => Change::Store(Operation::decode(bytes).ok()?),
-            1 => {
-                let attributes = Attributes::decode(&mut bytes)?;
-                bytes.is_empty().then_some(Change::Publish(attributes))?
-            }
-            2 => Change::Member(MemberChange::decode(bytes)?),
-            GUARDED => Change::Guarded(Caller::decode(&mut bytes)?, Operation::decode(bytes).ok()?),
-            AUTH => Change::Auth(Caller::decode(&mut bytes)?, AuthChange::decode(bytes)?),
-            4 => Change::Membership(MembershipChange::decode(bytes)?),
-            LEASE_CHECKPOINT => {
-                let count = bytes.try_get_u32_le().ok()?;
-                let (leases, rest) = bytes.as_chunks::<16>();
-                let lease = |mut bytes: &[u8]| (bytes.get_i64_le(), bytes.get_u64_le());
-                let is_whole = rest.is_empty() && leases.len() == count as usize;
-                is_whole
-                    .then(|| Change::LeaseCheckpoint(leases.iter().map(|bytes| lease(bytes)).collect()))?
-            }
+            STORE => Change::Store(Operation::decode(bytes).ok()?),
+            1 => Change::Publish(Codec::from_bytes(bytes)?),
+            2 => Change::Member(Codec::from_bytes(bytes)?),
+            4 => Change::Membership(Codec::from_bytes(bytes)?),
+            5 => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
+            GUARDED => Change::Guarded(decode(&mut bytes)?, Operation::decode(bytes).ok()?),
+            31 => Change::Auth(decode(&mut bytes)?, Codec::from_bytes(bytes)?),
             _ => return None,
         };
         (change.level() == level).then_some(Envelope { origin, boot, sequence, floor, change })
+    }
+
+    /// Decodes the envelope of an entry, if it has one.
+    pub fn of(entry: &Entry) -> Option<Envelope> {
+        Envelope::decode(command_of(entry)?.clone())
+    }
+}
+
+/// The encoded envelope of an entry, if it has one.
+pub fn command_of(entry: &Entry) -> Option<&Bytes> {
+    match &entry.payload {
+        Payload::Command(bytes) => Some(bytes),
+        _ => None,
     }
 }
 
 impl Attributes {
     /// Appends the binary form. Lengths come before texts.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u64_le(self.member.0);
-        out.put_u64_le(self.home);
-        put_text(out, &self.name);
-        out.put_u16_le(self.client_urls.len().min(CLIENT_URLS_MAX) as u16);
-        for url in self.client_urls.iter().take(CLIENT_URLS_MAX) {
-            put_text(out, url);
-        }
+        Codec::encode(self, out);
     }
 
     /// Decodes one from the front of `bytes`.
     pub fn decode(bytes: &mut Bytes) -> Option<Attributes> {
-        let member = NodeId(bytes.try_get_u64_le().ok()?);
-        let home = bytes.try_get_u64_le().ok()?;
-        let name = get_text(bytes)?;
-        let urls = bytes.try_get_u16_le().ok()?;
-        if usize::from(urls) > CLIENT_URLS_MAX {
-            return None;
-        }
-        let client_urls = (0..urls).map(|_| get_text(bytes)).collect::<Option<Vec<String>>>()?;
-        Some(Attributes { member, home, name, client_urls })
+        decode(bytes)
     }
-}
-
-pub(crate) fn put_text(out: &mut impl BufMut, text: &str) {
-    let mut bytes = text.len().min(usize::from(u16::MAX));
-    // Half a character could not be decoded, and an entry that cannot be decoded stops every
-    // replica.
-    while !text.is_char_boundary(bytes) {
-        bytes -= 1;
-    }
-    out.put_u16_le(bytes as u16);
-    out.put_slice(&text.as_bytes()[..bytes]);
-}
-
-pub(crate) fn get_text(bytes: &mut Bytes) -> Option<String> {
-    let length = usize::from(bytes.try_get_u16_le().ok()?);
-    if bytes.len() < length {
-        return None;
-    }
-    String::from_utf8(bytes.split_to(length).to_vec()).ok()
 }

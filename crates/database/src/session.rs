@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 
+use crate::codec::{Codec, decode, record};
 use crate::proposal::Envelope;
 
 /// The origin of changes that a group itself proposes, once and in its own term, such as revoking a
@@ -28,6 +29,21 @@ struct Session {
     floor: u64,
     /// At or above the floor.
     applied: BTreeSet<u64>,
+}
+
+record!(Sessions { sessions });
+
+/// The number of applied changes has 64 bits.
+impl Codec for Session {
+    fn encode(&self, out: &mut impl BufMut) {
+        let head = [self.boot, self.floor, self.applied.len() as u64];
+        head.iter().chain(&self.applied).for_each(|number| out.put_u64_le(*number));
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<Session> {
+        let (boot, floor, count): (_, _, u64) = (decode(bytes)?, decode(bytes)?, decode(bytes)?);
+        Some(Session { boot, floor, applied: (0..count).map(|_| decode(bytes)).collect::<Option<_>>()? })
+    }
 }
 
 impl Sessions {
@@ -70,33 +86,12 @@ impl Sessions {
 
     /// The binary form, as it is in the store.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_u32_le(self.sessions.len() as u32);
-        for (node, session) in &self.sessions {
-            for number in [node.0, session.boot, session.floor, session.applied.len() as u64] {
-                out.put_u64_le(number);
-            }
-            for sequence in &session.applied {
-                out.put_u64_le(*sequence);
-            }
-        }
-        out.freeze()
+        self.to_bytes()
     }
 
     /// Decodes what [`Sessions::encode`] wrote; `None` for anything else.
-    pub fn decode(mut bytes: Bytes) -> Option<Sessions> {
-        let mut sessions = BTreeMap::new();
-        for _ in 0..bytes.try_get_u32_le().ok()? {
-            let node = NodeId(bytes.try_get_u64_le().ok()?);
-            let boot = bytes.try_get_u64_le().ok()?;
-            let floor = bytes.try_get_u64_le().ok()?;
-            let mut applied = BTreeSet::new();
-            for _ in 0..bytes.try_get_u64_le().ok()? {
-                applied.insert(bytes.try_get_u64_le().ok()?);
-            }
-            sessions.insert(node, Session { boot, floor, applied });
-        }
-        bytes.is_empty().then_some(Sessions { sessions })
+    pub fn decode(bytes: Bytes) -> Option<Sessions> {
+        Sessions::from_bytes(bytes)
     }
 }
 

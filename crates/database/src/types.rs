@@ -25,14 +25,14 @@ pub enum Message {
     Raft {
         /// The group.
         group: GroupId,
-        /// Between the [`Raft`](raft::Raft) machines of the group.
+        /// A message between the [`Raft`](raft::Raft) machines of the group.
         message: raft::Message,
     },
     /// Proposals for the leader, each an encoded [`Envelope`](crate::proposal::Envelope).
     Forward {
         /// The group.
         group: GroupId,
-        /// In the order in which they were proposed.
+        /// The envelopes, in the order in which they were proposed.
         envelopes: Vec<Bytes>,
     },
     /// A request about a lease, for the leader.
@@ -71,11 +71,11 @@ pub enum Message {
         /// As in the request.
         id: RequestId,
     },
-    /// What a member says about itself.
+    /// A message about the sender itself.
     Member(MemberMessage),
 }
 
-/// What a member tells another about itself.
+/// A message of a member about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum MemberMessage {
@@ -107,16 +107,16 @@ impl Message {
 pub struct LeaseTime {
     /// Its full time to live.
     pub granted: Duration,
-    /// Until it expires, on the leader's clock when it answered.
+    /// The time until it expires, on the leader's clock when it answered.
     pub remaining: Duration,
 }
 
 /// The timers of a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Of a group's consensus.
+    /// A timer of a group's consensus.
     Raft(GroupId, raft::Timer),
-    /// Of a group's shard.
+    /// A timer of a group's shard.
     Shard(GroupId, ShardTimer),
 }
 
@@ -139,10 +139,10 @@ pub enum Command {
     Batch(Vec<Command>),
     /// A change.
     Propose(Operation),
-    /// A change by somebody who must be permitted it. Answered by [`Reply::Denied`] if he is not.
+    /// A change by a caller who needs permission. Without it the answer is [`Reply::Denied`].
     ProposeFor(Caller, Operation),
     /// A change that needs the role root. Answered by [`Reply::Completed`] or [`Reply::Denied`], or
-    /// by [`Refusal::BadTarget`] as long as some member cannot read the new entry.
+    /// by [`Refusal::Outdated`] as long as some member cannot read the new entry.
     Auth(Caller, AuthChange),
     /// Publish a member's name and client URLs.
     Publish(Attributes),
@@ -179,10 +179,10 @@ pub enum Command {
     /// Answer when this node has physically removed the history below `revision`.
     AwaitCompaction(Revision),
     /// Change the cluster's own state. Answered by [`Reply::Completed`], or by
-    /// [`Refusal::BadTarget`] as long as some member cannot read the new entry.
+    /// [`Refusal::Outdated`] as long as some member cannot read the new entry.
     Member(MemberChange),
-    /// Change who is a member, without a caller; clients' changes are an [`AuthChange`]. Answered
-    /// by [`Reply::Membership`], or by [`Refusal::Outdated`].
+    /// Change the members, without a caller; clients' changes are an [`AuthChange`]. Answered by
+    /// [`Reply::Membership`], or by [`Refusal::Outdated`].
     Membership(MembershipChange),
     /// Transfer leadership to another member.
     Transfer(NodeId),
@@ -190,7 +190,7 @@ pub enum Command {
     Persist,
 }
 
-/// What a member publishes about itself when it starts.
+/// The attributes that a member publishes when it starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Attributes {
     /// The member.
@@ -268,17 +268,17 @@ pub enum Reply {
 /// The answer to a [`Query`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
-    /// To [`Query::Range`].
+    /// The answer to [`Query::Range`].
     Range(RangeResponse),
-    /// To [`Query::Txn`].
+    /// The answer to [`Query::Txn`].
     Txn(TxnResponse),
-    /// By ascending member, without those that have never started.
+    /// The members by ascending id, without those that have never started.
     Members(Vec<Attributes>),
-    /// By ascending id.
+    /// The leases by ascending id.
     Leases(Vec<LeaseId>),
-    /// In the order of the keys.
+    /// The keys of the lease, in order.
     LeaseKeys(Vec<Bytes>),
-    /// To [`Query::Revision`]; the revision is in the reply.
+    /// The answer to [`Query::Revision`]; the revision is in the reply.
     Revision,
     /// Equal at all replicas with the same revision and compacted revision.
     HashKv {
@@ -304,8 +304,7 @@ pub enum Refusal {
     },
     /// Too many requests are pending. Nothing was done.
     Overloaded,
-    /// The target of a transfer cannot lead, or another transfer is in progress. Or a member
-    /// cannot read the new entry yet.
+    /// The target of a transfer cannot lead, or another transfer is in progress.
     BadTarget,
     /// This node does not lead.
     NotLeader,
@@ -363,7 +362,7 @@ pub enum Job {
         group: GroupId,
         /// This boot's number: clients wait for its proposals.
         boot: u64,
-        /// In order, without gaps. Those that are applied already are skipped.
+        /// The entries, in order and without gaps. Those that are applied already are skipped.
         entries: Vec<raft::Entry>,
     },
     /// Answer a query from the current state: the machine has already waited for the requested
@@ -463,12 +462,12 @@ pub enum Done {
     Snapshot {
         /// The group.
         group: GroupId,
-        /// For its consensus.
+        /// The result for its consensus.
         done: raft::Done,
     },
 }
 
-/// What a shard needs to know about applied entries.
+/// The results of applied entries that a shard needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Applied {
     /// The last applied entry.

@@ -27,12 +27,12 @@ struct Report {
 pub struct Complaint {
     /// Its label in metrics.
     pub part: &'static str,
-    /// What is wrong, as a sentence without a full stop.
+    /// The problem, as a sentence without a full stop.
     pub text: String,
 }
 
 impl Default for Health {
-    /// Without complaints.
+    /// There are no complaints at first.
     fn default() -> Self {
         Health { last: Mutex::new(Report { at: Instant::now(), complaints: Vec::new() }) }
     }

@@ -8,6 +8,7 @@
 mod applies;
 mod clients;
 mod exposition;
+mod node;
 mod process;
 mod rpc;
 mod snapshots;
@@ -34,15 +35,22 @@ pub use rpc::Call;
 pub use rpc::{Rpc, RpcCounters, RpcMetrics};
 pub(crate) use snapshots::SnapshotMetrics;
 
-use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
-use crate::backend::{Identity, Position, Status};
 use crate::health::Health;
 
 /// A gauge with fractions.
 pub type FloatGauge = Gauge<f64, AtomicU64>;
 
+macro_rules! or_default {
+    () => {
+        Default::default()
+    };
+    ($make:expr) => {
+        $make
+    };
+}
+
 macro_rules! metrics {
-    ($($(#[doc = $doc:literal])* $field:ident: $kind:ty = $name:literal $(| $alias:literal)*, $make:expr;)*) => {
+    ($($(#[doc = $doc:literal])* $field:ident: $kind:ty = $name:literal $(| $alias:literal)* $(, $make:expr)?;)*) => {
         /// Every metric of a member.
         pub struct Metrics {
             registry: Mutex<Registry>,
@@ -57,7 +65,7 @@ macro_rules! metrics {
         }
 
         impl Metrics {
-            /// All at zero.
+            /// Creates all metrics, at zero.
             pub fn new() -> Self {
                 let mut registry = Registry::default();
                 let rpc = RpcMetrics::register(&mut registry);
@@ -66,7 +74,7 @@ macro_rules! metrics {
                 let snapshots_received = SnapshotMetrics::register(&mut registry, "receive", "From");
                 $(
                     let help = concat!($($doc),*);
-                    let $field: $kind = register(&mut registry, $name, help, $make);
+                    let $field: $kind = register(&mut registry, $name, help, or_default!($($make)?));
                     $(register(&mut registry, $alias, help, $field.clone());)*
                 )*
                 let (registry, health) = (Mutex::new(registry), Health::default());
@@ -79,198 +87,176 @@ macro_rules! metrics {
 // Names after `|` are further names that etcd has, or had in 3.4, for the same number.
 metrics! {
     /// Whether a leader is known.
-    has_leader: Gauge = "etcd_server_has_leader", Gauge::default();
+    has_leader: Gauge = "etcd_server_has_leader";
     /// Whether this member leads.
-    is_leader: Gauge = "etcd_server_is_leader", Gauge::default();
+    is_leader: Gauge = "etcd_server_is_leader";
     /// Whether this member follows without a vote.
-    is_learner: Gauge = "etcd_server_is_learner", Gauge::default();
+    is_learner: Gauge = "etcd_server_is_learner";
     /// Changes of leader seen.
-    leader_changes: Counter = "etcd_server_leader_changes_seen", Counter::default();
+    leader_changes: Counter = "etcd_server_leader_changes_seen";
     /// Log entries committed.
-    proposals_committed: Gauge = "etcd_server_proposals_committed_total", Gauge::default();
+    proposals_committed: Gauge = "etcd_server_proposals_committed_total";
     /// Log entries applied.
-    proposals_applied: Gauge = "etcd_server_proposals_applied_total", Gauge::default();
+    proposals_applied: Gauge = "etcd_server_proposals_applied_total";
     /// Proposals that wait to be applied.
-    proposals_pending: Gauge = "etcd_server_proposals_pending", Gauge::default();
+    proposals_pending: Gauge = "etcd_server_proposals_pending";
     /// Proposals that failed.
-    proposals_failed: Counter = "etcd_server_proposals_failed", Counter::default();
+    proposals_failed: Counter = "etcd_server_proposals_failed";
     /// Linearizable reads whose confirmation failed.
-    read_indexes_failed: Counter = "etcd_server_read_indexes_failed", Counter::default();
+    read_indexes_failed: Counter = "etcd_server_read_indexes_failed";
     /// Linearizable reads whose confirmation timed out.
-    slow_read_indexes: Counter = "etcd_server_slow_read_indexes", Counter::default();
+    slow_read_indexes: Counter = "etcd_server_slow_read_indexes";
     /// Heartbeats that left more than one interval too late, for each member that got them.
-    late_heartbeats: Counter = "etcd_server_heartbeat_send_failures", Counter::default();
+    late_heartbeats: Counter = "etcd_server_heartbeat_send_failures";
     /// Learners that were promoted while this member was the leader.
-    promotions: Gauge = "etcd_server_learner_promote_successes", Gauge::default();
-    /// Promotions that were asked of this member and refused.
-    promotion_failures: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_server_learner_promote_failures", Family::default();
+    promotions: Gauge = "etcd_server_learner_promote_successes";
+    /// Promotions that were requested from this member and refused.
+    promotion_failures: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_server_learner_promote_failures";
     /// Whether this member is receiving a snapshot of the leader.
-    snapshot_applying: Gauge = "etcd_server_snapshot_apply_in_progress_total", Gauge::default();
+    snapshot_applying: Gauge = "etcd_server_snapshot_apply_in_progress_total";
     /// Seconds that it took to receive and store a snapshot of the leader.
-    snapshot_save_seconds: Histogram = "etcd_snap_db_save_total_duration_seconds", Histogram::new(latencies(0.1, 10));
+    snapshot_save_seconds: Histogram = "etcd_snap_db_save_total_duration_seconds", doubling(0.1, 10);
     /// Seconds that it took to make a snapshot of the leader durable.
-    snapshot_sync_seconds: Histogram = "etcd_snap_db_fsync_duration_seconds", Histogram::new(latencies(0.001, 14));
+    snapshot_sync_seconds: Histogram = "etcd_snap_db_fsync_duration_seconds", doubling(0.001, 14);
     /// The last result of each check of /livez and /readyz: 1 if it passed.
-    check_results: Family<[(&'static str, &'static str); 2], Gauge> = "etcd_server_healthcheck", Family::default();
+    check_results: Family<[(&'static str, &'static str); 2], Gauge> = "etcd_server_healthcheck";
     /// Checks of /livez and /readyz, by result.
-    checks: Family<[(&'static str, &'static str); 3], Counter> = "etcd_server_healthchecks", Family::default();
+    checks: Family<[(&'static str, &'static str); 3], Counter> = "etcd_server_healthchecks";
     /// The revision of users and roles.
-    auth_revision: Gauge = "etcd_debugging_auth_revision", Gauge::default();
+    auth_revision: Gauge = "etcd_debugging_auth_revision";
     /// Applies that were slow.
-    slow_applies: Counter = "etcd_server_slow_apply", Counter::default();
+    slow_applies: Counter = "etcd_server_slow_apply";
     /// The space quota in bytes.
-    quota_bytes: Gauge = "etcd_server_quota_backend_bytes", Gauge::default();
+    quota_bytes: Gauge = "etcd_server_quota_backend_bytes";
     /// Health probes that found the member well.
-    health_success: Gauge = "etcd_server_health_success", Gauge::default();
-    /// Health probes that did not.
-    health_failures: Gauge = "etcd_server_health_failures", Gauge::default();
+    health_success: Gauge = "etcd_server_health_success";
+    /// Health probes that found the member unwell.
+    health_failures: Gauge = "etcd_server_health_failures";
     /// The version whose behaviour is kept.
-    server_version: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_server_version", Family::default();
+    server_version: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_server_version";
     /// The cluster's version.
-    cluster_version: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_cluster_version", Family::default();
+    cluster_version: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_cluster_version";
     /// This program's own version.
-    synod_version: Family<[(&'static str, &'static str); 1], Gauge> = "synod_version", Family::default();
+    synod_version: Family<[(&'static str, &'static str); 1], Gauge> = "synod_version";
     /// This member's identity.
-    server_id: Family<[(&'static str, String); 1], Gauge> = "etcd_server_id", Family::default();
+    server_id: Family<[(&'static str, String); 1], Gauge> = "etcd_server_id";
     /// Seconds of each fsync of the log.
-    wal_fsync_seconds: Histogram = "etcd_disk_wal_fsync_duration_seconds", Histogram::new(latencies(0.001, 14));
-    /// Log entries let go of: they are durable in the store, and further back than followers may
-    /// need.
-    log_released: Counter = "synod_raft_log_released_entries", Counter::default();
+    wal_fsync_seconds: Histogram = "etcd_disk_wal_fsync_duration_seconds", doubling(0.001, 14);
+    /// Log entries that were released: they are durable in the store, and further back than
+    /// followers may need.
+    log_released: Counter = "synod_raft_log_released_entries";
     /// Bytes written to the log.
-    wal_write_bytes: Gauge = "etcd_disk_wal_write_bytes_total", Gauge::default();
+    wal_write_bytes: Gauge = "etcd_disk_wal_write_bytes_total";
     /// Seconds of each write to the log, without its fsync.
-    wal_write_seconds: Histogram = "etcd_disk_wal_write_duration_seconds", Histogram::new(latencies(0.001, 14));
+    wal_write_seconds: Histogram = "etcd_disk_wal_write_duration_seconds", doubling(0.001, 14);
     /// Seconds of each defragmentation.
-    defrag_seconds: Histogram = "etcd_disk_backend_defrag_duration_seconds", Histogram::new(latencies(0.1, 13));
+    defrag_seconds: Histogram = "etcd_disk_backend_defrag_duration_seconds", doubling(0.1, 13);
     /// Whether a defragmentation is under way.
-    defragmenting: Gauge = "etcd_disk_defrag_inflight", Gauge::default();
+    defragmenting: Gauge = "etcd_disk_defrag_inflight";
     /// Seconds of each snapshot for a client.
-    backup_seconds: Histogram = "etcd_disk_backend_snapshot_duration_seconds", Histogram::new(latencies(0.01, 17));
+    backup_seconds: Histogram = "etcd_disk_backend_snapshot_duration_seconds", doubling(0.01, 17);
     /// Seconds of each hash of the whole store.
-    hash_seconds: Histogram = "etcd_mvcc_hash_duration_seconds", Histogram::new(latencies(0.01, 15));
+    hash_seconds: Histogram = "etcd_mvcc_hash_duration_seconds", doubling(0.01, 15);
     /// Seconds of each hash of the keys up to a revision.
-    hash_kv_seconds: Histogram = "etcd_mvcc_hash_rev_duration_seconds", Histogram::new(latencies(0.01, 15));
+    hash_kv_seconds: Histogram = "etcd_mvcc_hash_rev_duration_seconds", doubling(0.01, 15);
     /// Seconds of each durable commit of the store, which also is the snapshot that shortens the
     /// log.
-    backend_commit_seconds: Histogram = "etcd_disk_backend_commit_duration_seconds" | "etcd_snap_fsync_duration_seconds" | "etcd_debugging_snap_save_total_duration_seconds", Histogram::new(latencies(0.001, 14));
+    backend_commit_seconds: Histogram = "etcd_disk_backend_commit_duration_seconds" | "etcd_snap_fsync_duration_seconds" | "etcd_debugging_snap_save_total_duration_seconds", doubling(0.001, 14);
     /// Seconds of each commit that is not durable yet.
-    apply_seconds: Histogram = "synod_server_apply_duration_seconds", Histogram::new(latencies(0.0001, 16));
+    apply_seconds: Histogram = "synod_server_apply_duration_seconds", doubling(0.0001, 16);
     /// Bytes the store takes on disk.
-    store_bytes: Gauge = "etcd_mvcc_db_total_size_in_bytes" | "etcd_debugging_mvcc_db_total_size_in_bytes", Gauge::default();
-    /// Bytes of those that hold live data.
-    store_bytes_in_use: Gauge = "etcd_mvcc_db_total_size_in_use_in_bytes", Gauge::default();
+    store_bytes: Gauge = "etcd_mvcc_db_total_size_in_bytes" | "etcd_debugging_mvcc_db_total_size_in_bytes";
+    /// Bytes of the store that hold live data.
+    store_bytes_in_use: Gauge = "etcd_mvcc_db_total_size_in_use_in_bytes";
     /// Ranges read in this member's store, also by transactions and their comparisons.
-    ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range", Counter::default();
+    ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range";
     /// Puts applied to this member's store, also in transactions.
-    puts: Counter = "etcd_mvcc_put" | "etcd_debugging_mvcc_put", Counter::default();
+    puts: Counter = "etcd_mvcc_put" | "etcd_debugging_mvcc_put";
     /// Deletions applied to this member's store, also in transactions and at the end of leases.
-    deletes: Counter = "etcd_mvcc_delete" | "etcd_debugging_mvcc_delete", Counter::default();
+    deletes: Counter = "etcd_mvcc_delete" | "etcd_debugging_mvcc_delete";
     /// Uses of this member's store with more than one read or write.
-    txns: Counter = "etcd_mvcc_txn" | "etcd_debugging_mvcc_txn", Counter::default();
+    txns: Counter = "etcd_mvcc_txn" | "etcd_debugging_mvcc_txn";
     /// Bytes of the keys and values that were put.
-    put_bytes: Gauge = "etcd_debugging_mvcc_total_put_size_in_bytes", Gauge::default();
+    put_bytes: Gauge = "etcd_debugging_mvcc_total_put_size_in_bytes";
     /// Versions of keys that compaction has removed.
-    compacted_versions: Counter = "etcd_debugging_mvcc_db_compaction_keys", Counter::default();
+    compacted_versions: Counter = "etcd_debugging_mvcc_db_compaction_keys";
     /// When the last compaction ended, in seconds since 1970; 0 if none has since the start.
-    compacted_at_seconds: Gauge = "etcd_debugging_mvcc_db_compaction_last", Gauge::default();
+    compacted_at_seconds: Gauge = "etcd_debugging_mvcc_db_compaction_last";
     /// Milliseconds from each compaction until its history was removed.
-    compaction_millis: Histogram = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", Histogram::new(latencies(100.0, 14));
+    compaction_millis: Histogram = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", doubling(100.0, 14);
     /// Milliseconds of each step of a compaction, during which no entry is applied.
-    compaction_step_millis: Histogram = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", Histogram::new(latencies(1.0, 13));
+    compaction_step_millis: Histogram = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", doubling(1.0, 13);
     /// Keys at the newest revision.
-    keys: Gauge = "etcd_debugging_mvcc_keys_total", Gauge::default();
+    keys: Gauge = "etcd_debugging_mvcc_keys_total";
     /// The store's newest revision.
-    revision: Gauge = "etcd_debugging_mvcc_current_revision", Gauge::default();
+    revision: Gauge = "etcd_debugging_mvcc_current_revision";
     /// The store's compacted revision; -1 before the first compaction.
-    compact_revision: Gauge = "etcd_debugging_mvcc_compact_revision", Gauge::default();
+    compact_revision: Gauge = "etcd_debugging_mvcc_compact_revision";
     /// Watch streams open.
-    watch_streams: Gauge = "etcd_debugging_mvcc_watch_stream_total", Gauge::default();
+    watch_streams: Gauge = "etcd_debugging_mvcc_watch_stream_total";
     /// Watches open.
-    watchers: Gauge = "etcd_debugging_mvcc_watcher_total", Gauge::default();
+    watchers: Gauge = "etcd_debugging_mvcc_watcher_total";
     /// Watches that have not caught up.
-    slow_watchers: Gauge = "etcd_debugging_mvcc_slow_watcher_total", Gauge::default();
+    slow_watchers: Gauge = "etcd_debugging_mvcc_slow_watcher_total";
     /// Events sent to watchers.
-    events: Counter = "etcd_debugging_mvcc_events", Counter::default();
+    events: Counter = "etcd_debugging_mvcc_events";
     /// Events that wait for the connections of their watchers.
-    pending_events: Gauge = "etcd_debugging_mvcc_pending_events_total", Gauge::default();
+    pending_events: Gauge = "etcd_debugging_mvcc_pending_events_total";
     /// The times to live of granted leases, in seconds.
-    lease_seconds: Histogram = "etcd_debugging_lease_ttl_total", Histogram::new(latencies(1.0, 24));
+    lease_seconds: Histogram = "etcd_debugging_lease_ttl_total", doubling(1.0, 24);
     /// Leases granted.
-    leases_granted: Counter = "etcd_debugging_lease_granted", Counter::default();
+    leases_granted: Counter = "etcd_debugging_lease_granted";
     /// Leases revoked.
-    leases_revoked: Counter = "etcd_debugging_lease_revoked", Counter::default();
+    leases_revoked: Counter = "etcd_debugging_lease_revoked";
     /// Leases renewed, as seen by the leader.
-    leases_renewed: Counter = "etcd_debugging_lease_renewed", Counter::default();
+    leases_renewed: Counter = "etcd_debugging_lease_renewed";
     /// Leases that expired.
-    leases_expired: Counter = "etcd_debugging_server_lease_expired", Counter::default();
+    leases_expired: Counter = "etcd_debugging_server_lease_expired";
     /// Bytes of requests received from clients.
-    received_bytes: Counter = "etcd_network_client_grpc_received_bytes", Counter::default();
+    received_bytes: Counter = "etcd_network_client_grpc_received_bytes";
     /// Bytes of answers sent to clients.
-    sent_bytes: Counter = "etcd_network_client_grpc_sent_bytes", Counter::default();
+    sent_bytes: Counter = "etcd_network_client_grpc_sent_bytes";
     /// Bytes sent to other members.
-    peer_sent_bytes: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_sent_bytes", Family::default();
+    peer_sent_bytes: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_sent_bytes";
     /// Frames for other members that were dropped: a full queue, a link that is down, or lost with
     /// its connection.
-    peer_sent_failures: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_sent_failures", Family::default();
+    peer_sent_failures: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_sent_failures";
     /// Connections of other members that were closed because of an invalid frame.
-    peer_received_failures: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_received_failures", Family::default();
+    peer_received_failures: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_received_failures";
     /// How often the link to another member went down.
-    disconnected_peers: Family<[(&'static str, String); 2], Counter> = "etcd_network_disconnected_peers", Family::default();
+    disconnected_peers: Family<[(&'static str, String); 2], Counter> = "etcd_network_disconnected_peers";
     /// Whether the link to another member is up.
-    active_peers: Family<[(&'static str, String); 2], Gauge> = "etcd_network_active_peers", Family::default();
-    /// Seconds that a ping to another member took: the last one at each look at the metrics.
+    active_peers: Family<[(&'static str, String); 2], Gauge> = "etcd_network_active_peers";
+    /// Seconds that a ping to another member took: the last one at each scrape.
     peer_round_trip_seconds: Family<[(&'static str, String); 1], Histogram, fn() -> Histogram> = "etcd_network_peer_round_trip_time_seconds", Family::new_with_constructor(round_trips as fn() -> Histogram);
     /// Bytes received from other members.
-    peer_received_bytes: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_received_bytes", Family::default();
+    peer_received_bytes: Family<[(&'static str, String); 1], Counter> = "etcd_network_peer_received_bytes";
     /// Client connections open.
-    connections: Gauge = "synod_server_client_connections", Gauge::default();
+    connections: Gauge = "synod_server_client_connections";
     /// Client connections closed at once because there were too many.
-    connections_refused: Counter = "synod_server_client_connections_refused", Counter::default();
-    /// Client connections that did not come to a first request.
-    connections_failed: Counter = "synod_server_client_connections_failed", Counter::default();
-    /// Seconds for which a part of this member has stood still although it has work; 0 while it
-    /// gets on.
-    stalled_seconds: Family<[(&'static str, &'static str); 1], Gauge> = "synod_server_part_stalled_seconds", Family::default();
+    connections_refused: Counter = "synod_server_client_connections_refused";
+    /// Client connections that ended before their first request.
+    connections_failed: Counter = "synod_server_client_connections_failed";
+    /// Seconds for which a part of this member has been stalled although it has work; 0 while it
+    /// makes progress.
+    stalled_seconds: Family<[(&'static str, &'static str); 1], Gauge> = "synod_server_part_stalled_seconds";
     /// Resident memory in bytes.
-    resident_bytes: Gauge = "process_resident_memory_bytes", Gauge::default();
+    resident_bytes: Gauge = "process_resident_memory_bytes";
     /// Virtual memory in bytes.
-    virtual_bytes: Gauge = "process_virtual_memory_bytes", Gauge::default();
+    virtual_bytes: Gauge = "process_virtual_memory_bytes";
     /// The limit of virtual memory in bytes.
-    virtual_bytes_max: FloatGauge = "process_virtual_memory_max_bytes", FloatGauge::default();
+    virtual_bytes_max: FloatGauge = "process_virtual_memory_max_bytes";
     /// File descriptors open.
-    open_files: Gauge = "process_open_fds" | "os_fd_used", Gauge::default();
+    open_files: Gauge = "process_open_fds" | "os_fd_used";
     /// File descriptors that may be open.
-    open_files_max: Gauge = "process_max_fds" | "os_fd_limit", Gauge::default();
+    open_files_max: Gauge = "process_max_fds" | "os_fd_limit";
     /// Processor time used, in seconds.
-    processor_seconds: FloatGauge = "process_cpu_seconds_total", FloatGauge::default();
+    processor_seconds: FloatGauge = "process_cpu_seconds_total";
     /// When the process began, in seconds since 1970.
-    started_seconds: FloatGauge = "process_start_time_seconds", FloatGauge::default();
+    started_seconds: FloatGauge = "process_start_time_seconds";
 }
 
 impl Metrics {
-    /// Updates the metrics that mirror the node's state.
-    pub fn observe(&self, identity: Identity, position: Position, status: Option<&Status>) {
-        self.has_leader.set(i64::from(position.leader.is_some()));
-        self.is_leader.set(i64::from(position.leader == Some(identity.member_id)));
-        self.is_learner.set(i64::from(position.is_learner));
-        self.revision.set(position.revision);
-        self.server_version.get_or_create(&[("server_version", ETCD_VERSION)]).set(1);
-        self.cluster_version
-            .get_or_create(&[("cluster_version", ETCD_CLUSTER_VERSION.trim_end_matches(".0"))])
-            .set(1);
-        self.synod_version.get_or_create(&[("version", VERSION)]).set(1);
-        self.server_id.get_or_create(&[("server_id", format!("{:x}", identity.member_id))]).set(1);
-        if let Some(status) = status {
-            self.proposals_committed.set(signed(status.committed_index));
-            self.proposals_applied.set(signed(status.applied_index));
-            self.store_bytes.set(signed(status.store_bytes));
-            self.store_bytes_in_use.set(signed(status.store_bytes_in_use));
-            self.quota_bytes.set(signed(status.quota_bytes));
-        }
-        process::observe(self);
-    }
-
     /// Measures from now on how long RPCs take, for servers that start after this.
     pub fn measure_rpcs(&self) {
         self.rpc.measure_time(&mut self.lock());
@@ -375,12 +361,12 @@ fn encode_counters<L: EncodeLabelSet>(
 }
 
 fn round_trips() -> Histogram {
-    Histogram::new(latencies(0.0001, 16))
+    doubling(0.0001, 16)
 }
 
-/// Buckets that double, as in etcd.
-fn latencies(first: f64, count: u16) -> impl Iterator<Item = f64> {
-    prometheus_client::metrics::histogram::exponential_buckets(first, 2.0, count)
+/// A histogram whose buckets double, as in etcd.
+fn doubling(first: f64, count: u16) -> Histogram {
+    Histogram::new(prometheus_client::metrics::histogram::exponential_buckets(first, 2.0, count))
 }
 
 /// A count as the value of a gauge.

@@ -5,4 +5,7 @@
 pub mod bbolt;
 pub mod kv;
 pub mod mvcc;
+mod progress;
 pub mod wal;
+
+pub use progress::Progress;

@@ -1,17 +1,19 @@
 //! Changes of users, roles and permissions, with etcd's rules.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};
+use crate::codec::{Codec, variants};
 use crate::{MemberChange, MembershipChange};
 
-/// What all users and roles may take. The state is one record of the store, which snapshots send in
-/// one message.
+/// The most bytes of all users and roles. The state is one record of the store, which snapshots
+/// send in one message.
 const STATE_BYTES_MAX: usize = 8 << 20;
-/// More changes of users than a cluster makes after a snapshot.
+/// A number above the changes of users that a cluster makes after a snapshot.
 const RESTORE_REVISION_GAP: u64 = 1_000_000_000;
 /// Tokens have their revision as a number of JSON, which is exact up to 2^53.
 const IMPORTED_REVISION_MAX: u64 = 1 << 52;
@@ -26,9 +28,9 @@ pub enum AuthChange {
     Disable,
     /// Accept a token.
     Login {
-        /// What the client will show.
+        /// The token that the client will send.
         token: Bytes,
-        /// Whose password was right.
+        /// The user whose password was right.
         user: String,
         /// The revision at which it was right.
         checked: u64,
@@ -67,20 +69,20 @@ pub enum AuthChange {
     AddRole(String),
     /// Delete a role, and take it from all users.
     DeleteRole(String),
-    /// Permit a role something, or change what it is permitted for exactly that range.
+    /// Give a role a permission, or change its permission for exactly that range.
     GrantPermission {
         /// The role.
         role: String,
-        /// Which keys.
+        /// The keys.
         range: KeyRange,
-        /// What.
+        /// The kind of access.
         access: Access,
     },
     /// Take a permission from a role.
     RevokePermission {
         /// The role.
         role: String,
-        /// As it was granted.
+        /// The range, as it was granted.
         range: KeyRange,
     },
     /// Change the cluster's members. Answered like
@@ -90,6 +92,24 @@ pub enum AuthChange {
     Alarm(MemberChange),
 }
 
+variants!(AuthChange {
+    0 => Enable,
+    1 => Disable,
+    2 => Login { token, user, checked },
+    3 if password.is_some() => AddUser { name, password as present },
+    4 => AddUser { name, password as skipped },
+    5 => DeleteUser(name),
+    6 => ChangePassword { name, password },
+    7 => GrantRole { user, role },
+    8 => RevokeRole { user, role },
+    9 => AddRole(name),
+    10 => DeleteRole(name),
+    11 => GrantPermission { role, range, access },
+    12 => RevokePermission { role, range },
+    13 => Membership(change),
+    14 => Alarm(change),
+});
+
 impl AuthState {
     /// Applies a change by `caller`. Returns the login, if it is one.
     pub(crate) fn change(&mut self, caller: &Caller, change: AuthChange) -> Result<Option<Login>, AuthError> {
@@ -97,7 +117,8 @@ impl AuthState {
             return self.log_in(token, user, checked).map(Some);
         }
         self.rights(caller)?.all()?;
-        if self.encode().len() + change.bytes() > STATE_BYTES_MAX {
+        // The state grows by about the size of the change.
+        if self.to_bytes().len() + change.to_bytes().len() > STATE_BYTES_MAX {
             return Err(AuthError::TooLarge);
         }
         match change {
@@ -143,8 +164,8 @@ impl AuthState {
                 self.allow(&name);
             }
             AuthChange::AddRole(name) => match self.roles.entry(name) {
-                Entry::Vacant(place) if place.key().is_empty() => return Err(AuthError::EmptyRole),
-                Entry::Vacant(place) => drop(place.insert(Role::default())),
+                Entry::Vacant(vacant) if vacant.key().is_empty() => return Err(AuthError::EmptyRole),
+                Entry::Vacant(vacant) => drop(vacant.insert(Role::default())),
                 Entry::Occupied(_) => return Err(AuthError::RoleExists),
             },
             AuthChange::DeleteRole(name) => self.delete_role(&name)?,
@@ -212,7 +233,7 @@ impl AuthState {
             ..User::default()
         };
         match self.users.entry(name.clone()) {
-            Entry::Vacant(place) => drop(place.insert(user)),
+            Entry::Vacant(vacant) => drop(vacant.insert(user)),
             Entry::Occupied(_) => return Err(AuthError::UserExists),
         }
         self.allow(&name);
@@ -229,25 +250,13 @@ impl AuthState {
         Ok(())
     }
 
-    fn permissions(
-        &mut self,
-        role: &str,
-    ) -> Result<&mut std::collections::BTreeMap<(Bytes, Bytes), Access>, AuthError> {
+    fn permissions(&mut self, role: &str) -> Result<&mut BTreeMap<(Bytes, Bytes), Access>, AuthError> {
         Ok(&mut self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?.permissions)
     }
 
-    /// While users count, there must be one who can change them.
+    /// While authentication is enabled, there must be a user who can change the users.
     fn keep_root(&self, name: &str) -> Result<(), AuthError> {
         if self.version.enabled && name == ROOT { Err(AuthError::InvalidManagement) } else { Ok(()) }
-    }
-}
-
-impl AuthChange {
-    /// How much the state may grow by it, roughly.
-    fn bytes(&self) -> usize {
-        let mut out = Vec::new();
-        self.encode(&mut out);
-        out.len()
     }
 }
 

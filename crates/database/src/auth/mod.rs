@@ -2,15 +2,15 @@
 //!
 //! # Problem
 //! Any member may get a request, and permissions change while requests are under way. A user who
-//! has lost a permission must not get another change through, whichever member he asks.
+//! has lost a permission must not get another change through, whichever member gets the request.
 //!
 //! # How it works
-//! [`AuthState`] is replicated and stored with the keys. While users count, each change of keys or
-//! leases names its [`Caller`] in the log, and every replica checks it when it applies the change
-//! ([`Rights::check`]): with the permissions as of that entry. A change without a caller is then
-//! refused. Reads are checked with the state in the view that they read.
+//! [`AuthState`] is replicated and stored with the keys. While authentication is enabled, each
+//! change of keys or leases names its [`Caller`] in the log, and every replica checks it when it
+//! applies the change ([`Rights::check`]): with the permissions as of that entry. A change without
+//! a caller is then refused. Reads are checked with the state in the view that they read.
 //!
-//! A password is hashed at the member that was asked, since hashing takes long and needs random
+//! A password is hashed at the member that receives it, since hashing takes long and needs random
 //! numbers. So this module only knows hashes.
 //!
 //! # Logins
@@ -20,7 +20,7 @@
 //! is worth nothing once its user's password has changed ([`AuthState::accepts`]).
 
 mod change;
-mod encoding;
+
 mod ranges;
 mod rights;
 #[cfg(test)]
@@ -35,6 +35,7 @@ use synod_storage::mvcc::{KeyRange, StoreError, View};
 pub use change::AuthChange;
 pub use rights::Rights;
 
+use crate::codec::{decode_stored, record, variants};
 use ranges::KeySet;
 
 /// The user and the role that may do everything.
@@ -45,13 +46,13 @@ pub(crate) const META_VERSION: &[u8] = b"auth-version";
 /// Users and roles.
 pub(crate) const META_STATE: &[u8] = b"auth";
 
-/// Who asks for something.
+/// The sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Caller {
     /// A member, for purposes of its own. It may do everything.
     Member,
-    /// A client that has not said who it is.
+    /// A client that has not authenticated.
     Nobody,
     /// A user.
     User {
@@ -63,13 +64,13 @@ pub enum Caller {
 }
 
 impl Caller {
-    /// A user who needs no password, since a certificate names him.
+    /// A user who needs no password, since a certificate names the user.
     pub fn certified(name: &str) -> Caller {
         Caller::User { name: name.to_owned(), revision: u64::MAX }
     }
 }
 
-/// Tells any two states of a cluster's history apart.
+/// Distinguishes any two states in a cluster's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AuthVersion {
     /// Whether requests need a user.
@@ -92,7 +93,7 @@ pub struct AuthState {
     logins_since: u64,
     users: BTreeMap<String, User>,
     roles: BTreeMap<String, Role>,
-    /// What each user may do. It follows from the users and roles.
+    /// The rights of each user. They follow from the users and roles.
     allowed: BTreeMap<String, Allowed>,
 }
 
@@ -104,17 +105,17 @@ pub struct User {
     pub password: Bytes,
     /// The user cannot have a password.
     pub no_password: bool,
-    /// Some of them may not exist: everybody knows of the role [`ROOT`].
+    /// The user's roles. [`ROOT`] may be among them without having been added.
     pub roles: BTreeSet<String>,
     /// The revision since which the password is as it is.
     pub password_since: u64,
 }
 
-/// A role: what it permits, by key and end.
+/// A role with its permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Role {
-    /// In the order of their keys.
+    /// The permissions, by the key and the end of their range.
     pub permissions: BTreeMap<(Bytes, Bytes), Access>,
 }
 
@@ -129,7 +130,7 @@ pub enum Access {
     ReadWrite,
 }
 
-/// What a user may do without the role [`ROOT`].
+/// The keys that a user may access without the role [`ROOT`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Allowed {
     read: KeySet,
@@ -139,9 +140,9 @@ struct Allowed {
 /// A login that members accept from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Login {
-    /// What the client shows.
+    /// The token that the client sends.
     pub token: Bytes,
-    /// Who it is.
+    /// The user.
     pub user: String,
     /// The revision at the login.
     pub revision: u64,
@@ -152,7 +153,7 @@ pub struct Login {
 #[allow(missing_docs, reason = "each variant's text says it")]
 #[non_exhaustive]
 pub enum AuthError {
-    #[error("users do not count: authentication is not enabled")]
+    #[error("authentication is not enabled")]
     NotEnabled,
     #[error("there is no such user, or the password is wrong")]
     WrongPassword,
@@ -168,21 +169,21 @@ pub enum AuthError {
     Denied,
     #[error("there is no user root")]
     NoRootUser,
-    #[error("the user root has not the role root")]
+    #[error("the user root lacks the role root")]
     NoRootRole,
-    #[error("there is such a user")]
+    #[error("the user exists already")]
     UserExists,
     #[error("there is no such user")]
     UserNotFound,
-    #[error("there is such a role")]
+    #[error("the role exists already")]
     RoleExists,
     #[error("there is no such role")]
     RoleNotFound,
     #[error("a role needs a name")]
     EmptyRole,
-    #[error("the user has not that role")]
+    #[error("the user lacks that role")]
     RoleNotGranted,
-    #[error("the role has not that permission")]
+    #[error("the role lacks that permission")]
     PermissionNotGranted,
     #[error("that would lock everybody out, or the range has no keys")]
     InvalidManagement,
@@ -190,7 +191,23 @@ pub enum AuthError {
     TooLarge,
 }
 
+record!(AuthState { version, logins_since, users, roles, allowed as skipped });
+record!(AuthVersion { revision, enabled });
+record!(User { password, no_password, password_since, roles });
+record!(Role { permissions });
+variants!(Access { 0 => Read, 1 => Write, 2 => ReadWrite });
+variants!(Caller { 0 => Member, 1 => Nobody, 2 => User { name, revision } });
+
 impl AuthState {
+    /// Decodes the state in a store, which may have none yet.
+    pub(crate) fn load(stored: Option<Bytes>) -> Result<AuthState, StoreError> {
+        let mut state: AuthState = decode_stored(stored, "users and roles")?.unwrap_or_default();
+        for name in state.users.keys().cloned().collect::<Vec<_>>() {
+            state.allow(&name);
+        }
+        Ok(state)
+    }
+
     /// The version.
     pub fn version(&self) -> AuthVersion {
         self.version
@@ -222,7 +239,7 @@ impl AuthState {
         self.version.enabled && self.users.get(user).is_some_and(is_current)
     }
 
-    /// What a caller may do.
+    /// The rights of a caller.
     ///
     /// # Errors
     /// When the caller is no user whose login counts.
@@ -242,7 +259,7 @@ impl AuthState {
         Ok(if user.roles.contains(ROOT) { Rights::ALL } else { Rights::of(self.allowed.get(name)) })
     }
 
-    /// Computes anew what users with a role may do.
+    /// Recomputes the rights of the users with a role.
     fn allow_again(&mut self, role: &str) {
         let concerned = self.users.iter().filter(|(_, user)| user.roles.contains(role));
         for name in concerned.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
@@ -250,7 +267,7 @@ impl AuthState {
         }
     }
 
-    /// Computes anew what a user may do.
+    /// Recomputes the rights of a user.
     fn allow(&mut self, name: &str) {
         let Some(user) = self.users.get(name) else {
             self.allowed.remove(name);
@@ -277,10 +294,7 @@ impl AuthState {
 /// # Errors
 /// When the store cannot be read.
 pub fn auth_version_of<S: Reader>(view: &View<S>) -> Result<AuthVersion, StoreError> {
-    match view.meta(META_VERSION)? {
-        Some(bytes) => AuthVersion::decode(bytes).ok_or_else(damaged),
-        None => Ok(AuthVersion::default()),
-    }
+    Ok(decode_stored(view.meta(META_VERSION)?, "users and roles")?.unwrap_or_default())
 }
 
 /// The state that is in a view.
@@ -288,10 +302,5 @@ pub fn auth_version_of<S: Reader>(view: &View<S>) -> Result<AuthVersion, StoreEr
 /// # Errors
 /// When the store cannot be read.
 pub fn auth_of<S: Reader>(view: &View<S>) -> Result<AuthState, StoreError> {
-    let state = view.meta(META_STATE)?;
-    state.map_or_else(|| Ok(AuthState::default()), |bytes| AuthState::decode(bytes).ok_or_else(damaged))
-}
-
-pub(crate) fn damaged() -> StoreError {
-    StoreError::Engine("the store's users and roles are not of this version".to_owned())
+    AuthState::load(view.meta(META_STATE)?)
 }

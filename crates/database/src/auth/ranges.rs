@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use synod_storage::mvcc::KeyRange;
 
 /// A set of keys: separate ranges from a first key up to an end, or without one.
@@ -42,24 +42,16 @@ impl KeySet {
     }
 }
 
-/// The first key and the end. A range without keys stands for its first key, as in etcd: who asks
-/// for it must be allowed something there.
+/// The first key and the end. A range without keys stands for its first key, as in etcd: a caller
+/// needs a permission for that key.
 fn span(range: &KeyRange) -> (Bytes, Option<Bytes>) {
     let KeyRange { key, end } = range;
     let end = match end.as_ref() {
         b"\0" => None,
         end if end > key.as_ref() => Some(range.end.clone()),
-        _ => Some(after(key)),
+        _ => Some([key, &b"\0"[..]].concat().into()),
     };
     (key.clone(), end)
-}
-
-/// The next key.
-fn after(key: &Bytes) -> Bytes {
-    let mut next = BytesMut::with_capacity(key.len() + 1);
-    next.put_slice(key);
-    next.put_u8(0);
-    next.freeze()
 }
 
 /// Whether a range with that end reaches a key, so that nothing is between them.

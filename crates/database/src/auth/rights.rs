@@ -1,11 +1,11 @@
-//! What a caller may do with keys and leases.
+//! The rights of a caller to keys and leases.
 
 use bytes::Bytes;
 use synod_storage::mvcc::{KeyRange, LeaseId, Operation, PutRequest, RequestOp, TxnRequest};
 
 use super::{Allowed, AuthError};
 
-/// What a user may do.
+/// The rights of a user.
 #[derive(Clone, Copy, Debug)]
 pub struct Rights<'s>(Extent<'s>);
 
@@ -27,7 +27,7 @@ impl<'s> Rights<'s> {
     }
 
     /// # Errors
-    /// Unless everything is permitted, what concerns all keys or the cluster included.
+    /// Unless everything is permitted, including operations on all keys and on the cluster.
     pub fn all(&self) -> Result<(), AuthError> {
         permit(matches!(self.0, Extent::All))
     }
@@ -58,8 +58,8 @@ impl<'s> Rights<'s> {
         keys.iter().try_for_each(|key| self.read(&KeyRange::key(key.clone())))
     }
 
-    /// Checks a change. Leases may be granted, and history be compacted, by every user. Who may not
-    /// write a key may not end its lease either, and so may not attach others to that lease.
+    /// Checks a change. Leases may be granted, and history be compacted, by every user. Ending a
+    /// lease, or attaching a key to it, needs permission to write all its keys.
     ///
     /// # Errors
     /// When a part of it is not permitted, whether or not it would be executed.

@@ -1,4 +1,4 @@
-//! What is expected of changes was answered by etcd 3.5.16.
+//! The expected results of changes are those of etcd 3.5.16.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,7 @@ use synod_storage::mvcc::{
 
 use super::ranges::KeySet;
 use super::*;
+use crate::codec::Codec;
 
 fn range(key: &'static str, end: &'static str) -> KeyRange {
     KeyRange { key: key.into(), end: end.into() }
@@ -114,7 +115,7 @@ fn changes_are_refused_as_by_etcd_and_raise_the_revision_alike() {
         let described = format!("{change:?}");
         assert_eq!(state.change(&Caller::Member, change), expected, "{described}");
         assert_eq!(state.version().revision, revision, "after {described}");
-        assert_eq!(AuthState::decode(state.encode()).as_ref(), Some(&state), "after {described}");
+        assert_eq!(AuthState::load(Some(state.to_bytes())).as_ref(), Ok(&state), "after {described}");
     }
 }
 
@@ -146,7 +147,7 @@ fn each_part_of_a_change_needs_its_permission() {
     let comparing = Operation::Txn(TxnRequest { compare: vec![compare], ..TxnRequest::default() });
     let shown = |key| PutRequest { prev_kv: true, ..put(key) };
     let leased = |key, lease| PutRequest { lease, ..put(key) };
-    // Who may do it, beside root.
+    // Each operation has the users who may do it, besides root.
     let cases: [(Operation, &[&str]); 21] = [
         (Operation::Put(put("a")), &["writer"]),
         (Operation::Put(put("aa")), &[]),
@@ -263,13 +264,11 @@ proptest! {
 
     #[test]
     fn arbitrary_bytes_do_no_harm(bytes: Vec<u8>) {
-        if let Some(state) = AuthState::decode(bytes.clone().into()) {
-            prop_assert_eq!(AuthState::decode(state.encode()), Some(state));
+        if let Some(state) = AuthState::from_bytes(bytes.clone().into()) {
+            prop_assert_eq!(AuthState::from_bytes(state.to_bytes()), Some(state));
         }
-        if let Some(change) = AuthChange::decode(bytes.into()) {
-            let mut encoded = Vec::new();
-            change.encode(&mut encoded);
-            prop_assert_eq!(AuthChange::decode(encoded.into()), Some(change));
+        if let Some(change) = AuthChange::from_bytes(bytes.into()) {
+            prop_assert_eq!(AuthChange::from_bytes(change.to_bytes()), Some(change));
         }
     }
 }

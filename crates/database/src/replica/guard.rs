@@ -4,7 +4,8 @@ use synod_storage::kv::Kv;
 use synod_storage::mvcc::{Operation, StoreError};
 
 use super::{Replica, expect_engine};
-use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION, damaged};
+use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION};
+use crate::codec::Codec;
 use crate::{Applied, Reply};
 
 impl<K: Kv> Replica<K> {
@@ -38,8 +39,8 @@ impl<K: Kv> Replica<K> {
             Err(error) => return Reply::Denied(error),
         }
         if self.auth.version() != before {
-            self.store.set_meta(META_VERSION, Some(self.auth.version().encode()));
-            self.store.set_meta(META_STATE, Some(self.auth.encode()));
+            self.store.set_meta(META_VERSION, Some(self.auth.version().to_bytes()));
+            self.store.set_meta(META_STATE, Some(self.auth.to_bytes()));
         }
         Reply::Completed
     }
@@ -49,11 +50,7 @@ impl<K: Kv> Replica<K> {
         if self.config.flaws.snapshot_keeps_users && self.boot > 0 {
             return Ok(());
         }
-        let state = self.store.meta(META_STATE)?;
-        self.auth = match state {
-            Some(bytes) => AuthState::decode(bytes).ok_or_else(damaged)?,
-            None => AuthState::default(),
-        };
+        self.auth = AuthState::load(self.store.meta(META_STATE)?)?;
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! What the replica tells its shard about leases.
+//! The replica's reports to its shard about leases.
 
 use std::time::Duration;
 

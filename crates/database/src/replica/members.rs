@@ -1,4 +1,4 @@
-//! What the replica knows of the cluster's members.
+//! The replica's state of the cluster's members.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,7 @@ use synod_storage::kv::Kv;
 
 use super::Replica;
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};
+use crate::codec::Codec;
 use crate::{
     Attributes, Comparison, Done, Level, MemberChange, MemberList, MembershipAction, MembershipChange,
     MembershipRefusal, Node,
@@ -19,19 +20,19 @@ impl<K: Kv> Replica<K> {
         self.list.as_ref()
     }
 
-    /// What the members have published about themselves.
+    /// The attributes that the members have published.
     pub fn attributes(&self) -> &BTreeMap<NodeId, Attributes> {
         &self.members
     }
 
-    /// Another number than before if the list, the attributes or the applied configuration may have
-    /// changed since.
+    /// A number that changes whenever the list, the attributes or the applied configuration may
+    /// have changed.
     pub fn members_changed(&self) -> u64 {
         self.members_changed
     }
 
     pub(super) fn publish(&mut self, attributes: Attributes) {
-        // A removed member may have said it before it learned of its removal.
+        // A removed member may have published them before it learned of its removal.
         if self.list.as_ref().is_some_and(|list| list.is_former(attributes.member)) {
             return;
         }
@@ -55,15 +56,15 @@ impl<K: Kv> Replica<K> {
         let is_promotion = matches!(change.action, MembershipAction::Promote(_));
         let list = MemberList::changed(self.list.as_ref(), index, change, has_started)?;
         self.tally.promotions += u64::from(is_promotion);
-        // Nobody would lower the alarms of a removed member.
+        // No member would lower the alarms of a removed member.
         let alarms = self.cluster.alarms.len();
         self.cluster.alarms.retain(|alarm| !list.is_former(alarm.member));
         if self.cluster.alarms.len() < alarms {
-            self.store.set_meta(META_CLUSTER, Some(self.cluster.encode()));
+            self.store.set_meta(META_CLUSTER, Some(self.cluster.to_bytes()));
         }
         self.members.retain(|member, _| !list.is_former(*member));
         self.store_attributes();
-        self.store.set_meta(META_MEMBERSHIP, Some(list.encode()));
+        self.store.set_meta(META_MEMBERSHIP, Some(list.to_bytes()));
         self.list = Some(list);
         Ok(())
     }
@@ -78,7 +79,7 @@ impl<K: Kv> Replica<K> {
         if let Some(list) = self.list.as_ref().filter(|_| self.cluster.level >= Level::CALLERS) {
             self.cluster.alarms.retain(|alarm| !list.is_former(alarm.member));
         }
-        self.store.set_meta(META_CLUSTER, Some(self.cluster.encode()));
+        self.store.set_meta(META_CLUSTER, Some(self.cluster.to_bytes()));
     }
 
     fn store_attributes(&mut self) {
@@ -86,7 +87,7 @@ impl<K: Kv> Replica<K> {
         self.members_changed += 1;
     }
 
-    /// Tells the shard which configuration the list asks for.
+    /// Reports to the shard which configuration the list requires.
     pub(super) fn report_list(&self, out: &mut Output<Node>) {
         if let Some(list) = &self.list {
             let mut configuration = list.configuration();

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{self, Index, SnapshotMeta, Term};
+use synod_protocols::consensus::raft::SnapshotMeta;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{StoreError, View};
 
+use crate::codec::{Codec, put_all};
 use crate::{Attributes, Level, MemberList};
 
 /// The last applied entry, with the membership at that entry.
@@ -28,7 +29,7 @@ pub(super) const META_MEMBERSHIP: &[u8] = b"membership";
 /// # Errors
 /// When the store cannot be read.
 pub fn member_list_of<S: Reader>(view: &View<S>) -> Result<Option<MemberList>, StoreError> {
-    Ok(view.meta(META_MEMBERSHIP)?.and_then(MemberList::decode))
+    Ok(view.meta(META_MEMBERSHIP)?.and_then(MemberList::from_bytes))
 }
 
 /// The attributes of the members, as of a view.
@@ -37,58 +38,34 @@ pub fn member_list_of<S: Reader>(view: &View<S>) -> Result<Option<MemberList>, S
 /// When the store cannot be read.
 pub fn members_of<S: Reader>(view: &View<S>) -> Result<Vec<Attributes>, StoreError> {
     let bytes = view.meta(META_MEMBERS)?;
-    Ok(bytes.and_then(decode_members).unwrap_or_default().into_values().collect())
+    Ok(by_member(bytes.and_then(Vec::from_bytes)).into_values().collect())
 }
 
 /// The binary form of [`META_POINT`]. It ends with the format level if that is above the first, so
 /// programs that read only the first refuse it.
 pub(super) fn encode_point(point: &SnapshotMeta, level: Level) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u64_le(point.index.0);
-    out.put_u64_le(point.term.0);
-    let raft::Configuration { voters, outgoing, learners } = &point.configuration;
-    for nodes in [voters, outgoing, learners] {
-        out.put_u32_le(nodes.len() as u32);
-        for node in nodes {
-            out.put_u64_le(node.0);
-        }
-    }
-    if level > Level::FIRST {
-        out.put_u8(level.0);
-    }
-    out.freeze()
+    let mut out = Vec::with_capacity(128);
+    point.encode(&mut out);
+    out.extend((level > Level::FIRST).then_some(level.0));
+    out.into()
 }
 
 /// Decodes what [`encode_point`] wrote; `None` for anything else. If the level is too new for this
 /// program, the bytes after it are ignored.
 pub(super) fn decode_point(mut bytes: Bytes) -> Option<(SnapshotMeta, Level)> {
-    let index = Index(bytes.try_get_u64_le().ok()?);
-    let term = Term(bytes.try_get_u64_le().ok()?);
-    let mut nodes = || {
-        let count = bytes.try_get_u32_le().ok()?;
-        (0..count).map(|_| bytes.try_get_u64_le().ok().map(NodeId)).collect::<Option<_>>()
-    };
-    let configuration = raft::Configuration { voters: nodes()?, outgoing: nodes()?, learners: nodes()? };
-    let level = if bytes.is_empty() { Level::FIRST } else { Level(bytes.get_u8()) };
-    let is_whole = bytes.is_empty() || level > Level::NEWEST;
-    is_whole.then_some((SnapshotMeta { index, term, configuration }, level))
+    let point = SnapshotMeta::decode(&mut bytes)?;
+    let level = Level::decode(&mut bytes).unwrap_or(Level::FIRST);
+    (bytes.is_empty() || level > Level::NEWEST).then_some((point, level))
 }
 
 /// The binary form of [`META_MEMBERS`].
 pub(super) fn encode_members(members: &BTreeMap<NodeId, Attributes>) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u32_le(members.len() as u32);
-    for attributes in members.values() {
-        attributes.encode(&mut out);
-    }
-    out.freeze()
+    let mut out = Vec::new();
+    put_all(members.values(), &mut out, Attributes::encode);
+    out.into()
 }
 
-/// Decodes what [`encode_members`] wrote; `None` for anything else.
-pub(super) fn decode_members(mut bytes: Bytes) -> Option<BTreeMap<NodeId, Attributes>> {
-    let count = bytes.try_get_u32_le().ok()?;
-    let members = (0..count)
-        .map(|_| Attributes::decode(&mut bytes).map(|attributes| (attributes.member, attributes)))
-        .collect::<Option<_>>()?;
-    bytes.is_empty().then_some(members)
+/// The attributes of [`META_MEMBERS`], by member.
+pub(super) fn by_member(members: Option<Vec<Attributes>>) -> BTreeMap<NodeId, Attributes> {
+    members.into_iter().flatten().map(|attributes| (attributes.member, attributes)).collect()
 }

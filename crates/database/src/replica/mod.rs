@@ -5,7 +5,7 @@
 //! ([`snapshots`]). So a replica that starts from its engine, or from another replica's snapshot,
 //! continues as if it had applied every entry itself.
 //!
-//! Clients, watchers and the node are told of a change only after readers can see it.
+//! Clients, watchers and the node are notified of a change only after readers can see it.
 
 mod guard;
 mod leases;
@@ -18,6 +18,7 @@ mod tally;
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use synod_machine::{NodeId, Output, RequestId};
 use synod_protocols::consensus::raft::{self, Index, Payload, SnapshotMeta};
 use synod_storage::kv::Kv;
@@ -38,6 +39,7 @@ use crate::{
 
 use self::leases::seconds;
 use self::metadata::{META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
+use crate::codec::{decode_stored, unknown_version};
 
 pub use self::metadata::{member_list_of, members_of};
 pub use self::recovery::Replayed;
@@ -111,10 +113,11 @@ pub struct Replica<K: Kv> {
     cluster: ClusterState,
     auth: AuthState,
     hub: Hub,
-    /// The node's boot number, as its shard says. Clients wait for the proposals of this boot.
+    /// The node's boot number, which its shard passes on. Clients wait for the proposals of this
+    /// boot.
     boot: u64,
     unpersisted: Unpersisted,
-    /// What the engine is making durable: its sequence number and the last applied entry.
+    /// The state that the engine is making durable: its sequence number and the last applied entry.
     persisting: Option<(u64, SnapshotMeta)>,
     outgoing: BTreeMap<NodeId, (SnapshotMeta, View<K::Snapshot>)>,
     incoming: Option<(SnapshotMeta, Installer<K::Staging>)>,
@@ -127,7 +130,7 @@ pub struct Replica<K: Kv> {
     tally: Tally,
 }
 
-/// What a node needs to know about earlier boots.
+/// The facts about earlier boots that a node needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Remembered {
@@ -144,10 +147,16 @@ enum RevisionEvents {
     Later(KeyRange),
 }
 
-impl RevisionEvents {
-    fn is_empty(&self) -> bool {
-        matches!(self, RevisionEvents::Now(events) if events.is_empty())
-    }
+/// The results of the entries that reach the engine together.
+#[derive(Default)]
+struct Batch {
+    /// Whether there are watches. Otherwise no events are collected.
+    is_watched: bool,
+    /// The version of the list of members before the batch.
+    list_version: Option<Index>,
+    applied: Applied,
+    revisions: Vec<(Revision, RevisionEvents)>,
+    replies: Vec<(RequestId, Reply)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -202,7 +211,7 @@ impl<K: Kv> Replica<K> {
         Ok(ShardBoot { applied, leases: self.leases()? })
     }
 
-    /// What the node needs to know about earlier boots, beside [`Replica::boot`].
+    /// The facts about earlier boots that the node needs besides [`Replica::boot`].
     pub fn remembered(&self) -> Remembered {
         Remembered { level: self.cluster.level, boot: self.sessions.boot(self.config.me) }
     }
@@ -344,8 +353,6 @@ impl<K: Kv> Replica<K> {
         query::answer(&self.view(), query)
     }
 
-    // ---- applying ----
-
     fn apply(&mut self, boot: u64, entries: Vec<raft::Entry>, out: &mut Output<Node>) {
         if std::mem::replace(&mut self.boot, boot) != boot {
             self.report_list(out);
@@ -355,102 +362,93 @@ impl<K: Kv> Replica<K> {
             }
         }
         let (applied, again) = (self.point.index, self.config.flaws.apply_again_after_restart);
-        let mut entries = entries.into_iter().filter(|entry| entry.index > applied || again);
-        let mut next = entries.next();
-        if next.is_none() {
-            return;
-        }
-        loop {
-            if self.store.has_range_tombstones() && next.as_ref().is_some_and(is_compaction) {
+        let mut entries = entries.into_iter().filter(|entry| entry.index > applied || again).peekable();
+        while let Some(first) = entries.next() {
+            if self.is_blocked_compaction(&first) {
                 self.send_deferred_events(out);
             }
-            next = self.apply_batch(next, &mut entries, out);
-            if next.is_none() {
-                return;
+            let list_version = self.list.as_ref().map(|list| list.version);
+            let mut batch = Batch { is_watched: self.hub.watches() > 0, list_version, ..Batch::default() };
+            self.apply_entry(first, &mut batch);
+            // A batch ends before a compaction that could remove events which watches still need.
+            while let Some(entry) =
+                entries.next_if(|entry| !(batch.is_watched && self.is_blocked_compaction(entry)))
+            {
+                self.apply_entry(entry, &mut batch);
             }
+            self.finish_batch(batch, out);
         }
     }
 
-    /// Applies entries as one batch. It ends before a compaction that could remove events which
-    /// watches still need, and returns that entry as the first of the next batch.
-    fn apply_batch(
-        &mut self,
-        first: Option<raft::Entry>,
-        entries: &mut impl Iterator<Item = raft::Entry>,
-        out: &mut Output<Node>,
-    ) -> Option<raft::Entry> {
-        let mut stopped = None;
-        let mut applied = Applied::default();
-        let mut revisions: Vec<(Revision, RevisionEvents)> = Vec::new();
-        let mut replies = Vec::new();
-        let watched = self.hub.watches() > 0;
-        let listed = self.list.as_ref().map(|list| list.version);
-        for (number, entry) in first.into_iter().chain(entries).enumerate() {
-            if number > 0 && watched && self.store.has_range_tombstones() && is_compaction(&entry) {
-                stopped = Some(entry);
-                break;
+    /// Whether an entry is a compaction, while range tombstones have events that are not written.
+    fn is_blocked_compaction(&self, entry: &raft::Entry) -> bool {
+        let is_compaction =
+            |envelope: Envelope| matches!(envelope.change.operation(), Some(Operation::Compact { .. }));
+        self.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
+    }
+
+    fn apply_entry(&mut self, entry: raft::Entry, batch: &mut Batch) {
+        let raft::Entry { term, index, payload } = entry;
+        let SnapshotMeta { index: last, term: last_term, .. } = self.point;
+        assert!(
+            (index == last.next() && term >= last_term) || self.config.flaws.apply_again_after_restart,
+            "expected {} to be applied next, of {last_term} or later, found {index} of {term}",
+            last.next()
+        );
+        self.unpersisted.entries += 1;
+        (self.point.index, self.point.term) = (index, term);
+        match payload {
+            Payload::Noop => {}
+            Payload::Configuration(configuration) => {
+                self.point.configuration = configuration;
+                self.members_changed += 1;
             }
-            let expected = self.point.index.next();
-            assert!(
-                entry.index == expected || self.config.flaws.apply_again_after_restart,
-                "expected {expected} to be applied next, found {}",
-                entry.index
-            );
-            self.unpersisted.entries += 1;
-            (self.point.index, self.point.term) = (entry.index, entry.term);
-            match entry.payload {
-                Payload::Noop => {}
-                Payload::Configuration(configuration) => {
-                    self.point.configuration = configuration;
-                    self.members_changed += 1;
-                }
-                Payload::Command(bytes) => {
-                    self.unpersisted.bytes += bytes.len();
-                    let level = Envelope::peek_level(&bytes);
-                    if level > Level::NEWEST {
-                        exit_with(too_new(&format!("the entry at {}", entry.index), level));
-                    }
-                    let envelope = Envelope::decode(bytes).expect("a committed entry holds an envelope");
-                    if level > self.cluster.level {
-                        self.cluster.level = level;
-                        // Persist soon, so that an older program refuses the store at its start.
-                        self.unpersisted.entries = self.config.persist_entries;
-                    }
-                    if !self.sessions.admit(&envelope) {
-                        continue;
-                    }
-                    let mut revision_events = RevisionEvents::Now(Vec::new());
-                    let events = watched.then_some(&mut revision_events);
-                    let reply =
-                        self.change(entry.index, envelope.origin, envelope.change, &mut applied, events);
-                    if !revision_events.is_empty() {
-                        revisions.push((self.store.revision(), revision_events));
-                    }
-                    if (envelope.origin, envelope.boot) == (self.config.me, self.boot) {
-                        applied.sequences.push(envelope.sequence);
-                        replies.push((RequestId(envelope.sequence), reply));
-                    }
-                }
-            }
+            Payload::Command(bytes) => self.apply_command(index, bytes, batch),
         }
-        applied.index = self.point.index;
+    }
+
+    fn apply_command(&mut self, index: Index, bytes: Bytes, batch: &mut Batch) {
+        self.unpersisted.bytes += bytes.len();
+        let level = Envelope::peek_level(&bytes);
+        if level > Level::NEWEST {
+            exit_with(too_new(&format!("the entry at {index}"), level));
+        }
+        let envelope = Envelope::decode(bytes).expect("a committed entry holds an envelope");
+        if level > self.cluster.level {
+            self.cluster.level = level;
+            // Persist soon, so that an older program refuses the store at its start.
+            self.unpersisted.entries = self.config.persist_entries;
+        }
+        if !self.sessions.admit(&envelope) {
+            return;
+        }
+        let reply = self.change(index, envelope.origin, envelope.change, batch);
+        if (envelope.origin, envelope.boot) == (self.config.me, self.boot) {
+            batch.applied.sequences.push(envelope.sequence);
+            batch.replies.push((RequestId(envelope.sequence), reply));
+        }
+    }
+
+    /// Writes a batch to the engine, and then notifies clients, watches and the shard.
+    fn finish_batch(&mut self, batch: Batch, out: &mut Output<Node>) {
         self.flush();
-        // After the flush: a client that is told of a revision must be able to read it.
-        for (id, reply) in replies {
+        // Replies follow the flush: a client must be able to read the revision in its reply.
+        for (id, reply) in batch.replies {
             out.reply(id, reply);
         }
         let mut outputs = HubOutput::new();
-        for (revision, revision_events) in &revisions {
-            match revision_events {
+        for (revision, events) in &batch.revisions {
+            match events {
                 RevisionEvents::Now(events) => self.hub.publish(*revision, events, &mut outputs),
                 RevisionEvents::Later(range) => self.hub.publish_later(*revision, range),
             }
         }
         reply_to_watches(outputs, out);
-        // Before the shard learns that it is applied: a leader acts on the list that it knows then.
-        if self.list.as_ref().map(|list| list.version) != listed {
+        // The list comes first: a leader acts on the list that it has when the entry is applied.
+        if self.list.as_ref().map(|list| list.version) != batch.list_version {
             self.report_list(out);
         }
+        let applied = Applied { index: self.point.index, ..batch.applied };
         out.done(Done::Applied { group: self.config.group, applied });
         self.note_persisted(out);
         let Unpersisted { entries, bytes } = self.unpersisted;
@@ -458,7 +456,6 @@ impl<K: Kv> Replica<K> {
         if due && self.persisting.is_none() {
             self.begin_persist(out);
         }
-        stopped
     }
 
     /// Expands range tombstones if watches wait for their events, and sends these.
@@ -483,14 +480,7 @@ impl<K: Kv> Replica<K> {
         self.note_persisted(out);
     }
 
-    fn change(
-        &mut self,
-        index: Index,
-        origin: NodeId,
-        change: Change,
-        applied: &mut Applied,
-        revision_events: Option<&mut RevisionEvents>,
-    ) -> Reply {
+    fn change(&mut self, index: Index, origin: NodeId, change: Change, batch: &mut Batch) -> Reply {
         match change {
             Change::Publish(attributes) => {
                 self.publish(attributes);
@@ -505,32 +495,23 @@ impl<K: Kv> Replica<K> {
                 if let Err(error) = self.auth.rights(&caller).and_then(|rights| rights.all()) {
                     return Reply::Denied(error);
                 }
-                self.change(index, origin, Change::Auth(caller, change).without_caller(), applied, None)
+                self.change(index, origin, Change::Auth(caller, change).without_caller(), batch)
             }
-            Change::Auth(caller, change) => self.change_auth(&caller, change, applied),
+            Change::Auth(caller, change) => self.change_auth(&caller, change, &mut batch.applied),
             Change::LeaseCheckpoint(leases) => {
-                self.checkpoint_leases(leases, applied);
+                self.checkpoint_leases(leases, &mut batch.applied);
                 Reply::Completed
             }
             Change::Store(operation) => {
                 let caller = if origin == INTERNAL { Caller::Member } else { Caller::Nobody };
-                self.operate(index, &caller, &operation, applied, revision_events)
+                self.operate(index, &caller, &operation, batch)
             }
-            Change::Guarded(caller, operation) => {
-                self.operate(index, &caller, &operation, applied, revision_events)
-            }
+            Change::Guarded(caller, operation) => self.operate(index, &caller, &operation, batch),
         }
     }
 
     /// Does an operation, if its caller may.
-    fn operate(
-        &mut self,
-        index: Index,
-        caller: &Caller,
-        operation: &Operation,
-        applied: &mut Applied,
-        revision_events: Option<&mut RevisionEvents>,
-    ) -> Reply {
+    fn operate(&mut self, index: Index, caller: &Caller, operation: &Operation, batch: &mut Batch) -> Reply {
         if let Err(error) = self.check(caller, operation) {
             self.tally.count(operation, None, 0);
             return Reply::Denied(error);
@@ -539,11 +520,9 @@ impl<K: Kv> Replica<K> {
             Operation::LeaseRevoke { id } => expect_engine(self.store.lease_keys(*id)).len() as u64,
             _ => 0,
         };
-        let collect = if revision_events.is_some() { Events::Collect } else { Events::Skip };
-        let index = match self.config.flaws.apply_again_after_restart {
-            true => index.0.max(self.store.applied_index() + 1),
-            false => index.0,
-        };
+        let collect = if batch.is_watched { Events::Collect } else { Events::Skip };
+        let is_repeated = self.config.flaws.apply_again_after_restart;
+        let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
         let before = self.store.revision();
         let done = expect_engine(self.store.apply(index, operation, collect));
         let after = self.store.revision();
@@ -553,18 +532,22 @@ impl<K: Kv> Replica<K> {
         );
         self.tally.count(operation, done.outcome.as_ref().ok(), lease_keys);
         match (operation, &done.outcome) {
-            (Operation::LeaseRevoke { id }, Ok(_)) => applied.leases.push((*id, None)),
+            (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {
-                applied.leases.push((*id, Some(seconds(*ttl_seconds))));
+                batch.applied.leases.push((*id, Some(seconds(*ttl_seconds))));
                 // They were about an earlier lease with this id.
-                applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
+                batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
             }
             (Operation::Compact { .. }, Ok(_)) => self.compacting = true,
             _ => {}
         }
         self.compacting |= done.later.is_some();
-        if let Some(revision_events) = revision_events {
-            *revision_events = done.later.map_or(RevisionEvents::Now(done.events), RevisionEvents::Later);
+        match done.later {
+            Some(range) if batch.is_watched => batch.revisions.push((after, RevisionEvents::Later(range))),
+            None if !done.events.is_empty() => {
+                batch.revisions.push((after, RevisionEvents::Now(done.events)))
+            }
+            _ => {}
         }
         Reply::Applied { revision: done.revision, outcome: done.outcome }
     }
@@ -603,54 +586,31 @@ impl<K: Kv> Replica<K> {
     }
 
     fn load(&mut self) -> Result<(), StoreError> {
-        let damaged = |what: &str| StoreError::Engine(format!("the store's {what} are not of this version"));
         if let Some(bytes) = self.store.meta(META_POINT)? {
-            let (point, level) =
-                metadata::decode_point(bytes).ok_or_else(|| damaged("log position and membership"))?;
+            let (point, level) = metadata::decode_point(bytes)
+                .ok_or_else(|| unknown_version("log position and membership"))?;
             if level > Level::NEWEST {
                 return Err(StoreError::Engine(too_new("the store", level)));
             }
             (self.point, self.cluster.level) = (point, level);
         }
-        self.cluster = match self.store.meta(META_CLUSTER)? {
-            Some(bytes) => {
-                ClusterState::decode(self.cluster.level, bytes).ok_or_else(|| damaged("alarms"))?
-            }
-            None => ClusterState { level: self.cluster.level, ..ClusterState::default() },
-        };
         // Everything that an installed snapshot lacks is reset: the state of two replicas must not
         // be mixed.
-        self.sessions = match self.store.meta(META_SESSIONS)? {
-            Some(bytes) => Sessions::decode(bytes).ok_or_else(|| damaged("sessions"))?,
-            None => Sessions::default(),
-        };
-        self.members = match self.store.meta(META_MEMBERS)? {
-            Some(bytes) => metadata::decode_members(bytes).ok_or_else(|| damaged("members"))?,
-            None => BTreeMap::new(),
-        };
+        let cluster = decode_stored(self.store.meta(META_CLUSTER)?, "alarms")?.unwrap_or_default();
+        self.cluster = ClusterState { level: self.cluster.level, ..cluster };
+        self.sessions = decode_stored(self.store.meta(META_SESSIONS)?, "sessions")?.unwrap_or_default();
+        self.members = metadata::by_member(decode_stored(self.store.meta(META_MEMBERS)?, "members")?);
         self.load_auth()?;
-        self.list = match self.store.meta(META_MEMBERSHIP)? {
-            Some(bytes) => Some(MemberList::decode(bytes).ok_or_else(|| damaged("list of members"))?),
-            None => None,
-        };
+        self.list = decode_stored(self.store.meta(META_MEMBERSHIP)?, "listed members")?;
         self.members_changed += 1;
         Ok(())
     }
 }
 
-fn is_compaction(entry: &raft::Entry) -> bool {
-    let Payload::Command(bytes) = &entry.payload else { return false };
-    let envelope = Envelope::decode(bytes.clone());
-    let operation = envelope.as_ref().and_then(|envelope| envelope.change.operation());
-    matches!(operation, Some(Operation::Compact { .. }))
-}
-
 /// Unwinds with the reason, which the driver reports. There is no panic message or backtrace: a
 /// full disk is not a bug.
 fn expect_engine<T>(result: Result<T, StoreError>) -> T {
-    result.unwrap_or_else(|error| {
-        std::panic::resume_unwind(Box::new(format!("the store cannot go on: {error}")))
-    })
+    result.unwrap_or_else(|error| exit_with(format!("the store cannot go on: {error}")))
 }
 
 fn reply_to_watches(outputs: HubOutput, out: &mut Output<Node>) {

@@ -14,7 +14,7 @@ use synod_storage::kv::Kv;
 
 use super::Replica;
 use crate::auth::{AuthChange, Caller};
-use crate::proposal::{Change, Envelope};
+use crate::proposal::{Change, Envelope, command_of};
 use crate::session::INTERNAL;
 use crate::{Level, ListedMember, MembershipAction, MembershipChange, Observed, Write};
 
@@ -34,7 +34,7 @@ pub struct Replayed {
 
 impl<K: Kv> Replica<K> {
     /// Applies the entries of the log `saved` up to `committed`, an entry that was once known to be
-    /// committed. To be called before [`Replica::boot`].
+    /// committed. Call this before [`Replica::boot`].
     ///
     /// # Panics
     /// When the engine fails.
@@ -119,14 +119,11 @@ impl<K: Kv> Replica<K> {
 }
 
 fn level(entry: &Entry) -> Level {
-    match &entry.payload {
-        Payload::Command(bytes) => Envelope::peek_level(bytes),
-        _ => Level::FIRST,
-    }
+    command_of(entry).map_or(Level::FIRST, |bytes| Envelope::peek_level(bytes))
 }
 
 /// Whether an entry may change an answer to a client.
 fn is_change(entry: &Entry) -> bool {
-    let Payload::Command(bytes) = &entry.payload else { return false };
-    !matches!(Envelope::decode(bytes.clone()), Some(Envelope { change: Change::Publish(_), .. }))
+    command_of(entry).is_some()
+        && !matches!(Envelope::of(entry), Some(Envelope { change: Change::Publish(_), .. }))
 }

@@ -23,6 +23,7 @@ use synod_storage::mvcc::{
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
 
 use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION, auth_of};
+use crate::codec::Codec;
 use crate::level::too_new;
 use crate::{Level, ListedMember, MemberList};
 
@@ -175,8 +176,8 @@ impl<K: Kv> Founding<K> {
         if ends_logins {
             auth.end_logins_of_original();
         }
-        store.set_meta(META_VERSION, Some(auth.version().encode()));
-        store.set_meta(META_STATE, Some(auth.encode()));
+        store.set_meta(META_VERSION, Some(auth.version().to_bytes()));
+        store.set_meta(META_STATE, Some(auth.to_bytes()));
         let has_checkpoints = !store.view().lease_checkpoints()?.is_empty();
         let level = match (has_checkpoints, has_users) {
             (true, _) => Level::LEASE_CHECKPOINTS,
@@ -188,7 +189,7 @@ impl<K: Kv> Founding<K> {
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);
-        store.set_meta(META_MEMBERSHIP, list.map(|list| list.encode()));
+        store.set_meta(META_MEMBERSHIP, list.map(|list| list.to_bytes()));
         store.flush()?;
         store.persist()?;
         Ok((Restored { point, revision: store.revision() }, store))
@@ -211,7 +212,7 @@ impl<K: Kv> Importing<K> {
         Ok(Importing { importer: Importer::in_place(engine, compacted)?, auth: AuthState::default() })
     }
 
-    /// The revision of the last change that was added, and its place in that revision. If there is
+    /// The revision of the last change that was added, and its index in that revision. If there is
     /// one, all leases were added too. Users and roles have to be made again after an interruption.
     pub fn last_change(&self) -> Option<(Revision, u32)> {
         self.importer.last_change()
@@ -274,7 +275,7 @@ impl<K: Kv> Importing<K> {
 
     /// Makes the history a replica of the group with this `configuration`, durably. The group's log
     /// begins at `index` and `term`: those of the other database's log, so that members that are
-    /// made from different copies can be told apart.
+    /// made from different copies can be distinguished.
     ///
     /// # Errors
     /// When the engine fails, or there is no such revision.

@@ -20,7 +20,7 @@ use crate::session::Sessions;
 use crate::{Alarm, AlarmKind, Applied, Done, Node, Refusal, Reply};
 
 /// A disk that was full for a moment fails one transfer, and the next one begins by itself. A
-/// member whose engine fails again has to say so: it would neither catch up nor end.
+/// member whose engine fails again has to stop, since it would never catch up.
 const FAILED_TRANSFERS_MAX: u32 = 2;
 
 impl<K: Kv> Replica<K> {
@@ -59,12 +59,12 @@ impl<K: Kv> Replica<K> {
         if point.as_ref().is_some_and(|point| point != held) {
             return raft::Done::Unreadable { peer };
         }
-        let place = if cursor.is_empty() {
+        let start = if cursor.is_empty() {
             Ok(SnapshotCursor::default())
         } else {
             SnapshotCursor::decode(cursor.clone())
         };
-        match place.map(|place| view.snapshot_chunk(&place, self.config.chunk_bytes)) {
+        match start.map(|start| view.snapshot_chunk(&start, self.config.chunk_bytes)) {
             Ok(Ok(chunk)) => {
                 let next = chunk.next.map(|next| next.encode());
                 let chunk = raft::Chunk { cursor, next, data: chunk.bytes };
@@ -78,7 +78,7 @@ impl<K: Kv> Replica<K> {
                 self.transfer_failed("read a snapshot for another member", &error);
                 raft::Done::Unreadable { peer }
             }
-            // Not a place that this member has named.
+            // This member has not issued that cursor.
             Err(_) => raft::Done::Unreadable { peer },
         }
     }
@@ -158,8 +158,8 @@ impl<K: Kv> Replica<K> {
     }
 
     /// Answers clients whose changes were applied by entries that the snapshot replaces. The
-    /// snapshot's sessions show that they were applied, but their results are lost, so the clients
-    /// are told now that the outcome is unknown.
+    /// snapshot's sessions show that they were applied, but their results are lost, so the reply
+    /// reports an unknown outcome.
     fn answer_decided(&mut self, before: &Sessions, out: &mut Output<Node>) {
         let sequences = self.sessions.decided_since(before, self.config.me, self.boot);
         for sequence in &sequences {

@@ -97,12 +97,9 @@ impl Shard {
         reply: raft::Reply,
         fx: &mut Fx<'_, '_>,
     ) {
-        let Some(request) = self.raft_requests.remove(&id) else {
-            panic!(
-                "expected an answer to one of {} open questions to Raft, found {reply:?} to {id:?}",
-                self.raft_requests.len()
-            )
-        };
+        let request = self.raft_requests.remove(&id);
+        let request = request
+            .unwrap_or_else(|| panic!("expected a reply to an open request, found {reply:?} to {id:?}"));
         match (request, reply) {
             (RaftRequest::ReadIndex, raft::Reply::ReadAt(index)) => {
                 self.reads.confirm(id, index);
@@ -123,7 +120,9 @@ impl Shard {
                 self.arm_resend_timer(fx);
             }
             (RaftRequest::Proposals(sequences), _) => self.proposals.mark_sent(sequences),
-            (RaftRequest::Forwarded(names), raft::Reply::Refused(_)) => self.forwarded.remove(names),
+            (RaftRequest::Forwarded(names), raft::Reply::Refused(_)) => {
+                names.iter().for_each(|name| _ = self.forwarded.remove(name))
+            }
             (RaftRequest::Revoke(lease), raft::Reply::Refused(_)) => {
                 self.lessor.retry_revoke(&[lease], cx.now + self.config.resend_after);
                 self.arm_lease_timer(cx, fx);
@@ -146,13 +145,8 @@ impl Shard {
                 fx.reply(id, Reply::Refused(Refusal::NotLeader));
             }
             (RaftRequest::Transfer(id), _) => fx.reply(id, Reply::Refused(Refusal::BadTarget)),
-            (
-                RaftRequest::Forwarded(_)
-                | RaftRequest::Revoke(_)
-                | RaftRequest::Renew(_)
-                | RaftRequest::Untracked,
-                _,
-            ) => {}
+            (RaftRequest::Forwarded(_) | RaftRequest::Revoke(_) | RaftRequest::Renew(_), _) => {}
+            (RaftRequest::Untracked, _) => {}
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono, RequestId};
-use synod_protocols::consensus::raft::{self, Payload};
+use synod_protocols::consensus::raft;
 use synod_storage::mvcc::{LeaseId, Operation};
 
 use super::{ClientLeaseRequest, Fx, RaftRequest, Shard};
@@ -59,7 +59,7 @@ impl Shard {
         self.request_read_index(fx);
     }
 
-    /// Answers a request that has waited since `since`. A client is told that a lease is gone only
+    /// Answers a request that has waited since `since`. A client learns that a lease is gone only
     /// when its revocation is applied, so that it does not find the lease's keys any more.
     pub(super) fn answer_lease_request(
         &mut self,
@@ -130,10 +130,8 @@ impl Shard {
                 // A bug of etcd 3.5 before 3.5.10: a deposed leader sends its decision to the
                 // successor.
                 Some(leader) if leader != self.me && self.config.flaws.lessor_outlives_leadership => {
-                    fx.send(
-                        leader,
-                        Message::Forward { group: self.group, envelopes: vec![internal(change)] },
-                    );
+                    let envelopes = vec![internal(change)];
+                    fx.send(leader, Message::Forward { group: self.group, envelopes });
                 }
                 _ => self.propose_internal(RaftRequest::Revoke(lease), change),
             }
@@ -151,8 +149,7 @@ impl Shard {
         // The log may already replace a lease by another one with the same id, which has all its
         // time.
         for entry in self.raft.log().range(self.applied, self.raft.last_index()) {
-            if let Payload::Command(bytes) = &entry.payload
-                && let Some(Envelope { change, .. }) = Envelope::decode(bytes.clone())
+            if let Some(Envelope { change, .. }) = Envelope::of(entry)
                 && let Some(Operation::LeaseGrant { id: granted, .. }) = change.operation()
             {
                 due.retain(|(id, _)| id != granted);

@@ -1,6 +1,6 @@
 //! Changes of the cluster's members.
 //!
-//! The replicated list says who should be a member. The leader makes the configuration of consensus
+//! The replicated list names the desired members. The leader makes the configuration of consensus
 //! equal to it, however many leaders that takes.
 //!
 //! Whether a change leaves a working majority depends on which members are alive. Silence since an
@@ -41,7 +41,7 @@ impl Shard {
         }
         let mut others = self.raft.configuration().members().filter(|member| *member != self.me);
         others.find(|member| {
-            // A lost member says nothing any more, and must be removable.
+            // A lost member never answers, and must be removable.
             let counts = !matches!(level, Level::MEMBERS | Level::CALLERS) || fx.peers.is_connected(*member);
             counts && !fx.peers.reads(*member, level)
         })
@@ -88,9 +88,10 @@ impl Shard {
             if let Some(change) = envelope.change.membership_mut() {
                 change.observed = observed;
             }
-            let request = match envelope.origin == self.me {
-                true => RaftRequest::Proposals(vec![envelope.sequence]),
-                false => RaftRequest::Forwarded(vec![envelope.name()]),
+            let request = if envelope.origin == self.me {
+                RaftRequest::Proposals(vec![envelope.sequence])
+            } else {
+                RaftRequest::Forwarded(vec![envelope.name()])
             };
             self.request_raft(request, raft::Command::Propose(envelope.encode()));
         }
@@ -100,9 +101,8 @@ impl Shard {
     fn observe(&self, cx: &Context<'_>, inquiry: &Inquiry) -> Option<Observed> {
         let peers = self.raft.progress()?;
         let is_hasty = self.config.flaws.silence_counts_as_absence;
-        let has_answered = |peer: &Progress| match is_hasty {
-            true => self.is_in_touch(cx, peer),
-            false => peer.round >= inquiry.round && !peer.down,
+        let has_answered = |peer: &Progress| {
+            if is_hasty { self.is_in_touch(cx, peer) } else { peer.round >= inquiry.round && !peer.down }
         };
         let mut observed = Observed { in_touch: [self.me].into(), in_sync: [self.me].into() };
         let last = self.raft.last_index().0;
@@ -153,7 +153,7 @@ impl Shard {
         knows_list && self.listed.as_ref().is_some_and(|listed| listed != self.raft.configuration())
     }
 
-    /// Has consensus adopt the members of the list. A removed voter stays while the others lack a
+    /// Makes consensus adopt the members of the list. A removed voter stays while the others lack a
     /// majority without it: one of them may have failed since the removal was accepted.
     pub(super) fn configure(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         self.awaits_majority = false;
@@ -185,7 +185,7 @@ impl Shard {
         }
     }
 
-    /// Asks the members again whether they are there, if a change waits for that.
+    /// Repeats the round of heartbeats, if a change waits for that.
     pub(super) fn repeat_inquiries(&mut self, fx: &mut Fx<'_, '_>) {
         if self.awaits_majority || !self.inquiries.is_empty() {
             self.request_raft(RaftRequest::Untracked, raft::Command::ReadIndex);

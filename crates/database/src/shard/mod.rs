@@ -13,7 +13,7 @@
 
 mod checks;
 mod consensus;
-mod forwarded;
+
 mod leases;
 mod members;
 mod proposals;
@@ -21,21 +21,19 @@ mod reads;
 mod scope;
 mod timers;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use synod_machine::{Context, Input, Machine, Mono, NodeId, RequestId, View};
 use synod_protocols::consensus::raft::{self, Index, Raft, Role, Term};
 use synod_storage::mvcc::LeaseId;
 
-use crate::auth::AuthChange;
 use crate::lessor::Lessor;
 use crate::pending_proposals::PendingProposals;
 use crate::pending_reads::{LeaseRequest, PendingRead, PendingReads};
 use crate::proposal::{Change, ChangeName};
 use crate::{Command, Consistency, Done, Flaws, GroupId, Job, Level, Message, Refusal, Reply, ShardTimer};
 
-use self::forwarded::ForwardedProposals;
 use self::members::Inquiry;
 use self::scope::RaftOutput;
 
@@ -126,7 +124,10 @@ pub struct Shard {
     /// All requests so far have lower sequence numbers.
     next_sequence: u64,
     proposals: PendingProposals,
-    forwarded: ForwardedProposals,
+    /// The proposals of other nodes in the uncommitted part of this leader's log. Further copies of
+    /// them are dropped, or a leader that falls behind would get more work the further it is behind.
+    /// This only saves work: the session table lets only the first copy take effect in any case.
+    forwarded: BTreeSet<ChangeName>,
     reads: PendingReads,
     lessor: Lessor,
     /// Unanswered lease requests of this node's clients.
@@ -194,7 +195,7 @@ impl Shard {
             first_sequence: None,
             next_sequence: 0,
             proposals: PendingProposals::default(),
-            forwarded: ForwardedProposals::default(),
+            forwarded: BTreeSet::new(),
             reads: PendingReads::default(),
             lessor,
             lease_requests: BTreeMap::new(),
@@ -278,13 +279,10 @@ impl Shard {
             Command::Persist => fx.work(Job::Persist { group, id: Some(id) }),
             Command::Member(change) => self.propose_if_read(cx, id, Change::Member(change), fx),
             Command::ProposeFor(caller, operation) => {
-                self.propose_if_read(cx, id, Change::Guarded(caller, operation), fx);
-            }
-            Command::Auth(caller, change @ AuthChange::Membership(_)) => {
-                self.propose_members(cx, id, Change::Auth(caller, change), fx);
+                self.propose_if_read(cx, id, Change::Guarded(caller, operation), fx)
             }
             Command::Auth(caller, change) => self.propose_if_read(cx, id, Change::Auth(caller, change), fx),
-            Command::Membership(change) => self.propose_members(cx, id, Change::Membership(change), fx),
+            Command::Membership(change) => self.propose_if_read(cx, id, Change::Membership(change), fx),
             Command::Transfer(to) => {
                 self.request_raft(RaftRequest::Transfer(id), raft::Command::Transfer(to))
             }

@@ -45,24 +45,13 @@ impl Shard {
         change: Change,
         fx: &mut Fx<'_, '_>,
     ) {
-        // An alarm with a caller has an older form.
-        let level = Some(change.level()).filter(|level| *level != Level::CALLERS).unwrap_or(Level::ALARMS);
-        if self.may_write(level, fx) {
-            self.propose(cx, id, change, fx);
-        } else {
-            fx.reply(id, Reply::Refused(Refusal::BadTarget));
-        }
-    }
-
-    /// Proposes a change of the members, unless a connected member cannot read it yet.
-    pub(super) fn propose_members(
-        &mut self,
-        cx: &Context<'_>,
-        id: RequestId,
-        change: Change,
-        fx: &mut Fx<'_, '_>,
-    ) {
-        match self.outdated_member(Level::MEMBERS, fx) {
+        // A change of members or alarms with a caller has an older form without one.
+        let level = match change.level() {
+            _ if change.membership().is_some() => Level::MEMBERS,
+            Level::CALLERS => Level::ALARMS,
+            level => level,
+        };
+        match self.outdated_member(level, fx) {
             None => self.propose(cx, id, change, fx),
             Some(member) => fx.reply(id, Reply::Refused(Refusal::Outdated(member))),
         }
@@ -141,7 +130,7 @@ impl Shard {
             };
             if envelope.origin == INTERNAL {
                 taken.push(bytes);
-            } else if self.forwarded.add(envelope.name()) {
+            } else if self.forwarded.insert(envelope.name()) {
                 if !self.inquire(cx, &bytes, fx) {
                     names.push(envelope.name());
                     taken.push(bytes);
@@ -175,11 +164,8 @@ impl Shard {
     pub(super) fn handle_committed(&mut self, entries: &[raft::Entry]) {
         for entry in entries {
             let expected = self.committed.next();
-            assert!(
-                entry.index == expected,
-                "expected {expected} to be committed next, found {}",
-                entry.index
-            );
+            let found = entry.index;
+            assert!(found == expected, "expected {expected} to be committed next, found {found}");
             self.committed = expected;
             if let raft::Payload::Command(bytes) = &entry.payload {
                 self.raise_level(Envelope::peek_level(bytes));
@@ -187,8 +173,8 @@ impl Shard {
                     Some((origin, boot, sequence)) if origin == self.me => {
                         self.check_own_change(boot, sequence)
                     }
-                    name if !self.forwarded.is_empty() => self.forwarded.remove(name),
-                    _ => {}
+                    Some(name) => _ = self.forwarded.remove(&name),
+                    None => {}
                 }
             }
         }
@@ -219,11 +205,8 @@ impl Shard {
 
     /// Records how far the replica has applied the log.
     pub(super) fn set_applied(&mut self, index: raft::Index) {
-        assert!(
-            index >= self.applied,
-            "expected a replica that has applied at least {}, found one at {index}",
-            self.applied
-        );
+        let least = self.applied;
+        assert!(index >= least, "expected a replica that has applied at least {least}, found one at {index}");
         self.applied = index;
     }
 }

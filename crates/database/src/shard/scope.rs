@@ -47,7 +47,7 @@ pub struct LogUsage {
     pub needed_changed: bool,
 }
 
-/// What Raft reported to its shard during a step.
+/// An output of Raft for its shard during a step.
 pub(super) enum RaftOutput {
     Event(raft::Event),
     Reply(RequestId, raft::Reply),

@@ -23,14 +23,7 @@ impl Shard {
                 fx.reply(id, refused.clone());
             }
         }
-        let late: Vec<RequestId> = self
-            .lease_requests
-            .iter()
-            .filter(|(_, request)| cx.now.since(request.since) >= limit)
-            .map(|(id, _)| *id)
-            .collect();
-        for id in late {
-            self.lease_requests.remove(&id);
+        for (id, _) in self.lease_requests.extract_if(.., |_, request| cx.now.since(request.since) >= limit) {
             fx.reply(id, refused.clone());
         }
         self.arm_request_timer(cx, fx);

@@ -58,7 +58,7 @@ pub struct Hub {
     keys: BTreeMap<Bytes, BTreeSet<WatchKey>>,
     /// Synced watches of a range, by its begin and end.
     ranges: BTreeMap<Range, BTreeSet<WatchKey>>,
-    /// Of `ranges`. `None` after they have changed.
+    /// The index of `ranges`. It is `None` after they have changed.
     range_index: Option<RangeIndex>,
     /// Watches that have to read history.
     behind: BTreeSet<WatchKey>,
@@ -126,11 +126,8 @@ impl Hub {
 
     /// Removes a stream and its watches.
     pub fn close(&mut self, stream: RequestId) {
-        let ids: Vec<WatchId> = self
-            .streams
-            .get(&stream)
-            .map(|stream| stream.watches.keys().copied().collect())
-            .unwrap_or_default();
+        let watches = self.streams.get(&stream).into_iter().flat_map(|stream| stream.watches.keys());
+        let ids: Vec<WatchId> = watches.copied().collect();
         for id in ids {
             self.remove((stream, id));
         }
@@ -182,11 +179,8 @@ impl Hub {
     /// history later, and watches that want them wait for it.
     pub fn publish_later(&mut self, revision: Revision, deleted: &KeyRange) {
         let keys = self.keys.iter().filter(|(key, _)| deleted.contains(key)).map(|(_, members)| members);
-        let ranges = self
-            .ranges
-            .iter()
-            .filter(|((key, end), _)| KeyRange { key: key.clone(), end: end.clone() }.meets(deleted))
-            .map(|(_, members)| members);
+        let meets = |(key, end): &Range| KeyRange { key: key.clone(), end: end.clone() }.meets(deleted);
+        let ranges = self.ranges.iter().filter(|(range, _)| meets(range)).map(|(_, members)| members);
         for key in keys.chain(ranges).flatten().copied().collect::<Vec<_>>() {
             let Some(watch) = self.watch_mut(key) else { continue };
             if revision >= watch.next && !watch.no_delete {
@@ -231,12 +225,8 @@ impl Hub {
     /// Continues after the store was replaced by a snapshot. The watches have the events up to
     /// revision `seen`, and read those that follow from the new store's history.
     pub fn replaced(&mut self, seen: Revision) {
-        let synced: Vec<WatchKey> = self
-            .streams
-            .iter()
-            .flat_map(|(stream, state)| state.watches.keys().map(|id| (*stream, *id)))
-            .filter(|key| !self.behind.contains(key))
-            .collect();
+        let synced: Vec<WatchKey> =
+            self.keys.values().chain(self.ranges.values()).flatten().copied().collect();
         for key in synced {
             self.unindex(key);
             self.behind.insert(key);
@@ -271,23 +261,17 @@ impl Hub {
         let revision = history.revision();
         let WatchCreate { id, range, start_revision, no_put, no_delete, prev_kv } = create;
         self.remove((stream, id));
+        out.push((stream, WatchOutput::Created { id, revision }));
         // As in etcd, where -1 is the compacted revision until the first compaction.
         let compacted = if history.compacted() == 0 { -1 } else { history.compacted() };
         if start_revision < compacted.min(0) {
-            out.push((stream, WatchOutput::Created { id, revision }));
-            out.push((
-                stream,
-                WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) },
-            ));
+            let reason = WatchEnd::Compacted(compacted);
+            out.push((stream, WatchOutput::Canceled { id, revision, reason }));
             return;
         }
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
-        self.streams
-            .entry(stream)
-            .or_default()
-            .watches
-            .insert(id, Watch { range, next, no_put, no_delete, prev_kv, is_deferred: false });
-        out.push((stream, WatchOutput::Created { id, revision }));
+        let watch = Watch { range, next, no_put, no_delete, prev_kv, is_deferred: false };
+        self.streams.entry(stream).or_default().watches.insert(id, watch);
         if next > revision {
             self.index((stream, id));
         } else {

@@ -26,9 +26,9 @@ pub enum WatchControl {
 /// The parameters of a new watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct WatchCreate {
-    /// Not in use in this stream.
+    /// An id that is not in use in this stream.
     pub id: WatchId,
-    /// Never empty.
+    /// The watched keys; never empty.
     pub range: KeyRange,
     /// The first revision to report; 0 for the next one. May be in the future. A negative one
     /// counts as compacted, except for -1 before the first compaction, which is like 0.
@@ -47,7 +47,7 @@ pub struct WatchCreate {
 pub enum WatchOutput {
     /// The watch was created.
     Created {
-        /// As asked.
+        /// The id in the request.
         id: WatchId,
         /// The store's newest revision.
         revision: Revision,
@@ -58,7 +58,7 @@ pub enum WatchOutput {
         id: WatchId,
         /// The store's revision at the time of the output; not below that of the events.
         revision: Revision,
-        /// Never empty.
+        /// The events; never empty.
         events: Arc<[Event]>,
     },
     /// The watch has ended.

@@ -1,15 +1,14 @@
 //! Users and roles in a replica: a change is checked when it is applied.
 
 use synod_database::auth::{Access, AuthChange, AuthError, Caller};
-use synod_database::proposal::{Change, Envelope};
-use synod_database::raft::{self, Entry, Index, Payload, Term};
+use synod_database::proposal::Change;
+
 use synod_database::*;
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{KeyRange, Operation, PutRequest};
+use synod_storage::mvcc::{KeyRange, Operation};
 
-const GROUP: GroupId = GroupId(0);
-const ME: NodeId = NodeId(1);
+use crate::common::*;
 
 struct Log {
     replica: Replica<MemoryKv>,
@@ -18,22 +17,15 @@ struct Log {
 
 impl Log {
     fn new() -> Log {
-        let config = ReplicaConfig::new(ME, GROUP, raft::Configuration::of([ME]));
-        Log { replica: Replica::open(config, MemoryKv::new()).unwrap(), index: 0 }
+        Log { replica: open(config(ME, &[ME])), index: 0 }
     }
 
     /// Applies changes of a node, as one batch.
     fn apply_by(&mut self, origin: NodeId, changes: impl IntoIterator<Item = Change>) -> Output<Node> {
-        let entries = changes.into_iter().map(|change| {
-            self.index += 1;
-            let (boot, sequence) = (1, self.index);
-            let envelope = Envelope { origin, boot, sequence, floor: 0, change };
-            Entry { term: Term(1), index: Index(self.index), payload: Payload::Command(envelope.encode()) }
-        });
-        let entries = entries.collect();
-        let mut out = Output::default();
-        self.replica.work(Job::Apply { group: GROUP, boot: 1, entries }, &mut out);
-        out
+        let entries: Vec<_> =
+            (self.index + 1..).zip(changes).map(|(index, change)| entry(index, origin, change)).collect();
+        self.index += entries.len() as u64;
+        apply(&mut self.replica, &entries)
     }
 
     /// Whether each change was permitted.
@@ -69,10 +61,6 @@ fn users() -> Vec<Change> {
     changes.map(change).into()
 }
 
-fn put(key: &'static str, lease: i64) -> Operation {
-    Operation::Put(PutRequest { key: key.into(), lease, ..PutRequest::default() })
-}
-
 fn by(name: &str, operation: Operation) -> Change {
     Change::Guarded(Caller::User { name: name.to_owned(), revision: u64::MAX }, operation)
 }
@@ -97,20 +85,11 @@ fn a_change_is_permitted_or_not_when_it_is_applied() {
         by("ann", put("a", 0)),
         Change::Guarded(Caller::Member, put("b", 0)),
     ]);
-    let denied: Vec<(usize, AuthError)> = log
-        .apply(changes)
-        .into_iter()
-        .enumerate()
-        .filter_map(|(number, permitted)| Some((number, permitted.err()?)))
-        .collect();
-    let expected = [
-        (8, AuthError::NoUser),
-        (10, AuthError::Denied),
-        (16, AuthError::Denied),
-        (17, AuthError::Denied),
-        (19, AuthError::Denied),
-    ];
-    assert_eq!(denied, expected);
+    let results = log.apply(changes).into_iter().enumerate();
+    let (denied, errors): (Vec<usize>, Vec<AuthError>) =
+        results.filter_map(|(number, result)| Some((number, result.err()?))).unzip();
+    assert_eq!(denied, [8, 10, 16, 17, 19]);
+    assert_eq!((errors[0], &errors[1..]), (AuthError::NoUser, &[AuthError::Denied; 4][..]));
     assert_eq!(log.replica.revision(), 7, "a change that is denied has no revision");
 }
 
@@ -119,7 +98,7 @@ fn the_group_itself_ends_leases_while_users_count() {
     let mut log = Log::new();
     log.apply(users());
     log.apply([by("root", Operation::LeaseGrant { id: 7, ttl_seconds: 60 }), by("root", put("x", 7))]);
-    log.apply_by(NodeId(0), [Change::Store(Operation::LeaseRevoke { id: 7 })]);
+    log.apply_by(INTERNAL, [Change::Store(Operation::LeaseRevoke { id: 7 })]);
     assert_eq!(log.replica.view().leases().unwrap(), []);
 }
 
@@ -129,7 +108,7 @@ fn logins_are_told_to_every_member() {
     log.apply(users());
     let checked = log.replica.auth().version().revision;
     let login = AuthChange::Login { token: "t".into(), user: "ann".to_owned(), checked };
-    let out = log.apply_by(NodeId(2), [change(login)]);
+    let out = log.apply_by(PEER, [change(login)]);
     let Some(Done::Applied { applied, .. }) = out.done.first() else { panic!("found {:?}", out.done) };
     let [login] = &applied.logins[..] else { panic!("found {:?}", applied.logins) };
     assert_eq!((&login.token[..], &login.user[..], login.revision), (&b"t"[..], "ann", checked));

@@ -132,12 +132,6 @@ fn message_bytes(message: &Message) -> Bytes {
     out.freeze()
 }
 
-fn write_bytes(write: &Write) -> Bytes {
-    let mut out = BytesMut::new();
-    wire::encode_write(write, &mut out);
-    out.freeze()
-}
-
 proptest! {
     #[test]
     fn messages_come_back(message in messages()) {
@@ -163,7 +157,7 @@ proptest! {
     #[test]
     fn boots_come_back(number: u64) {
         let write = Write::Boot { number };
-        prop_assert_eq!(wire::decode_write(write_bytes(&write)), Some(write));
+        prop_assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
     }
 
     /// Some of the bytes begin like ours, so that they reach more of the decoders.
@@ -176,7 +170,7 @@ proptest! {
             prop_assert_eq!(wire::decode_message(message_bytes(&message)), Some(message));
         }
         if let Some(write) = wire::decode_write(bytes.clone().into()) {
-            prop_assert_eq!(wire::decode_write(write_bytes(&write)), Some(write));
+            prop_assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
         }
         if let Some(envelope) = Envelope::decode(bytes.into()) {
             prop_assert_eq!(Envelope::decode(envelope.encode()), Some(envelope));
@@ -188,7 +182,7 @@ proptest! {
 fn raft_goes_through_with_its_group() {
     let point = raft::SnapshotMeta::default();
     let write = Write::Raft { group: GroupId(7), write: raft::Write::Base(point) };
-    assert_eq!(wire::decode_write(write_bytes(&write)), Some(write));
+    assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
 }
 
 #[test]

@@ -1,20 +1,18 @@
 //! A replica whose disk has no room for the leader's snapshot, or cannot be read.
 
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use std::rc::Rc;
 
 use bytes::Bytes;
-use synod_database::raft::{self, Chunk, Index, SnapshotMeta, Term};
-use synod_database::*;
-use synod_machine::{NodeId, Output};
+use synod_database::Replica;
+use synod_database::raft::{self, Payload};
+
 use synod_storage::kv::{
     Batch, Direction, Entry, Kv, KvError, MemoryKv, MemorySnapshot, Reader, Space, Span, Staging,
 };
 
-const GROUP: GroupId = GroupId(0);
-const LEADER: NodeId = NodeId(1);
-const FOLLOWER: NodeId = NodeId(2);
+use crate::common::*;
 
 /// An engine that can write beside its content only while there is room.
 struct SmallDisk(MemoryKv, Rc<Cell<bool>>);
@@ -88,47 +86,21 @@ impl Kv for SmallDisk {
     }
 }
 
-fn open<K: Kv>(me: NodeId, engine: K) -> Replica<K> {
-    let bootstrap = raft::Configuration { voters: [LEADER, FOLLOWER].into(), ..Default::default() };
-    Replica::open(ReplicaConfig::new(me, GROUP, bootstrap), engine).unwrap()
-}
-
-fn work<K: Kv>(replica: &mut Replica<K>, job: raft::Job) -> raft::Done {
-    let mut out = Output::default();
-    replica.work(Job::Snapshot { group: GROUP, job }, &mut out);
-    match out.done.pop() {
-        Some(Done::Snapshot { done, .. }) => done,
-        other => panic!("expected the result of a snapshot job, found {other:?}"),
-    }
-}
-
-/// The first chunk of the leader's snapshot.
-fn first_chunk() -> (SnapshotMeta, Chunk) {
-    let mut leader = open(LEADER, MemoryKv::new());
-    let entry = raft::Entry { term: Term(1), index: Index(1), payload: raft::Payload::Noop };
-    leader.work(Job::Apply { group: GROUP, boot: 1, entries: vec![entry] }, &mut Output::default());
-    let job = raft::Job::Read { peer: FOLLOWER, point: None, cursor: Bytes::new() };
-    match work(&mut leader, job) {
-        raft::Done::Read { point, chunk, .. } => (point, chunk),
-        other => panic!("expected a chunk, found {other:?}"),
-    }
-}
-
 #[test]
 fn a_follower_without_room_for_a_snapshot_tries_again_and_then_ends_with_the_reason() {
     let is_full = Rc::new(Cell::new(true));
-    let mut follower = open(FOLLOWER, SmallDisk(MemoryKv::new(), Rc::clone(&is_full)));
-    let (point, chunk) = first_chunk();
-    let install = || raft::Job::Install { from: LEADER, point: point.clone(), chunk: chunk.clone() };
+    let mut follower =
+        Replica::open(config(PEER, &[ME, PEER]), SmallDisk(MemoryKv::new(), Rc::clone(&is_full))).unwrap();
+    let mut leader = open(config(ME, &[ME, PEER]));
+    apply(&mut leader, &[entry_with(1, Payload::Noop)]);
+    let (point, chunk) = read_chunk(&mut leader, None, Bytes::new());
+    let job = raft::Job::Install { from: ME, point: point.clone(), chunk };
+    let mut install = || snapshot_job(&mut follower, job.clone());
     let failed = raft::Done::Uninstallable { point: point.clone() };
-    assert_eq!(work(&mut follower, install()), failed, "it may have been full for a moment");
+    assert_eq!(install(), failed, "it may have been full for a moment");
     is_full.set(false);
-    assert_eq!(work(&mut follower, install()), raft::Done::Installed { point: point.clone(), next: None });
+    assert_eq!(install(), raft::Done::Installed { point: point.clone(), next: None });
     is_full.set(true);
-    assert_eq!(work(&mut follower, install()), failed, "what succeeded in between counts");
-    let ended = catch_unwind(AssertUnwindSafe(|| work(&mut follower, install())));
-    let reason = ended.expect_err("it cannot go on").downcast::<String>().expect("a sentence");
-    for part in ["the leader's snapshot", "no space left", "start the member again"] {
-        assert!(reason.contains(part), "expected {part:?} in: {reason}");
-    }
+    assert_eq!(install(), failed, "what succeeded in between counts");
+    assert_stops(&["the leader's snapshot", "no space left", "start the member again"], install);
 }

@@ -13,6 +13,14 @@ fn at(seconds: u64) -> Mono {
     Mono::from_start(Duration::from_secs(seconds))
 }
 
+/// The lessor of a leader that has granted lease 1 at the beginning.
+fn leader() -> Lessor {
+    let mut lessor = Lessor::default();
+    lessor.promote(at(0));
+    lessor.grant(1, TTL, at(0));
+    lessor
+}
+
 #[test]
 fn only_an_established_leader_knows_when_leases_end() {
     let mut lessor = Lessor::default();
@@ -27,9 +35,7 @@ fn only_an_established_leader_knows_when_leases_end() {
 
 #[test]
 fn an_expired_lease_is_reported_once_and_cannot_be_renewed() {
-    let mut lessor = Lessor::default();
-    lessor.promote(at(0));
-    lessor.grant(1, TTL, at(0));
+    let mut lessor = leader();
     assert_eq!(lessor.expired(at(9), 9), []);
     assert_eq!(lessor.expired(at(10), 9), [1]);
     assert_eq!((lessor.expired(at(99), 9), lessor.next_deadline()), (vec![], None));
@@ -44,9 +50,7 @@ fn an_expired_lease_is_reported_once_and_cannot_be_renewed() {
 
 #[test]
 fn a_lease_that_takes_the_place_of_an_expired_one_has_its_own_time() {
-    let mut lessor = Lessor::default();
-    lessor.promote(at(0));
-    lessor.grant(1, TTL, at(0));
+    let mut lessor = leader();
     assert_eq!(lessor.expired(at(10), 9), [1]);
     lessor.retry_revoke(&[1], at(15));
     lessor.revoke(1);
@@ -56,9 +60,7 @@ fn a_lease_that_takes_the_place_of_an_expired_one_has_its_own_time() {
 
 #[test]
 fn a_renewal_gives_the_full_time_anew() {
-    let mut lessor = Lessor::default();
-    lessor.promote(at(0));
-    lessor.grant(1, TTL, at(0));
+    let mut lessor = leader();
     assert_eq!(lessor.renew(1, at(9)), Some(LeaseTime { granted: TTL, remaining: TTL }));
     assert_eq!(lessor.expired(at(18), 9), []);
     assert_eq!(lessor.expired(at(19), 9), [1]);
@@ -107,9 +109,7 @@ fn many_checkpoints_leave_room_for_others() {
 
 #[test]
 fn a_replaced_store_brings_its_own_leases() {
-    let mut lessor = Lessor::default();
-    lessor.promote(at(0));
-    lessor.grant(1, TTL, at(0));
+    let mut lessor = leader();
     lessor.replace([(2, TTL)], at(5));
     assert_eq!((lessor.time(1, at(5)), lessor.next_deadline()), (None, Some(at(15))));
 }

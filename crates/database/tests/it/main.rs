@@ -2,6 +2,7 @@
 
 mod auth;
 mod bytes;
+mod common;
 mod full_disk;
 mod lessor;
 mod members;

@@ -12,28 +12,15 @@ use synod_database::watch::{WatchControl, WatchCreate, WatchOutput};
 use synod_database::*;
 use synod_machine::{NodeId, Output, RequestId};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, PutRequest, Revision};
+use synod_storage::mvcc::{self, DeleteRequest, KeyRange, Operation, PutRequest, Revision};
 
-const GROUP: GroupId = GroupId(0);
-const A: NodeId = NodeId(1);
-const B: NodeId = NodeId(2);
+use crate::common::*;
+
 const STREAM: RequestId = RequestId(u64::MAX);
 
 fn replica(me: NodeId, engine: MemoryKv) -> Replica<MemoryKv> {
-    let bootstrap = raft::Configuration { voters: [A, B].into(), ..Default::default() };
-    let defaults = ReplicaConfig::new(me, GROUP, bootstrap);
-    let config = ReplicaConfig { chunk_bytes: 64, marked_keys_min: 2, ..defaults };
+    let config = ReplicaConfig { chunk_bytes: 64, marked_keys_min: 2, ..config(me, &[ME, PEER]) };
     Replica::open(config, engine).unwrap()
-}
-
-fn work(replica: &mut Replica<MemoryKv>, job: Job) -> Output<Node> {
-    let mut out = Output::default();
-    replica.work(job, &mut out);
-    out
-}
-
-fn apply(replica: &mut Replica<MemoryKv>, entries: &[Entry]) -> Output<Node> {
-    work(replica, Job::Apply { group: GROUP, boot: 1, entries: entries.to_vec() })
 }
 
 /// Everything that could differ between two replicas.
@@ -46,33 +33,19 @@ fn state(replica: &Replica<MemoryKv>) -> impl PartialEq + std::fmt::Debug + use<
 
 /// Transfers the state of `from` to `to` in chunks. Every chunk is sent twice.
 fn install(from: &mut Replica<MemoryKv>, to: &mut Replica<MemoryKv>) -> Output<Node> {
-    let (mut cursor, mut point) = (Bytes::new(), None);
-    loop {
-        let job = raft::Job::Read { peer: B, point: point.clone(), cursor: cursor.clone() };
-        let mut out = work(from, Job::Snapshot { group: GROUP, job });
-        let Some(Done::Snapshot { done: raft::Done::Read { point: held, chunk, .. }, .. }) = out.done.pop()
-        else {
-            panic!("a piece cannot be read")
-        };
-        let next = chunk.next.clone();
-        let put_in_place = |to: &mut Replica<MemoryKv>, chunk: &Chunk| {
-            let job = raft::Job::Install { from: A, point: held.clone(), chunk: chunk.clone() };
-            work(to, Job::Snapshot { group: GROUP, job })
-        };
-        let out = put_in_place(to, &chunk);
-        let Some(Done::Snapshot { done: raft::Done::Installed { next: wanted, .. }, .. }) = out.done.last()
-        else {
-            panic!("a piece cannot be installed: {:?}", out.done)
-        };
-        assert_eq!(*wanted, next);
-        let Some(next) = next else { return out };
-        if !cursor.is_empty() {
-            let again = put_in_place(to, &chunk);
-            let done = raft::Done::Installed { point: held.clone(), next: Some(next.clone()) };
-            assert_eq!(again.done, [Done::Snapshot { group: GROUP, done }], "a copy changes nothing");
+    let mut out = Output::default();
+    for (point, chunk) in chunks(from) {
+        let done = raft::Done::Installed { point: point.clone(), next: chunk.next.clone() };
+        let installed = Done::Snapshot { group: GROUP, done };
+        let is_inner = !chunk.cursor.is_empty() && chunk.next.is_some();
+        let job = Job::Snapshot { group: GROUP, job: raft::Job::Install { from: ME, point, chunk } };
+        out = work(to, job.clone());
+        assert_eq!(out.done.last(), Some(&installed));
+        if is_inner {
+            assert_eq!(work(to, job).done, [installed], "a copy changes nothing");
         }
-        (cursor, point) = (next, Some(held));
     }
+    out
 }
 
 /// A change by one of two nodes. Some are copies of earlier ones.
@@ -184,9 +157,9 @@ proptest! {
 
     #[test]
     fn batches_and_crashes_leave_no_trace(log in logs(50), cuts in prop::collection::vec((0..50usize, 0..4u8, 0..9usize), 0..9)) {
-        let mut whole = replica(A, MemoryKv::new());
+        let mut whole = replica(ME, MemoryKv::new());
         apply(&mut whole, &log);
-        let mut parts = replica(A, MemoryKv::new());
+        let mut parts = replica(ME, MemoryKv::new());
         for (cut, then, keep) in cuts {
             let from = parts.point().index.0 as usize;
             // After a restart some entries come again and are skipped.
@@ -197,7 +170,7 @@ proptest! {
                 1 => {
                     let mut engine = parts.into_engine();
                     engine.crash(keep);
-                    parts = replica(A, engine);
+                    parts = replica(ME, engine);
                 }
                 2 => drop(idle(&mut parts)),
                 _ => {}
@@ -210,7 +183,7 @@ proptest! {
 
     #[test]
     fn a_snapshot_stands_for_the_entries_before_it(log in logs(60), behind in 0..30usize, at in 30..60usize) {
-        let (mut a, mut b) = (replica(A, MemoryKv::new()), replica(B, MemoryKv::new()));
+        let (mut a, mut b) = (replica(ME, MemoryKv::new()), replica(PEER, MemoryKv::new()));
         watch_all(&mut a);
         watch_all(&mut b);
         let mut outs_a = vec![apply(&mut a, &log[..at])];
@@ -242,22 +215,18 @@ proptest! {
         let before = state(&b);
         let mut engine = b.into_engine();
         engine.crash(usize::MAX);
-        prop_assert_eq!(state(&replica(B, engine)), before);
+        prop_assert_eq!(state(&replica(PEER, engine)), before);
     }
 }
 
 #[test]
 fn only_the_clients_of_this_life_of_this_node_are_answered() {
-    let mut a = replica(A, MemoryKv::new());
-    let change = |value: &'static str| {
-        let put = PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() };
-        Change::Store(Operation::Put(put))
-    };
+    let mut a = replica(ME, MemoryKv::new());
     let entry = |index, origin, boot, sequence| {
-        let envelope = Envelope { origin, boot, sequence, floor: 0, change: change("v") };
-        Entry { term: Term(1), index: Index(index), payload: Payload::Command(envelope.encode()) }
+        let envelope = Envelope { origin, boot, sequence, floor: 0, change: Change::Store(put("k", 0)) };
+        entry_with(index, Payload::Command(envelope.encode()))
     };
-    let entries = [entry(1, A, 0, 5), entry(2, A, 1, 6), entry(3, B, 1, 7), entry(4, A, 1, 6)];
+    let entries = [entry(1, ME, 0, 5), entry(2, ME, 1, 6), entry(3, PEER, 1, 7), entry(4, ME, 1, 6)];
     let out = apply(&mut a, &entries);
     assert_eq!(out.replies.iter().map(|(id, _)| id.0).collect::<Vec<_>>(), [6], "once, though it came twice");
     let Some(Done::Applied { applied, .. }) = out.done.first() else { panic!("found {:?}", out.done) };
@@ -267,8 +236,7 @@ fn only_the_clients_of_this_life_of_this_node_are_answered() {
 
 /// An entry with a change by that member.
 fn by(index: u64, origin: NodeId, change: MemberChange) -> Entry {
-    let envelope = Envelope { origin, boot: 1, sequence: index, floor: 0, change: Change::Member(change) };
-    Entry { term: Term(1), index: Index(index), payload: Payload::Command(envelope.encode()) }
+    entry(index, origin, Change::Member(change))
 }
 
 #[test]
@@ -277,17 +245,14 @@ fn who_differs_from_the_majority_gets_the_alarm() {
     let corrupt = |member| Alarm { member, kind: AlarmKind::Corrupt };
     for (hashes, expected) in [
         ([7, 7, 7], vec![]),
-        ([7, 8, 7], vec![corrupt(B)]),
-        ([8, 7, 7], vec![corrupt(A)]),
+        ([7, 8, 7], vec![corrupt(PEER)]),
+        ([8, 7, 7], vec![corrupt(ME)]),
         ([7, 8, 9], vec![corrupt(NodeId(0))]),
     ] {
-        let bootstrap = raft::Configuration::of([A, B, NodeId(3)]);
-        let mut a = Replica::open(ReplicaConfig::new(A, GROUP, bootstrap), MemoryKv::new()).unwrap();
-        let compared = hashes
-            .into_iter()
-            .zip(1..)
-            .map(|(hash, member)| by(member + 1, NodeId(member), MemberChange::Compared { at, hash }));
-        let entries: Vec<Entry> = [by(1, A, MemberChange::Compare)].into_iter().chain(compared).collect();
+        let mut a = open(config(ME, &[ME, PEER, NodeId(3)]));
+        let compared = |(member, hash)| by(member + 1, NodeId(member), MemberChange::Compared { at, hash });
+        let compared = (1..).zip(hashes).map(compared);
+        let entries: Vec<Entry> = [by(1, ME, MemberChange::Compare)].into_iter().chain(compared).collect();
         apply(&mut a, &entries[..2]);
         assert!(a.cluster().alarms.is_empty(), "one answer is compared with nothing");
         apply(&mut a, &entries[2..]);
@@ -297,42 +262,29 @@ fn who_differs_from_the_majority_gets_the_alarm() {
 
 #[test]
 fn what_needs_a_newer_program_is_refused_with_a_sentence() {
-    let mut a = replica(A, MemoryKv::new());
-    let Entry { payload: Payload::Command(bytes), .. } = by(1, A, MemberChange::Compare) else { panic!() };
+    let mut a = replica(ME, MemoryKv::new());
+    let Entry { payload: Payload::Command(bytes), .. } = by(1, ME, MemberChange::Compare) else { panic!() };
     let mut newer = bytes.to_vec();
     newer[0] = Level::NEWEST.0 + 1;
-    let entry = Entry { term: Term(1), index: Index(1), payload: Payload::Command(newer.into()) };
-    let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| apply(&mut a, &[entry])));
-    let sentence = *ended.err().expect("it cannot go on").downcast::<String>().unwrap();
-    let needed = Level(Level::NEWEST.0 + 1);
-    assert!(sentence.contains(&format!("the entry at index 1 is of {needed}")), "{sentence}");
+    let expected = format!("the entry at index 1 is of {}", Level(newer[0]));
+    assert_stops(&[&expected], || apply(&mut a, &[entry_with(1, Payload::Command(newer.into()))]));
 }
 
 #[test]
 fn a_snapshot_that_is_gone_is_begun_anew() {
-    let mut a = replica(A, MemoryKv::new());
-    let job = raft::Job::Read {
-        peer: B,
-        point: Some(SnapshotMeta::default()),
-        cursor: Bytes::from_static(b"somewhere"),
-    };
-    let out = work(&mut a, Job::Snapshot { group: GROUP, job });
-    let done = raft::Done::Unreadable { peer: B };
-    assert_eq!(out.done, [Done::Snapshot { group: GROUP, done }]);
+    let mut a = replica(ME, MemoryKv::new());
+    let job =
+        raft::Job::Read { peer: PEER, point: Some(SnapshotMeta::default()), cursor: "somewhere".into() };
+    assert_eq!(snapshot_job(&mut a, job), raft::Done::Unreadable { peer: PEER });
 }
 
 #[test]
 fn a_first_piece_that_is_sent_again_is_of_the_same_snapshot() {
-    let mut a = replica(A, MemoryKv::new());
-    let alarm = Alarm { member: B, kind: AlarmKind::NoSpace };
+    let mut a = replica(ME, MemoryKv::new());
+    let alarm = Alarm { member: PEER, kind: AlarmKind::NoSpace };
     let mut read = |index: u64, point: Option<SnapshotMeta>| {
-        apply(&mut a, &[by(index, A, MemberChange::Raise(alarm))]);
-        let job = raft::Job::Read { peer: B, point, cursor: Bytes::new() };
-        let out = work(&mut a, Job::Snapshot { group: GROUP, job });
-        let [Done::Snapshot { done: raft::Done::Read { point, chunk, .. }, .. }] = &out.done[..] else {
-            panic!("expected a piece, found {:?}", out.done)
-        };
-        (point.clone(), chunk.clone())
+        apply(&mut a, &[by(index, ME, MemberChange::Raise(alarm))]);
+        read_chunk(&mut a, point, Bytes::new())
     };
     let first = read(1, None);
     // The entry in between must not begin another snapshot: whoever is slow would never see the end.
@@ -342,32 +294,27 @@ fn a_first_piece_that_is_sent_again_is_of_the_same_snapshot() {
 
 #[test]
 fn a_damaged_piece_replaces_nothing() {
-    let mut b = replica(B, MemoryKv::new());
+    let mut b = replica(PEER, MemoryKv::new());
     let before = state(&b);
     let point = SnapshotMeta { index: Index(9), term: Term(1), ..SnapshotMeta::default() };
     let chunk = Chunk { cursor: Bytes::new(), next: None, data: Bytes::from_static(b"nonsense") };
-    let job = raft::Job::Install { from: A, point: point.clone(), chunk };
-    let out = work(&mut b, Job::Snapshot { group: GROUP, job });
-    let done = raft::Done::Uninstallable { point };
-    assert_eq!(out.done, [Done::Snapshot { group: GROUP, done }]);
+    let job = raft::Job::Install { from: ME, point: point.clone(), chunk };
+    assert_eq!(snapshot_job(&mut b, job), raft::Done::Uninstallable { point });
     assert_eq!(state(&b), before);
+}
+
+/// An entry with an operation of the group itself.
+fn own(index: u64, operation: Operation) -> Entry {
+    entry(index, INTERNAL, Change::Store(operation))
 }
 
 #[test]
 fn a_sweep_does_not_run_ahead_of_what_is_durable() {
     const CHANGES: u64 = 1_000;
-    let bootstrap = raft::Configuration { voters: [A].into(), ..Default::default() };
-    let config = ReplicaConfig { compact_step_changes: 1, ..ReplicaConfig::new(A, GROUP, bootstrap) };
-    let mut replica = Replica::open(config, MemoryKv::new()).unwrap();
-    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    let mut replica = open(ReplicaConfig { compact_step_changes: 1, ..config(ME, &[ME]) });
     let compact = Operation::Compact { revision: CHANGES as Revision };
-    let operations = std::iter::repeat_n(Operation::Put(put), CHANGES as usize).chain([compact]);
-    let entry = |(index, operation)| {
-        let change = Change::Store(operation);
-        let envelope = Envelope { origin: NodeId(0), boot: 1, sequence: index, floor: 0, change };
-        Entry { term: Term(1), index: Index(index), payload: Payload::Command(envelope.encode()) }
-    };
-    let entries: Vec<Entry> = (1..).zip(operations).map(entry).collect();
+    let operations = std::iter::repeat_n(put("k", 0), CHANGES as usize).chain([compact]);
+    let entries: Vec<Entry> = (1..).zip(operations).map(|(index, operation)| own(index, operation)).collect();
     apply(&mut replica, &entries);
     let out = idle(&mut replica);
     let persisted = out.done.iter().filter(|done| matches!(done, Done::Persisted { .. })).count() as u64;
@@ -379,21 +326,13 @@ fn a_sweep_does_not_run_ahead_of_what_is_durable() {
 #[test]
 fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     const KEYS: u8 = 50;
-    let bootstrap = raft::Configuration { voters: [A].into(), ..Default::default() };
-    let defaults = ReplicaConfig::new(A, GROUP, bootstrap);
-    let config = ReplicaConfig { compact_step_changes: 7, marked_keys_min: 3, ..defaults };
-    let mut replica = Replica::open(config, MemoryKv::new()).unwrap();
+    let mut replica =
+        open(ReplicaConfig { compact_step_changes: 7, marked_keys_min: 3, ..config(ME, &[ME]) });
     let watch = |replica: &mut Replica<MemoryKv>, stream, control| {
         work(replica, Job::Watch { group: GROUP, stream: RequestId(stream), control })
     };
     let key = |number: u8| Bytes::from(vec![b'k', number]);
-    let entry = |index: u64, operation| {
-        let change = Change::Store(operation);
-        let envelope = Envelope { origin: NodeId(0), boot: 1, sequence: index, floor: 0, change };
-        Entry { term: Term(1), index: Index(index), payload: Payload::Command(envelope.encode()) }
-    };
-    let put = |key| Operation::Put(PutRequest { key, ..PutRequest::default() });
-    let filled: Vec<Entry> = (0..KEYS).map(|number| entry(number as u64 + 1, put(key(number)))).collect();
+    let filled: Vec<Entry> = (0..KEYS).map(|number| own(number as u64 + 1, put(key(number), 0))).collect();
     apply(&mut replica, &filled);
     for (stream, range, prev_kv) in [
         (1, KeyRange::prefix("k"), true),
@@ -405,20 +344,14 @@ fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     }
     let next = KEYS as u64 + 1;
     let all = DeleteRequest { range: KeyRange::prefix("k"), prev_kv: false };
-    let after = [
-        entry(next, Operation::Delete(all)),
-        entry(next + 1, put(key(7))),
-        entry(next + 2, put("other".into())),
-    ];
+    let after =
+        [own(next, Operation::Delete(all)), own(next + 1, put(key(7), 0)), own(next + 2, put("other", 0))];
     let out = apply(&mut replica, &after);
     let told = |out: &Output<Node>| -> Vec<(u64, Vec<(Revision, Bytes, bool)>)> {
+        let shown =
+            |event: &mvcc::Event| (event.kv.mod_revision, event.kv.key.clone(), event.prev_kv.is_some());
         let events = |reply: &Reply| match reply {
-            Reply::Watch(WatchOutput::Events { events, .. }) => Some(
-                events
-                    .iter()
-                    .map(|event| (event.kv.mod_revision, event.kv.key.clone(), event.prev_kv.is_some()))
-                    .collect(),
-            ),
+            Reply::Watch(WatchOutput::Events { events, .. }) => Some(events.iter().map(shown).collect()),
             _ => None,
         };
         out.replies.iter().filter_map(|(id, reply)| Some((id.0, events(reply)?))).collect()

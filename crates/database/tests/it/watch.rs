@@ -106,45 +106,24 @@ struct Seen {
 
 #[derive(Clone, Debug)]
 enum Step {
-    Create {
-        stream: u64,
-        create: WatchCreate,
-        back: Revision,
-    },
-    Cancel {
-        stream: u64,
-        id: WatchId,
-    },
-    Progress {
-        stream: u64,
-    },
-    Publish {
-        changes: Vec<(usize, bool)>,
-        times: usize,
-    },
-    /// Keys of a range are deleted by a range tombstone.
-    DeleteLater {
-        from: usize,
-        to: usize,
-    },
+    /// A stream, its new watch, and that watch's start relative to the newest revision.
+    Create(u64, WatchCreate, Revision),
+    Cancel(u64, WatchId),
+    Progress(u64),
+    /// The same changes, so many times.
+    Publish(Vec<(usize, bool)>, usize),
+    /// The keys from one index up to another are deleted by a range tombstone.
+    DeleteLater(usize, usize),
     /// The oldest range tombstone is expanded.
     CarryOut,
-    Take {
-        stream: u64,
-    },
-    CatchUp {
-        outputs: usize,
-    },
-    Compact {
-        kept: Revision,
-    },
-    /// Revisions that a snapshot brings at once.
-    Replace {
-        missed: usize,
-    },
-    Close {
-        stream: u64,
-    },
+    Take(u64),
+    /// At most so many outputs are read from history.
+    CatchUp(usize),
+    /// All but so many revisions are compacted.
+    Compact(Revision),
+    /// A snapshot brings so many revisions at once.
+    Replace(usize),
+    Close(u64),
 }
 
 fn steps() -> impl Strategy<Value = Step> {
@@ -161,23 +140,23 @@ fn steps() -> impl Strategy<Value = Step> {
             let range = KeyRange { key: key.into(), end: end.into() };
             let (no_put, no_delete) = (filter == 1, filter == 2);
             let create = WatchCreate { id, range, no_put, no_delete, ..WatchCreate::default() };
-            Step::Create { stream, create, back }
+            Step::Create(stream, create, back)
         },
     );
     let changes = prop::collection::vec((0..KEYS.len(), any::<bool>()), 1..4);
     prop_oneof![
         4 => create,
-        1 => (stream.clone(), id).prop_map(|(stream, id)| Step::Cancel { stream, id }),
-        1 => stream.clone().prop_map(|stream| Step::Progress { stream }),
-        6 => changes.clone().prop_map(|changes| Step::Publish { changes, times: 1 }),
-        1 => changes.prop_map(|changes| Step::Publish { changes, times: 300 }),
-        1 => (0..KEYS.len(), 1..=KEYS.len()).prop_map(|(from, to)| Step::DeleteLater { from, to }),
+        1 => (stream.clone(), id).prop_map(|(stream, id)| Step::Cancel(stream, id)),
+        1 => stream.clone().prop_map(Step::Progress),
+        6 => changes.clone().prop_map(|changes| Step::Publish(changes, 1)),
+        1 => changes.prop_map(|changes| Step::Publish(changes, 300)),
+        1 => (0..KEYS.len(), 1..=KEYS.len()).prop_map(|(from, to)| Step::DeleteLater(from, to)),
         2 => Just(Step::CarryOut),
-        3 => stream.clone().prop_map(|stream| Step::Take { stream }),
-        3 => (0..70usize).prop_map(|outputs| Step::CatchUp { outputs }),
-        1 => (0..30i64).prop_map(|kept| Step::Compact { kept }),
-        1 => (0..5usize).prop_map(|missed| Step::Replace { missed }),
-        1 => stream.prop_map(|stream| Step::Close { stream }),
+        3 => stream.clone().prop_map(Step::Take),
+        3 => (0..70usize).prop_map(Step::CatchUp),
+        1 => (0..30i64).prop_map(Step::Compact),
+        1 => (0..5usize).prop_map(Step::Replace),
+        1 => stream.prop_map(Step::Close),
     ]
 }
 
@@ -192,24 +171,24 @@ struct World {
 impl World {
     fn step(&mut self, step: Step) {
         match step {
-            Step::Create { stream, create, back } => self.create(stream, create, back),
-            Step::Cancel { stream, id } => {
+            Step::Create(stream, create, back) => self.create(stream, create, back),
+            Step::Cancel(stream, id) => {
                 self.hub.control(RequestId(stream), WatchControl::Cancel(id), &self.past, &mut self.out);
             }
-            Step::Progress { stream } => {
+            Step::Progress(stream) => {
                 if let Some(client) = self.clients.get_mut(&stream) {
                     client.progress_asked = true;
                 }
                 self.hub.control(RequestId(stream), WatchControl::Progress(None), &self.past, &mut self.out);
             }
-            Step::Publish { changes, times } => {
+            Step::Publish(changes, times) => {
                 for _ in 0..times {
                     let revision = self.past.change(&changes);
                     let events = &self.past.revisions[revision as usize - 2];
                     self.hub.publish(revision, events, &mut self.out);
                 }
             }
-            Step::DeleteLater { from, to } => {
+            Step::DeleteLater(from, to) => {
                 let keys: Vec<(usize, bool)> = (from..to).map(|key| (key, false)).collect();
                 if let Some(after) = keys.last().map(|(last, _)| last + 1) {
                     let end = KEYS
@@ -222,25 +201,25 @@ impl World {
                 }
             }
             Step::CarryOut => drop(self.past.untold.pop_first()),
-            Step::Take { stream } => {
+            Step::Take(stream) => {
                 if let Some(client) = self.clients.get_mut(&stream) {
                     self.hub.taken(RequestId(stream), std::mem::take(&mut client.untaken));
                 }
             }
-            Step::CatchUp { outputs } => {
+            Step::CatchUp(outputs) => {
                 self.hub.catch_up(&self.past, outputs, &mut self.out);
             }
-            Step::Compact { kept } => {
+            Step::Compact(kept) => {
                 self.past.compacted = self.past.compacted.max(self.past.revision() - kept);
             }
-            Step::Replace { missed } => {
+            Step::Replace(missed) => {
                 let seen = self.past.revision();
                 for key in 0..missed {
                     self.past.change(&[(key, true)]);
                 }
                 self.hub.replaced(seen);
             }
-            Step::Close { stream } => {
+            Step::Close(stream) => {
                 self.hub.close(RequestId(stream));
                 self.clients.remove(&stream);
             }
@@ -308,11 +287,11 @@ impl World {
         let streams: Vec<u64> = self.clients.keys().copied().collect();
         self.past.untold.clear();
         loop {
-            streams.iter().for_each(|stream| self.step(Step::Take { stream: *stream }));
+            streams.iter().for_each(|stream| self.step(Step::Take(*stream)));
             if !self.hub.wants_history() {
                 break;
             }
-            self.step(Step::CatchUp { outputs: 64 });
+            self.step(Step::CatchUp(64));
         }
         let revision = self.past.revision();
         for client in self.clients.values() {

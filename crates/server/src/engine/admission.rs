@@ -1,14 +1,15 @@
 //! Admits peers by their lives, and ends this member when its peers know that it has lost data.
 //!
-//! A greeting has the sender's [`Credentials`] and its [`Roster`]. Afterwards a member tells its
-//! peers four times a second how far its log has come, if it has grown, and notes how far theirs
-//! have: this shows a copy that was taken while a member ran.
+//! A greeting has the sender's [`Credentials`] and its [`Roster`]. Afterwards a member sends its
+//! peers the length of its log four times a second, if it has grown, and records theirs: this shows
+//! a copy that was taken while a member ran.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_database::codec::Codec;
 use synod_database::lives::{Credentials, Estrangement, Mismatch, REPLACE, Sighting};
 use synod_database::peers::Roster;
 use synod_machine::NodeId;
@@ -20,7 +21,7 @@ use super::shared::Shared;
 
 /// The first byte of a frame with a [`Sighting`]. Those of the database begin with their version.
 const PROGRESS_FRAME: u8 = 0xff;
-/// How often progress is told to the peers and noted for the next start.
+/// How often progress is sent to the peers and noted for the next start.
 const NOTE_PROGRESS_EVERY: Duration = Duration::from_millis(250);
 
 /// The member's part in handshakes.
@@ -36,7 +37,7 @@ impl Admission {
         Admission { config, shared, refusing: Mutex::default() }
     }
 
-    /// Handles a frame if it tells of a peer's progress. Returns whether it does.
+    /// Handles a frame if it reports a peer's progress. Returns whether it does.
     pub fn receive_progress(&self, peer: u64, frame: &Bytes) -> bool {
         if frame.first() != Some(&PROGRESS_FRAME) {
             return false;
@@ -47,11 +48,12 @@ impl Admission {
         true
     }
 
-    /// Handles a peer's word that this member has lost data, and returns the sentence for it.
+    /// Handles a peer's report that this member has lost data, and returns the message for it.
     ///
-    /// One word is enough at a start: the member must not vote with those that have seen less. But
-    /// the peer may be left over from a cluster that was given up for a snapshot or for copies. So
-    /// a restored member, and one that has had a leader, ends only when no majority is left for it.
+    /// One report is enough at a start: the member must not vote with those that have seen less.
+    /// But the peer may be left over from a cluster that was given up for a snapshot or for copies.
+    /// So a restored member, and one that has had a leader, ends only when no majority is left for
+    /// it.
     pub fn refused_by(&self, peer: u64, mismatch: Mismatch) -> String {
         let state = self.shared.members.state();
         let name = state.describe(&self.config, peer);
@@ -86,17 +88,15 @@ impl Greeter for Admission {
         let (peer, records) = (NodeId(peer), self.shared.raft_status().durable_records);
         let (published, roster) =
             self.shared.members.with_peers(|peers| (peers.directory(peer), peers.roster()));
-        let mut greeting = Vec::new();
-        self.shared.lives.record().lives.credentials(peer, published, records).encode(&mut greeting);
-        roster.encode(&mut greeting);
-        greeting.into()
+        let credentials = self.shared.lives.record().lives.credentials(peer, published, records);
+        (credentials, roster).to_bytes()
     }
 
     fn judge(&self, id: u64, mut greeting: Bytes) -> Result<(), String> {
         let (peer, Shared { members, lives, .. }) = (NodeId(id), &*self.shared);
         // Later versions may append more.
-        let decoded = Credentials::decode(&mut greeting).zip(Roster::decode(&mut greeting));
-        let (credentials, roster) = decoded.ok_or("its greeting is of an unknown version")?;
+        let (credentials, roster): (Credentials, Roster) =
+            Codec::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
         let (is_member, published) =
             members.with_peers(|peers| (peers.members().contains_key(&peer), peers.directory(peer)));
         if !is_member {
@@ -119,42 +119,38 @@ impl Greeter for Admission {
                 Ok(())
             }
             Err(Estrangement::Own(mismatch)) => Err(self.refused_by(id, mismatch)),
-            Err(Estrangement::Peer(mismatch)) => Err(format!(
-                "{} runs on {}, and lacks votes and entries that it once had: {REPLACE}",
-                members.state().describe(&self.config, id),
-                if mismatch == Mismatch::OtherDirectory {
-                    "another data directory"
-                } else {
-                    "an older copy of its directory"
-                }
-            )),
+            Err(Estrangement::Peer(mismatch)) => {
+                let name = members.state().describe(&self.config, id);
+                let found = match mismatch {
+                    Mismatch::OtherDirectory => "another data directory",
+                    _ => "an older copy of its directory",
+                };
+                Err(format!(
+                    "{name} runs on {found}, and lacks votes and entries that it once had: {REPLACE}"
+                ))
+            }
         }
     }
 }
 
-/// Tells the peers of this member's progress, and saves theirs with the commit index, until the
+/// Sends this member's progress to the peers, and saves theirs with the commit index, until the
 /// member stops.
 pub async fn note_progress(backend: MemberBackend) {
     let shared = &backend.shared;
-    let (mut told, mut noted, mut has_failed) = (0, None, false);
+    let (mut sent, mut noted, mut has_failed) = (0, None, false);
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
     loop {
-        tokio::select! {
-            () = tokio::time::sleep(NOTE_PROGRESS_EVERY) => {}
-            () = shared.clients.closed() => return,
-        }
+        tokio::time::sleep(NOTE_PROGRESS_EVERY).await;
         let status = shared.raft_status();
         let (present, sightings) = {
             let mut record = shared.lives.record();
             record.committed = record.committed.max(status.last_committed);
             (record.lives.present(status.durable_records), record.lives.sightings().clone())
         };
-        if std::mem::replace(&mut told, present.records) != present.records
+        if std::mem::replace(&mut sent, present.records) != present.records
             && let Some(transport) = backend.transport.upgrade()
         {
-            let mut frame = vec![PROGRESS_FRAME];
-            present.encode(&mut frame);
-            let frame = Bytes::from(frame);
+            let frame = (PROGRESS_FRAME, present).to_bytes();
             for peer in sightings.keys().filter(|peer| transport.is_greeted(peer.0)) {
                 // The next greeting makes up for a frame that is lost.
                 let _ = transport.send(peer.0, frame.clone());

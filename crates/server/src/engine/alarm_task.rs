@@ -1,7 +1,7 @@
 //! A member's part in alarms and in comparing the replicas' keys, done by a task.
 //!
 //! The task acts whenever the cluster's state changes. It logs alarms, hashes this member's keys
-//! for a comparison, and has the leader start comparisons. It raises this member's NOSPACE alarm,
+//! for a comparison, and starts comparisons on the leader. It raises this member's NOSPACE alarm,
 //! and lowers it once the store has room again. etcd leaves lowering to the operator. Here a store
 //! shrinks by itself when history is compacted, so nothing would be gained by refusing writes.
 //! `alarm disarm` works as in etcd.
@@ -53,7 +53,7 @@ pub async fn run(backend: MemberBackend) {
     let alarms = &backend.shared.alarms;
     let (mut changes, mut interval) = (alarms.state.subscribe(), alarms.compare_every.subscribe());
     let mut wanted = alarms.comparison_wanted.subscribe();
-    let mut failure = backend.shared.failure();
+
     let mut last_state: Arc<ClusterState> = Arc::default();
     // The store when NOSPACE was raised. `None` if that was before the start, after which the quota
     // may be a larger one.
@@ -111,7 +111,7 @@ pub async fn run(backend: MemberBackend) {
         }
         let soon = wanted.borrow_and_update().filter(|_| compares).map(|since| since + COMPARE_SOON_AFTER);
         if soon.is_some_and(|soon| soon <= Instant::now()) {
-            // It is asked for again until it begins: a member may not have said yet what it reads.
+            // The request is repeated until it begins: a member may not have sent its level yet.
             alarms.compare_soon();
             backend.change(MemberChange::Compare).await;
             last_state = state;
@@ -132,8 +132,6 @@ pub async fn run(backend: MemberBackend) {
             _ = interval.changed() => {}
             _ = wanted.changed() => {}
             _ = timer => {}
-            _ = failure.changed() => return,
-            () = backend.shared.clients.closed() => return,
         }
     }
 }
@@ -159,7 +157,7 @@ impl MemberBackend {
             return Ok(());
         }
         let member = NodeId(self.config.member_id);
-        // Nobody would lower the alarm of a removed member.
+        // No member would lower the alarm of a removed member.
         if !self.shared.members.state().list.as_ref().is_some_and(|list| list.is_former(member)) {
             self.change(MemberChange::Raise(Alarm { member, kind: AlarmKind::NoSpace })).await;
         }
@@ -195,7 +193,9 @@ impl MemberBackend {
     async fn change(&self, change: MemberChange) {
         match self.command(Command::Member(change)).await {
             Ok(_) | Err(BackendError::Stopped) => {}
-            Err(error) => tracing::debug!(?change, %error, "not taken"),
+            Err(error) => {
+                tracing::debug!(?change, %error, "the change of the cluster's state was not accepted")
+            }
         }
     }
 
@@ -217,14 +217,14 @@ fn log_changes(backend: &MemberBackend, before: &ClusterState, now: &ClusterStat
     for Alarm { member, kind } in now.alarms.difference(&before.alarms) {
         match kind {
             AlarmKind::NoSpace => tracing::warn!(
-                "alarm NOSPACE: the store of {} has reached its quota, and no member takes puts. Delete keys and compact history",
+                "alarm NOSPACE: the store of {} has reached its quota, and no member accepts puts. Delete keys and compact history",
                 describe(*member)
             ),
             AlarmKind::Corrupt if member.0 == 0 => tracing::error!(
-                "alarm CORRUPT: the members' keys differ, and nobody can say whose are right: no member takes changes"
+                "alarm CORRUPT: the members' keys differ, and there is no majority to decide which are right: no member accepts changes"
             ),
             AlarmKind::Corrupt => tracing::error!(
-                "alarm CORRUPT: the keys of {} are not those of the others, and it answers no clients",
+                "alarm CORRUPT: the keys of {} differ from those of the others, and it answers no clients",
                 describe(*member)
             ),
             _ => tracing::warn!("alarm {kind:?} of {}", describe(*member)),

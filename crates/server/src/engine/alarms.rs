@@ -48,7 +48,7 @@ impl Alarms {
         self.state.send_replace(Arc::new(state.clone()));
     }
 
-    /// Has the replicas compared soon.
+    /// Requests a comparison of the replicas soon.
     pub fn compare_soon(&self) {
         self.comparison_wanted.send_replace(Some(Instant::now()));
     }

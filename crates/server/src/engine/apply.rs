@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_database::proposal::Envelope;
+use bytes::Bytes;
+use synod_database::proposal::{Envelope, command_of};
 use synod_database::{Done, GroupId, Job, Replicas, raft};
 use synod_machine::{Mono, Output, Worker as _};
 use synod_storage::mvcc::{Operation, RequestOp, TxnRequest};
@@ -20,7 +21,7 @@ use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.
 const BATCH_ENTRIES_MAX: usize = 4_096;
-/// So many changes of single keys take about half a millisecond, for which the core can wait.
+/// This many changes of single keys take about half a millisecond, for which the core can wait.
 const QUICK_ENTRIES_MAX: usize = 128;
 const QUICK_BYTES_MAX: usize = 64 << 10;
 /// A batch may be slow all the same, because of reads from the disk or many watches.
@@ -54,13 +55,13 @@ pub fn is_quick(jobs: &[Job]) -> bool {
     jobs.iter().all(|job| {
         let Job::Apply { entries, .. } = job else { return false };
         count += entries.len();
-        bytes += entries.iter().map(payload_bytes).sum::<usize>();
+        bytes += entries.iter().filter_map(command_of).map(Bytes::len).sum::<usize>();
         count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX && entries.iter().all(is_quick_entry)
     })
 }
 
 fn is_quick_entry(entry: &raft::Entry) -> bool {
-    let raft::Payload::Command(command) = &entry.payload else { return true };
+    let Some(command) = command_of(entry) else { return true };
     let envelope = Envelope::decode(command.clone());
     match envelope.as_ref().and_then(|envelope| envelope.change.operation()) {
         Some(Operation::Put(_) | Operation::LeaseGrant { .. }) => true,
@@ -78,13 +79,6 @@ fn has_single_keys(txn: &TxnRequest) -> bool {
             RequestOp::Delete(delete) => delete.range.is_single(),
             RequestOp::Txn(txn) => has_single_keys(txn),
         })
-}
-
-fn payload_bytes(entry: &raft::Entry) -> usize {
-    match &entry.payload {
-        raft::Payload::Command(command) => command.len(),
-        _ => 0,
-    }
 }
 
 impl Applier {
@@ -131,9 +125,7 @@ impl QueueWorker for Applier {
             self.shared.auth.expect(&job);
             self.replicas.work(self.now(), job, &mut self.out);
             if changes && let Some(replica) = self.replicas.get_mut(GroupId::default()) {
-                let (shown, revision) = (self.shared.revision(), replica.revision());
-                assert!(revision >= shown, "expected a store at revision {shown} or later, found {revision}");
-                self.shared.publish(revision, replica.compacted());
+                self.shared.publish(replica.revision(), replica.compacted());
                 self.shared.alarms.publish(replica.node(), replica.cluster());
                 let has_changed = self.shared.auth.is_guarded() && self.shared.auth.publish(replica.auth());
                 if has_changed && self.shared.auth.is_guarded() && !self.shared.freshness.is_current() {
@@ -173,8 +165,7 @@ impl QueueWorker for Applier {
             self.meter.compacted(step_began.map(|began| began.elapsed()), !replica.is_compacting());
         }
         deliver(&mut self.out, &self.shared);
-        let behind = i64::try_from(replica.watches_behind()).unwrap_or(i64::MAX);
-        self.shared.metrics.slow_watchers.set(behind);
+        self.shared.metrics.slow_watchers.set(signed(replica.watches_behind() as u64));
         let is_persisting = replica.is_persisting();
         self.set_persisting(is_persisting);
         if self.has_idle_work || self.drop_view_at.is_some() {

@@ -6,14 +6,14 @@
 //! zeros up to a multiple of 512 bytes and a SHA-256 of all before: etcd's own tools check both,
 //! and `etcdctl snapshot save` keeps no file without them.
 //!
-//! A member can also be restored from a file of etcd (`etcd_files`). Which kind a file is, its
-//! content says.
+//! A member can also be restored from a file of etcd (`etcd_files`). The content of a file shows
+//! its kind.
 //!
 //! A member is restored into a directory of another name, which is renamed once all of it is
-//! durable. What a crash leaves behind is removed by the next restore.
+//! durable. The next restore removes the remains of a crash.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::io::{BufReader, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ use bytes::Bytes;
 use ring::digest;
 pub use synod_database::Restored;
 use synod_database::{Founding, GroupId, Restoring, Write, raft, wire};
-use synod_machine::NodeId;
+
 use synod_storage::kv::{FjallKv, FjallOptions, Kv, KvError, Reader};
 use synod_storage::mvcc::{ChunkSummary, SnapshotCursor, StoreError, View};
 use synod_storage::wal::{Log, LogError, LogOptions};
@@ -30,6 +30,7 @@ use super::config::{MemberConfig, StartError};
 use super::etcd_files::{EtcdFile, RestoreOptions, SnapshotStatus, warn_of_log};
 use super::lives::LivesRecord;
 use super::log_directory::LogDirectory;
+use super::restore_error::{RestoreError, file_error, sync_directory};
 use super::{force, identity, placeholder};
 
 /// The number is the version of the format.
@@ -42,40 +43,6 @@ pub(super) const DIGEST_BYTES: u64 = 32;
 /// A longer chunk is damaged: only a single key and value can exceed [`CHUNK_BYTES`], and a request
 /// is much smaller than this.
 const CHUNK_BYTES_MAX: usize = 256 << 20;
-
-/// Why a snapshot was not restored.
-#[derive(Debug, thiserror::Error)]
-pub enum RestoreError {
-    /// The data directory has a member already.
-    #[error("{} has a member already: give another data directory, or remove it", .0.display())]
-    Exists(PathBuf),
-    /// A file or directory cannot be used.
-    #[error("{}: {source}", path.display())]
-    File {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The file is not a complete snapshot.
-    #[error("{}: {found}; expected a snapshot that `synod snapshot save` or `etcdctl snapshot save` took, or the \
-             `member/snap/db` of an etcd that was stopped", path.display())]
-    NoCopy {
-        /// Which.
-        path: PathBuf,
-        /// What is wrong.
-        found: String,
-    },
-    /// The new store cannot be written.
-    #[error(transparent)]
-    Engine(#[from] KvError),
-    /// The new log cannot be written.
-    #[error(transparent)]
-    Log(#[from] LogError),
-    /// The new directory cannot be claimed.
-    #[error(transparent)]
-    Directory(#[from] StartError),
-}
 
 /// Passes a snapshot to `write`, piece by piece, until that returns `false`.
 ///
@@ -120,7 +87,7 @@ pub fn restore(config: &MemberConfig, path: &Path) -> Result<Restored, RestoreEr
     restore_with(config, path, RestoreOptions::default()).map(|(restored, _)| restored)
 }
 
-/// Does the same with `options`. Also returns what the operator should know.
+/// Does the same with `options`. Also returns notes for the operator.
 ///
 /// # Errors
 /// [`RestoreError`]; then no member was created.
@@ -136,7 +103,7 @@ pub fn restore_with(
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RestorePlan {
-    /// What is accepted of the file.
+    /// The checks that the file must pass.
     pub options: RestoreOptions,
     /// An empty or missing directory for the log, which `member/wal` then links to.
     pub wal_dir: Option<PathBuf>,
@@ -207,8 +174,7 @@ fn create(
         let text = format!("--bump-revision {} is too large: revisions stay below 2^62", plan.bump_revision);
         return Err(StartError::Config(text).into());
     }
-    let voters = config.members.iter().map(|member| NodeId(member.id)).collect();
-    let configuration = raft::Configuration { voters, ..raft::Configuration::default() };
+    let configuration = raft::Configuration::of(config.listed().into_keys());
     let restored = founding.finish(configuration).map_err(StartError::Store)?;
     complete(config, fresh, &restored)?;
     Ok(restored)
@@ -236,12 +202,7 @@ pub(super) fn complete(config: &MemberConfig, fresh: &Path, restored: &Restored)
     Ok(force::mark(fresh)?)
 }
 
-/// Makes what was renamed in a directory durable.
-pub(super) fn sync_directory(path: &Path) -> Result<(), RestoreError> {
-    File::open(path).and_then(|directory| directory.sync_all()).map_err(file_error(path))
-}
-
-/// What a member is restored from.
+/// The file from which a member is restored.
 enum Source {
     Synod(Box<SnapshotFile>),
     Etcd(EtcdFile),
@@ -255,9 +216,7 @@ fn create_log(path: &Path, restored: &Restored) -> Result<(), LogError> {
         raft::Write::Reset(restored.point.clone()),
     ];
     for write in writes {
-        let mut record = bytes::BytesMut::new();
-        wire::encode_write(&Write::Raft { group: GroupId::default(), write }, &mut record);
-        log.append(&[record])?;
+        log.append(&[wire::record_of(&Write::Raft { group: GroupId::default(), write })])?;
     }
     log.sync()?;
     log.close()
@@ -269,7 +228,7 @@ pub(super) struct SnapshotFile {
     file: BufReader<File>,
     read_bytes: u64,
     file_bytes: u64,
-    /// Of all that was read.
+    /// The digest of all that was read.
     digest: digest::Context,
     checks_hash: bool,
 }
@@ -349,19 +308,10 @@ impl SnapshotFile {
     }
 
     fn broken(&self, found: &str) -> RestoreError {
-        RestoreError::NoCopy { path: self.path.clone(), found: found.to_owned() }
+        RestoreError::broken(&self.path, found)
     }
 
     fn refused(&self, error: StoreError) -> RestoreError {
-        match error {
-            // A full disk says nothing about the file.
-            StoreError::Engine(_) => StartError::Store(error).into(),
-            error => self.broken(&error.to_string()),
-        }
+        RestoreError::refused(&self.path, error)
     }
-}
-
-pub(super) fn file_error(path: &Path) -> impl FnOnce(io::Error) -> RestoreError + use<> {
-    let path = path.to_owned();
-    move |source| RestoreError::File { path, source }
 }

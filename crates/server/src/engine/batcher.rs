@@ -2,8 +2,8 @@
 //!
 //! A connection reads many requests at once. Given to the core one by one, the first would be
 //! processed, or wake the core's thread, before the others arrive. So a connection calls
-//! [`Batcher::hold`] before it handles what it has read, and [`Batcher::release`] after. What any
-//! thread adds in between is kept until somebody releases.
+//! [`Batcher::hold`] before it handles what it has read, and [`Batcher::release`] after. Inputs
+//! that any thread adds in between are kept until the next release.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -36,7 +36,7 @@ impl<T> Batcher<T> {
         std::mem::take(&mut state.inputs)
     }
 
-    /// Keeps the input if somebody holds, else returns it.
+    /// Keeps the input if any thread holds, else returns it.
     pub fn add(&self, input: T) -> Option<T> {
         let mut state = self.lock();
         if state.holders == 0 {

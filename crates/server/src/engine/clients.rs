@@ -9,7 +9,7 @@ use synod_database::watch::WatchOutput;
 use synod_machine::RequestId;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// What the member answers.
+/// A response of the member.
 #[derive(Debug)]
 pub enum ClientResponse {
     Reply(Reply),
@@ -20,15 +20,15 @@ pub enum ClientResponse {
 /// How a client waits.
 #[derive(Debug)]
 pub enum Waiter {
-    /// For one response.
+    /// It waits for one response.
     Once(oneshot::Sender<ClientResponse>),
-    /// For the outputs of its watches.
+    /// It waits for the outputs of its watches.
     Watches(mpsc::UnboundedSender<WatchOutput>),
 }
 
 #[derive(Debug)]
 pub struct Clients {
-    /// By request. `None` once the member has stopped.
+    /// The clients by request. It is `None` once the member has stopped.
     waiting: Mutex<Option<HashMap<u64, Waiter>>>,
     /// How many of them are [`Waiter::Once`].
     once: AtomicUsize,
@@ -46,13 +46,14 @@ impl Default for Clients {
 }
 
 impl Clients {
-    /// Registers clients. After [`Clients::close`] they are dropped, which tells them that no
-    /// response will come.
+    /// Registers clients. After [`Clients::close`] they are dropped, which signals that no response
+    /// will come.
     pub fn register(&self, clients: impl IntoIterator<Item = (RequestId, Waiter)>) {
         if let Some(waiting) = &mut *self.lock() {
             for (id, waiter) in clients {
                 self.once.fetch_add(usize::from(matches!(waiter, Waiter::Once(_))), Ordering::Relaxed);
-                waiting.insert(id.0, waiter);
+                let former = waiting.insert(id.0, waiter);
+                assert!(former.is_none(), "expected a new request id, found {id:?} again");
             }
         }
     }
@@ -133,22 +134,13 @@ mod tests {
         let clients = Clients::default();
         let ((first, mut first_answer), (second, mut second_answer)) = (once(), once());
         clients.register([(RequestId(1), first), (RequestId(2), second)]);
-        clients.respond(completed(2));
-        clients.respond(completed(2));
+        // Responses to a client that has gone or never came, and second ones, are dropped.
+        clients.register([(RequestId(3), once().0)]);
+        [3, 7, 2, 2].into_iter().for_each(|id| clients.respond(completed(id)));
         assert!(matches!(second_answer.try_recv(), Ok(ClientResponse::Reply(Reply::Completed))));
         assert_eq!(first_answer.try_recv().unwrap_err(), oneshot::error::TryRecvError::Empty);
         clients.respond([(RequestId(1), ClientResponse::ReadAllowed)]);
         assert!(matches!(first_answer.try_recv(), Ok(ClientResponse::ReadAllowed)));
-    }
-
-    #[test]
-    fn an_answer_to_nobody_is_dropped() {
-        let clients = Clients::default();
-        let (gone, answer) = once();
-        drop(answer);
-        clients.register([(RequestId(1), gone)]);
-        clients.respond(completed(1));
-        clients.respond(completed(7));
     }
 
     #[test]

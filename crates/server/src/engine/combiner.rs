@@ -1,4 +1,5 @@
-//! A queue whose items are processed by whoever adds them, unless another thread is processing.
+//! A queue whose items are processed by the thread that adds them, unless another thread is
+//! processing.
 //!
 //! # Problem
 //! A thread behind a queue has to be woken for new items. Under load it does not sleep, and takes
@@ -25,21 +26,19 @@
 //!   stops; while there is none, [`Combiner::enqueue`] wakes the thread.
 //! - When a combiner panics, the worker is dropped, and no more items are accepted.
 //!
-//! # What it is worth
-//! A client that puts one key after the other at a single member gets its answer a sixth earlier,
-//! and the member takes a fifth less CPU time, than with plain queues behind the core. With 64
-//! clients that each have a connection, three members take a quarter less CPU time.
+//! # Benefit A client that puts one key after the other at a single member gets its answer a sixth
+//! earlier, and the member takes a fifth less CPU time, than with plain queues behind the core.
+//! With 64 clients that each have a connection, three members take a quarter less CPU time.
 //!
-//! # What it costs
-//! The caller of [`Combiner::run_or_enqueue`] may do the work of others. So the engine does not
-//! call it under heavy load.
+//! # Cost The caller of [`Combiner::run_or_enqueue`] may do the work of others. So the engine does
+//! not call it under heavy load.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::Instant;
 
-use synod_storage::wal::Progress;
+use synod_storage::Progress;
 
 /// Rounds after which a combiner stops, unless it is the thread in [`Combiner::run`].
 const ROUNDS_MAX: u32 = 4;
@@ -59,7 +58,7 @@ pub trait QueueWorker {
     fn deadline(&self) -> Option<Instant>;
 }
 
-/// See the module.
+/// A queue with flat combining.
 pub struct Combiner<W: QueueWorker> {
     queue: Mutex<Queue<W::Item>>,
     /// Wakes the thread in [`Combiner::run`].
@@ -75,7 +74,7 @@ struct Queue<T> {
     closed: bool,
     /// There is a worker, and no combiner.
     idle: bool,
-    /// The worker's. Valid while `idle`.
+    /// The worker's deadline. It is valid while `idle`.
     deadline: Option<Instant>,
     thread: ThreadState,
     /// The last thread that has deferred items, until the next call that has them processed.
@@ -85,9 +84,9 @@ struct Queue<T> {
 /// The state of the thread in [`Combiner::run`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ThreadState {
-    /// Or about to be.
+    /// The thread is awake, or about to wake.
     Awake,
-    /// At most until then.
+    /// The thread sleeps, at most until this time.
     Asleep(Option<Instant>),
 }
 
@@ -117,7 +116,8 @@ impl<W: QueueWorker> Default for Combiner<W> {
 }
 
 impl<W: QueueWorker> Combiner<W> {
-    /// For the watchdog. The worker may count steps of its own within a long batch.
+    /// The progress that the watchdog checks. The worker may count steps of its own within a long
+    /// batch.
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
@@ -352,15 +352,17 @@ mod tests {
         }
     }
 
-    #[test]
-    fn the_caller_processes_its_items_and_what_is_enqueued_meanwhile() {
+    /// A combiner whose worker enqueues the next number for each item below `last`.
+    fn counting_to(last: u32) -> (Arc<Combiner<Log>>, Log, Seen) {
         let combiner: Arc<Combiner<Log>> = Arc::default();
         let within = Arc::clone(&combiner);
-        let (worker, seen) = log(move |item| {
-            if item < 3 {
-                within.enqueue([item + 1]);
-            }
-        });
+        let (worker, seen) = log(move |item| _ = within.enqueue((item < last).then_some(item + 1)));
+        (combiner, worker, seen)
+    }
+
+    #[test]
+    fn the_caller_processes_its_items_and_what_is_enqueued_meanwhile() {
+        let (combiner, worker, seen) = counting_to(3);
         thread::scope(|scope| {
             let own = scope.spawn(|| combiner.run(worker));
             until(|| combiner.queue().idle);
@@ -376,13 +378,7 @@ mod tests {
     #[test]
     fn a_caller_stops_after_some_rounds_and_the_thread_continues() {
         const ITEMS: u32 = 20;
-        let combiner: Arc<Combiner<Log>> = Arc::default();
-        let within = Arc::clone(&combiner);
-        let (worker, seen) = log(move |item| {
-            if item < ITEMS {
-                within.enqueue([item + 1]);
-            }
-        });
+        let (combiner, worker, seen) = counting_to(ITEMS);
         thread::scope(|scope| {
             scope.spawn(|| combiner.run(worker));
             until(|| combiner.queue().idle);
@@ -476,22 +472,14 @@ mod tests {
         let (worker, seen) = log(|_| {});
         thread::scope(|scope| {
             let own = scope.spawn(|| combiner.run(worker));
-            let writers: Vec<_> = (0..WRITERS)
-                .map(|writer| {
-                    let combiner = &combiner;
-                    scope.spawn(move || {
-                        for item in 0..ITEMS {
-                            let item = [writer * ITEMS + item];
-                            assert!(if item[0].is_multiple_of(3) {
-                                combiner.enqueue(item)
-                            } else {
-                                combiner.run_or_enqueue(item)
-                            });
-                        }
-                    })
-                })
-                .collect();
-            writers.into_iter().for_each(|writer| writer.join().unwrap());
+            let write = |writer: u32| {
+                for item in writer * ITEMS..(writer + 1) * ITEMS {
+                    let add =
+                        if item.is_multiple_of(3) { Combiner::enqueue } else { Combiner::run_or_enqueue };
+                    assert!(add(&combiner, [item]));
+                }
+            };
+            thread::scope(|writers| (0..WRITERS).for_each(|writer| _ = writers.spawn(move || write(writer))));
             combiner.close();
             own.join().unwrap();
         });

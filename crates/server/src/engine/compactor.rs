@@ -12,10 +12,10 @@ use crate::backend::Backend;
 /// Which revisions are compacted automatically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AutoCompaction {
-    /// None.
+    /// No revisions.
     #[default]
     Off,
-    /// Those older than this.
+    /// The revisions that are older than this.
     Periodic(Duration),
     /// All but the newest, of which this many are kept.
     Revisions(u64),

@@ -1,32 +1,37 @@
-//! What a member is started with, and why it may fail to start.
+//! The configuration of a member, and the errors of its start.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use synod_database::ListedMember;
+use synod_machine::NodeId;
 use synod_storage::kv::KvError;
 use synod_storage::mvcc::StoreError;
 use synod_storage::wal::LogError;
 use synod_transport::{Address, ListenOptions, TlsFiles, TlsOptions};
+
+use super::peer_url;
 
 /// The configuration of a member.
 #[derive(Clone, Debug)]
 pub struct MemberConfig {
     /// Never 0.
     pub cluster_id: u64,
-    /// Never 0; one of `members`.
+    /// This member's id; never 0, and one of `members`.
     pub member_id: u64,
-    /// Created if missing. No two members share one.
+    /// The data directory, which is created if missing. No two members share one.
     pub data_dir: PathBuf,
-    /// Where clients reach it; published to the cluster.
+    /// The URLs for clients, which are published to the cluster.
     pub client_urls: Vec<String>,
-    /// Where it listens for its peers.
+    /// The addresses on which it listens for its peers.
     pub listen_peers: Vec<SocketAddr>,
     /// TLS between peers.
     pub peer_tls: Option<TlsFiles>,
     /// All members, this one too, as the flags or the data directory know them. Once members were
-    /// added, removed or moved, the store knows better.
+    /// added, removed or moved, the store's list counts instead.
     pub members: Vec<PeerMember>,
     /// The interval between a leader's heartbeats; one at rest sends fewer.
     pub heartbeat: Duration,
@@ -40,11 +45,56 @@ pub struct MemberConfig {
     pub cache_bytes: u64,
 }
 
+impl MemberConfig {
+    /// The configuration of a member whose data directory is made, and which does not run.
+    pub(super) fn of_directory(
+        data_dir: PathBuf,
+        cluster_id: u64,
+        member_id: u64,
+        members: Vec<PeerMember>,
+    ) -> MemberConfig {
+        MemberConfig {
+            cluster_id,
+            member_id,
+            data_dir,
+            client_urls: Vec::new(),
+            listen_peers: Vec::new(),
+            peer_tls: None,
+            members,
+            heartbeat: Duration::ZERO,
+            election: Duration::ZERO,
+            snapshot_entries: 0,
+            quota_bytes: 0,
+            cache_bytes: 0,
+        }
+    }
+
+    /// The name that the flags or the data directory have for a member; empty if they have none.
+    pub(super) fn name_of(&self, id: u64) -> String {
+        self.members
+            .iter()
+            .find(|member| member.id == id)
+            .map(|member| member.name.clone())
+            .unwrap_or_default()
+    }
+
+    /// The members as the node lists them.
+    pub(super) fn listed(&self) -> BTreeMap<NodeId, ListedMember> {
+        let listed = |urls: &[String]| ListedMember { peer_urls: urls.to_vec(), is_learner: false };
+        self.members.iter().map(|member| (NodeId(member.id), listed(&member.urls))).collect()
+    }
+
+    /// The peer URLs of the other members.
+    pub(super) fn other_urls(&self) -> impl Iterator<Item = &String> {
+        self.members.iter().filter(|member| member.id != self.member_id).flat_map(|member| &member.urls)
+    }
+}
+
 /// Settings of a member beyond [`MemberConfig`]. Begin with the default.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MemberOptions {
-    /// More about TLS between peers.
+    /// Further settings of TLS between peers.
     pub peer_tls: TlsOptions,
     /// Further sockets for peers, and the options of those in [`MemberConfig::listen_peers`].
     pub peer_sockets: ListenOptions,
@@ -65,25 +115,36 @@ pub struct PeerMember {
     pub addresses: Vec<Address>,
 }
 
+impl PeerMember {
+    pub(super) fn at(id: u64, name: String, urls: Vec<String>) -> PeerMember {
+        PeerMember { id, name, addresses: peer_url::addresses(&urls), urls }
+    }
+}
+
+/// Names the path in an error of the system.
+pub(super) fn directory_error(path: &Path) -> impl Fn(io::Error) -> StartError + Copy {
+    move |source| StartError::Directory { path: path.to_owned(), source }
+}
+
 /// Why a member does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The directory cannot be used.
     #[error("data directory {}: {source}", path.display())]
     Directory {
-        /// Which.
+        /// The path.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The directory belongs to another member.
     #[error("data directory {} belongs to {found}, this member is {expected}; use another directory, or the flags it was created with", path.display())]
     Foreign {
-        /// Which.
+        /// The path.
         path: PathBuf,
-        /// Whose it is.
+        /// The directory's owner.
         found: String,
-        /// Who asks for it.
+        /// The member that tried to open it.
         expected: String,
     },
     /// The directory belongs to a member that was removed.
@@ -92,7 +153,7 @@ pub enum StartError {
         path.display()
     )]
     Removed {
-        /// Which.
+        /// The path.
         path: PathBuf,
     },
     /// The directory's identity file is damaged.
@@ -135,7 +196,7 @@ pub enum StartError {
     Engine {
         /// Its directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: KvError,
     },
     /// The store cannot be read.

@@ -10,13 +10,13 @@ use synod_database::{Command, Done, Event, Job, Message, Node, Timer, wire};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
-use synod_transport::{Permit, Transport};
+use synod_transport::{Permit, Transport, random};
 
 use super::apply;
 use super::clients::{ClientResponse, Waiter};
 use super::combiner::{Combiner, QueueWorker};
 use super::disk::{self, Disk, DiskWork};
-use super::identity::random;
+
 use super::outbox::Outbox;
 use super::shared::Shared;
 

@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use synod_database::{GroupId, Level, Replica, ReplicaConfig, ShardBoot, Write, raft, wire};
 use synod_machine::NodeId;
+use synod_storage::Progress;
 use synod_storage::kv::{FjallKv, FjallOptions, FjallViews};
 use synod_storage::mvcc::StoreError;
-use synod_storage::wal::{Log, LogOptions, Progress};
+use synod_storage::wal::{Log, LogOptions};
 
 use super::config::{MemberConfig, StartError};
 use super::lives::LivesRecord;
@@ -36,7 +37,7 @@ pub struct DataDir {
     /// The state from which the replica's shard starts.
     pub boot: ShardBoot,
     pub views: FjallViews,
-    /// Of the engine's commits.
+    /// The progress of the engine's commits.
     pub commit_progress: Arc<Progress>,
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use synod_storage::kv::{FjallKv, FjallOptions};
 use synod_storage::mvcc::{Store, Sweep};
 
-use super::config::StartError;
+use super::config::{StartError, directory_error};
 use super::{has_data_of_etcd, identity};
 
 /// Compacted changes that are removed in one batch of the engine.
@@ -21,7 +21,7 @@ const STEP_CHANGES: usize = 1_000;
 /// When the directory has no member or belongs to another user, when the member runs, or when its
 /// store cannot be read or written.
 pub fn defragment_offline(data_dir: &Path) -> Result<(), StartError> {
-    let failed = |source| StartError::Directory { path: data_dir.to_owned(), source };
+    let failed = directory_error(data_dir);
     let refused = |text: &str| Err(failed(io::Error::other(text.to_owned())));
     let member = data_dir.join("member");
     let path = member.join("store");

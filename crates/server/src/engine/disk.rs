@@ -12,12 +12,13 @@ use synod_storage::wal::{Log, LogError, RecordNumber};
 use super::combiner::QueueWorker;
 use super::core::CoreInput;
 use super::shared::Shared;
+use crate::metrics::signed;
 
 /// After this time without writes the log is settled: it marks what was acknowledged.
 const SETTLE_AFTER: Duration = Duration::from_millis(500);
 /// A quicker sync is not worth waking a thread, which takes a third of this.
 const QUICK_SYNC: Duration = Duration::from_micros(500);
-/// So few bytes take no longer to write than one byte.
+/// This many bytes take no longer to write than one byte.
 const QUICK_BYTES_MAX: usize = 4 << 10;
 
 #[derive(Debug)]
@@ -72,7 +73,7 @@ impl Disk {
                     append(&mut self.log, &writes)?;
                     self.shared.disk.progress().step();
                     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
-                    self.shared.metrics.wal_write_bytes.inc_by(i64::try_from(bytes).unwrap_or(i64::MAX));
+                    self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
                     last = Some(Ticket(self.log.next_number().0 - 1));
                 }
                 DiskWork::Forget { before } => forget = Some(before),
@@ -89,6 +90,8 @@ impl Disk {
             self.shared.submit([CoreInput::Durable(last)]);
         }
         if let Some(before) = forget {
+            let next = self.log.next_number().0;
+            assert!(before.0 <= next, "expected to forget records before {next} at most, found {before:?}");
             self.log.forget(RecordNumber(before.0))?;
         }
         Ok(())

@@ -12,11 +12,9 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use bytes::BytesMut;
-use synod_database::{ListedMember, wire};
-use synod_machine::NodeId;
+use synod_database::wire;
 
-use super::config::{MemberConfig, PeerMember, StartError};
+use super::config::{MemberConfig, StartError, directory_error};
 use super::data_dir::{self, DataDir};
 use super::membership::{self, Membership};
 use super::peer_url;
@@ -35,19 +33,13 @@ pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
     }
     let directory = config.data_dir.join("member");
     let DataDir { mut log, saved, replica, mut lives, .. } = data_dir::open(config, &Metrics::new())?;
-    let listed = |member: &PeerMember| {
-        let peer_urls = member.urls.iter().map(|url| peer_url::normalize(url).unwrap_or_else(|| url.clone()));
-        (NodeId(member.id), ListedMember { peer_urls: peer_urls.collect(), is_learner: false })
-    };
-    let (writes, last) = replica.force(&saved, config.members.iter().map(listed).collect());
-    drop(replica);
-    let mut records = Vec::new();
-    for write in writes {
-        let mut record = BytesMut::new();
-        wire::encode_write(&write, &mut record);
-        records.push(record);
+    let mut members = config.listed();
+    for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
+        *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());
     }
-    log.append(&records)?;
+    let (writes, last) = replica.force(&saved, members);
+    drop(replica);
+    log.append(&writes.iter().map(wire::record_of).collect::<Vec<_>>())?;
     log.sync()?;
     lives.committed = last;
     lives.write(&directory)?;
@@ -71,7 +63,7 @@ pub fn can_be_forced(data_dir: &Path) -> bool {
 pub(super) fn mark(directory: &Path) -> Result<(), StartError> {
     let path = directory.join(MARK);
     let marked = fs::write(&path, "").and_then(|()| fs::File::open(directory)?.sync_all());
-    marked.map_err(|source| StartError::Directory { path, source })
+    marked.map_err(directory_error(&path))
 }
 
 /// Allows [`force_new_cluster`] again.
@@ -81,9 +73,7 @@ pub(super) fn mark(directory: &Path) -> Result<(), StartError> {
 pub fn forget_forced(data_dir: &Path) -> Result<(), StartError> {
     let path = data_dir.join("member").join(MARK);
     match fs::remove_file(&path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(StartError::Directory { path, source: error })
-        }
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(directory_error(&path)(error)),
         _ => Ok(()),
     }
 }

@@ -18,8 +18,8 @@ use crate::backend::Consistency;
 /// How often the member notes that it is current. A token may die this much early.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The sentence for an operator while [`Freshness::may_be_behind`].
-pub const BEHIND: &str = "this member's store may be behind its log, and clients have to wait until a leader says which \
+/// The message for an operator while [`Freshness::may_be_behind`].
+pub const BEHIND: &str = "this member's store may be behind its log, and clients have to wait until a leader confirms which \
     entries count. Start most of the members. If they are lost for good, start this one with --force-new-cluster, which \
     keeps every entry";
 
@@ -40,7 +40,7 @@ impl Freshness {
         Freshness { epoch, confirmed, may_be_behind: may_be_behind.into(), current_at: Mutex::default() }
     }
 
-    /// To be read before a linearizable read, for [`Freshness::confirm`].
+    /// Read this before a linearizable read, for [`Freshness::confirm`].
     pub fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::Acquire)
     }
@@ -58,7 +58,7 @@ impl Freshness {
         self.epoch.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// To be called every [`TICK`]. After a longer gap than `pause_max` the member is out of date.
+    /// Call this every [`TICK`]. After a longer gap than `pause_max` the member is out of date.
     fn tick(&self, now: Instant, pause_max: Duration) {
         let mut current_at = self.current_at();
         match *current_at {
@@ -106,7 +106,6 @@ pub async fn confirm(backend: MemberBackend) {
         tokio::select! {
             () = tokio::time::sleep(TICK) => {}
             _ = leaders.changed() => {}
-            () = backend.shared.clients.closed() => return,
         }
     }
 }

@@ -1,15 +1,17 @@
-//! Whose a data directory is. Its identity file names the cluster, the member and the directory.
+//! The owner of a data directory. Its identity file names the cluster, the member and the
+//! directory.
 //!
 //! The directory's id is drawn when the directory is created, published to the cluster with the
 //! member's name, and sent to every peer. A member that comes back on an empty disk has lost its
 //! votes, though its name is right. Its new directory id gives it away, and the others refuse it.
 
 use std::fs;
-use std::hash::{BuildHasher, RandomState};
-use std::io;
+
 use std::path::Path;
 
-use super::config::{MemberConfig, StartError};
+use synod_transport::random;
+
+use super::config::{MemberConfig, StartError, directory_error};
 use super::lives::LivesRecord;
 use super::{checked_file, membership};
 
@@ -28,20 +30,16 @@ pub fn exists(directory: &Path) -> bool {
 /// When it belongs to another member, or the file is damaged.
 pub fn read(directory: &Path, config: &MemberConfig) -> Result<Option<u64>, StartError> {
     let path = directory.join(FILE);
-    let found = match fs::read(&path) {
-        Ok(found) => String::from_utf8_lossy(&found).trim_end().to_owned(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            // Operators who expected data learn here that the disk is not mounted.
-            let path = config.data_dir.display();
-            tracing::info!(%path, "the data directory is empty: this member begins without data");
-            return Ok(None);
-        }
-        Err(source) => return Err(StartError::Directory { path: directory.to_owned(), source }),
+    let Some(found) = checked_file::read(&path).map_err(directory_error(directory))? else {
+        // Operators who expected data learn here that the disk is not mounted.
+        let path = config.data_dir.display();
+        tracing::info!(%path, "the data directory is empty: this member begins without data");
+        return Ok(None);
     };
     let fields = checked_file::verify(&found).and_then(|text| text.split_once(DIRECTORY));
     let Some((owner, Ok(directory_id))) = fields.map(|(owner, id)| (owner, u64::from_str_radix(id, 16)))
     else {
-        return Err(StartError::IdentityDamaged { path, found });
+        return Err(StartError::IdentityDamaged { path, found: found.trim_end().to_owned() });
     };
     let expected = member(config);
     if owner != expected {
@@ -67,12 +65,6 @@ pub fn create(directory: &Path, config: &MemberConfig) -> Result<u64, StartError
     Ok(directory_id)
 }
 
-/// A number that no other directory, life or process has drawn.
-pub fn random() -> u64 {
-    // The standard library seeds its hasher from the system's random source.
-    RandomState::new().hash_one(std::process::id())
-}
-
 fn member(config: &MemberConfig) -> String {
     format!("cluster {:x} member {:x}", config.cluster_id, config.member_id)
 }
@@ -80,32 +72,13 @@ fn member(config: &MemberConfig) -> String {
 #[cfg(test)]
 mod tests {
     use std::path::PathBuf;
-    use std::time::Duration;
 
     use super::*;
     use crate::engine::{Membership, PeerMember};
 
     fn config(data_dir: PathBuf) -> MemberConfig {
-        let member = |id: u64| PeerMember {
-            id,
-            name: format!("n{id}"),
-            urls: vec![format!("http://10.0.0.{id}:2380")],
-            addresses: vec![],
-        };
-        MemberConfig {
-            cluster_id: 0xc1,
-            member_id: 2,
-            data_dir,
-            client_urls: vec![],
-            listen_peers: vec![],
-            peer_tls: None,
-            members: vec![member(1), member(2)],
-            heartbeat: Duration::from_millis(100),
-            election: Duration::from_secs(1),
-            snapshot_entries: 1,
-            quota_bytes: 0,
-            cache_bytes: 0,
-        }
+        let member = |id| PeerMember::at(id, format!("n{id}"), vec![format!("http://10.0.0.{id}:2380")]);
+        MemberConfig::of_directory(data_dir, 0xc1, 2, vec![member(1), member(2)])
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! How a process becomes a member of a running cluster.
 //!
-//! `member add` gives the cluster a member that has an id and addresses, and nobody behind them. The
-//! process that is to be it knows these addresses only. So it asks the other members, finds itself
-//! by its peer URLs, and saves what it was told in its data directory. From then on it starts like
-//! any member that has been there before.
+//! `member add` gives the cluster a member that has an id and addresses, but no process yet. The
+//! new process knows only these addresses. So it asks the other members, finds itself by its peer
+//! URLs, and saves the answer in its data directory. From then on it starts like any member that
+//! has been there before.
 
 use std::path::Path;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use super::requests::MemberBackend;
 
 /// How long the other members are asked while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long one may not know the new member yet: it may be behind.
+/// How long a member may not know the new member yet: it may be behind.
 const LAG_MAX: Duration = Duration::from_secs(3);
-/// How long one may take to answer a founder, which is seldom late.
+/// How long a member may take to answer a founder, which is seldom late.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
@@ -51,8 +51,8 @@ pub enum JoinError {
     Directory(#[from] StartError),
 }
 
-/// Asks the members at these peer URLs who the members are, and saves it in a data directory.
-/// `is_own` recognizes the member that is to start there.
+/// Requests the list of members from these peer URLs, and saves it in a data directory. `is_own`
+/// recognizes the member that is to start there.
 ///
 /// # Errors
 /// [`JoinError`]; then the directory is as it was.
@@ -67,8 +67,8 @@ pub async fn join(
     let mut answered_at = None;
     loop {
         for url in members {
-            let mut told = match ask(url, tls).await {
-                Ok(told) => told,
+            let mut answer = match ask(url, tls).await {
+                Ok(answer) => answer,
                 Err(error) => {
                     if answered_at.is_none() {
                         refusal = JoinError::Unreachable(format!("{url}: {error}"));
@@ -77,15 +77,15 @@ pub async fn join(
                 }
             };
             answered_at.get_or_insert_with(Instant::now);
-            match told.members.iter().find(|member| is_own(member)) {
+            match answer.members.iter().find(|member| is_own(member)) {
                 Some(KnownMember { id, name, has_started: true, .. }) => {
                     return Err(JoinError::StartedBefore { id: *id, name: name.clone() });
                 }
                 Some(own) => {
-                    told.member_id = own.id;
-                    return Ok(membership::found(data_dir, &told)?);
+                    answer.member_id = own.id;
+                    return Ok(membership::found(data_dir, &answer)?);
                 }
-                None => refusal = JoinError::NotExpected(format_members(&told.members)),
+                None => refusal = JoinError::NotExpected(format_members(&answer.members)),
             }
         }
         let gives_up = match answered_at {
@@ -116,19 +116,13 @@ pub(super) async fn watch_founder(backend: MemberBackend, tls: TlsOptions) {
     if shared.lives.record().is_restored {
         return;
     }
-    let watch = async {
-        tokio::time::sleep(FOUNDING_PATIENCE).await;
-        while shared.members.is_new() && !shared.freshness.was_confirmed() {
-            if let Err(error) = check_unknown(config, &tls, |told| told.cluster_id != config.cluster_id).await
-            {
-                return shared.fail(error.to_string());
-            }
-            tokio::time::sleep(FOUNDING_PATIENCE).await;
+    tokio::time::sleep(FOUNDING_PATIENCE).await;
+    while shared.members.is_new() && !shared.freshness.was_confirmed() {
+        if let Err(error) = check_unknown(config, &tls, |answer| answer.cluster_id != config.cluster_id).await
+        {
+            return shared.fail(error.to_string());
         }
-    };
-    tokio::select! {
-        () = watch => {}
-        () = shared.clients.closed() => {}
+        tokio::time::sleep(FOUNDING_PATIENCE).await;
     }
 }
 
@@ -139,13 +133,12 @@ async fn check_unknown(
     tls: &TlsOptions,
     counts: impl Fn(&Membership) -> bool,
 ) -> Result<(), JoinError> {
-    let others = config.members.iter().filter(|member| member.id != config.member_id);
-    for url in others.flat_map(|member| &member.urls) {
+    for url in config.other_urls() {
         let asking = ask(url, config.peer_tls.as_ref().map(|files| (files, tls)));
-        let Ok(Ok(told)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
+        let Ok(Ok(answer)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
         let is_own = |known: &&KnownMember| known.id == config.member_id && known.has_started;
-        if counts(&told)
-            && let Some(KnownMember { id, name, .. }) = told.members.iter().find(is_own)
+        if counts(&answer)
+            && let Some(KnownMember { id, name, .. }) = answer.members.iter().find(is_own)
         {
             return Err(JoinError::StartedBefore { id: *id, name: name.clone() });
         }
@@ -156,11 +149,10 @@ async fn check_unknown(
 /// The peer URL of another member of this cluster that knows a leader. While there is one, forcing
 /// a new cluster would make two. Members that do not answer within a second are passed over.
 pub async fn serving_member(config: &MemberConfig, tls: &TlsOptions) -> Option<String> {
-    let others = config.members.iter().filter(|member| member.id != config.member_id);
-    for url in others.flat_map(|member| &member.urls) {
+    for url in config.other_urls() {
         let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
         let Ok(Ok(text)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
-        let is_same = Membership::parse(&text).is_some_and(|told| told.cluster_id == config.cluster_id);
+        let is_same = Membership::parse(&text).is_some_and(|answer| answer.cluster_id == config.cluster_id);
         if is_same && Membership::has_leader(&text) {
             return Some(url.clone());
         }

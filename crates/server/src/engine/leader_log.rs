@@ -1,7 +1,7 @@
-//! Says in the log who leads, and when nobody does.
+//! Logs which member leads, and when there is no leader.
 //!
-//! An election takes less time than reading about it, so only its winner is told of. When there is
-//! no leader for longer, that is said once, and again when there is one.
+//! An election is short, so only its winner is logged. When there is no leader for longer, that is
+//! logged once, and again when there is one.
 
 use std::time::Duration;
 
@@ -9,18 +9,11 @@ use tokio::time::{Instant, timeout};
 
 use super::requests::MemberBackend;
 
-/// How long there is no leader before the log says so.
+/// How long there is no leader before that is logged.
 const LEADERLESS_MIN: Duration = Duration::from_secs(1);
 
 /// The member's task; runs until it stops.
 pub async fn run(backend: MemberBackend) {
-    tokio::select! {
-        () = follow(&backend) => {}
-        () = backend.shared.clients.closed() => {}
-    }
-}
-
-async fn follow(backend: &MemberBackend) {
     let mut leaders = backend.shared.leader.subscribe();
     let describe = |id| backend.shared.members.state().describe(&backend.config, id);
     let mut last = None;

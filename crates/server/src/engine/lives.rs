@@ -14,13 +14,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
+use synod_database::codec::Codec;
 use synod_database::lives::{Life, Lives, REPLACE, Sighting};
-use synod_database::raft::{EntryId, Index, Term};
+use synod_database::raft::EntryId;
 use synod_machine::NodeId;
 
 use super::checked_file;
-use super::config::StartError;
+use super::config::{StartError, directory_error};
 
 const FILE: &str = "lives";
 const RECENT_FILE: &str = "lives.recent";
@@ -67,25 +68,18 @@ impl LivesRecord {
     /// Reads the record of the directory with this id. One without it is of an older program.
     pub fn read(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
         let path = directory.join(FILE);
-        let text = match fs::read(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
-            }
-            Err(source) => return Err(StartError::Directory { path, source }),
+        let Some(text) = checked_file::read(&path).map_err(directory_error(&path))? else {
+            return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
         };
         let record = unpack(&text).and_then(LivesRecord::decode);
         let Some(mut record) = record.filter(|record| record.lives.present(0).directory == directory_id)
         else {
             let text =
                 format!("it is damaged, or of another directory or version; check the disk, and {REPLACE}");
-            return Err(StartError::Directory {
-                path,
-                source: io::Error::new(io::ErrorKind::InvalidData, text),
-            });
+            return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
         };
         // Without it the record is older, and still true.
-        let recent = fs::read(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
+        let recent = fs::read_to_string(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
         recent.and_then(|recent| record.merge_recent(recent));
         Ok(record)
     }
@@ -94,35 +88,32 @@ impl LivesRecord {
     pub fn write(&self, directory: &Path) -> Result<(), StartError> {
         let mut bytes = vec![VERSION];
         bytes.extend([self.stopped_in_order, self.is_restored, self.is_upgraded].map(u8::from));
-        put_entry(self.committed, &mut bytes);
+        self.committed.encode(&mut bytes);
         self.lives.encode(&mut bytes);
         checked_file::write(directory, FILE, &STANDARD.encode(bytes))
     }
 
     fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
-        let mut flag = || bytes.try_get_u8().ok().map(|flag| flag != 0);
+        let mut flag = || bool::decode(&mut bytes);
         let (stopped_in_order, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
-        let (committed, lives) = (get_entry(&mut bytes)?, Lives::decode(&mut bytes)?);
+        let (committed, lives) = Codec::decode(&mut bytes)?;
         Some(LivesRecord { lives, committed, stopped_in_order, is_restored, is_upgraded })
     }
 
     fn encode_recent(&self) -> Vec<u8> {
         let mut bytes = vec![VERSION];
-        bytes.put_u64_le(self.lives.life().tag);
-        put_entry(self.committed, &mut bytes);
-        for (peer, sighting) in self.lives.sightings() {
-            bytes.put_u64_le(peer.0);
-            sighting.encode(&mut bytes);
-        }
+        self.lives.life().tag.encode(&mut bytes);
+        self.committed.encode(&mut bytes);
+        self.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
         bytes
     }
 
     /// Takes over the recent numbers, if they are of the same life.
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
-        bytes.try_get_u64_le().ok().filter(|tag| *tag == self.lives.life().tag)?;
-        self.committed = self.committed.max(get_entry(&mut bytes)?);
-        while let Ok(peer) = bytes.try_get_u64_le() {
-            self.lives.advance(NodeId(peer), Sighting::decode(&mut bytes)?);
+        u64::decode(&mut bytes).filter(|tag| *tag == self.lives.life().tag)?;
+        self.committed = self.committed.max(EntryId::decode(&mut bytes)?);
+        while let Some(peer) = NodeId::decode(&mut bytes) {
+            self.lives.advance(peer, Sighting::decode(&mut bytes)?);
         }
         Some(())
     }
@@ -131,7 +122,7 @@ impl LivesRecord {
 impl LivesFile {
     /// Begins a life, durably, on a log that has been given this many `records`.
     pub fn begin(directory: PathBuf, mut record: LivesRecord, records: u64) -> Result<LivesFile, StartError> {
-        record.lives.begin(super::identity::random(), records);
+        record.lives.begin(synod_transport::random(), records);
         record.stopped_in_order = false;
         let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::default() };
         file.save()?;
@@ -193,23 +184,16 @@ impl LivesFile {
 }
 
 /// The bytes of a file behind their version; `None` if it is damaged or of another version.
-fn unpack(text: &[u8]) -> Option<Bytes> {
-    let text = checked_file::verify(std::str::from_utf8(text).ok()?)?;
+fn unpack(text: &str) -> Option<Bytes> {
+    let text = checked_file::verify(text)?;
     let mut bytes = Bytes::from(STANDARD.decode(text).ok()?);
-    (bytes.try_get_u8().ok()? == VERSION).then_some(bytes)
-}
-
-fn put_entry(entry: EntryId, out: &mut impl BufMut) {
-    out.put_u64_le(entry.term.0);
-    out.put_u64_le(entry.index.0);
-}
-
-fn get_entry(bytes: &mut Bytes) -> Option<EntryId> {
-    Some(EntryId { term: Term(bytes.try_get_u64_le().ok()?), index: Index(bytes.try_get_u64_le().ok()?) })
+    (u8::decode(&mut bytes)? == VERSION).then_some(bytes)
 }
 
 #[cfg(test)]
 mod tests {
+    use synod_database::raft::{Index, Term};
+
     use super::*;
 
     const COMMITTED: EntryId = EntryId { term: Term(2), index: Index(9) };

@@ -8,8 +8,8 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use super::backup::{RestoreError, file_error, sync_directory};
 use super::etcd_files::is_segment;
+use super::restore_error::{RestoreError, file_error, sync_directory};
 
 /// A directory for the log other than `member/wal`.
 pub struct LogDirectory {

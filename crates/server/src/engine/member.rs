@@ -6,13 +6,15 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use synod_database::lives::Mismatch;
 use synod_database::{
     Attributes, Command, GroupId, Level, Node, NodeConfig, Replica, Replicas, Reply, ShardBoot, ShardConfig,
     Write, raft, wire,
 };
 use synod_machine::{NodeId, Ticket};
-use synod_storage::wal::{Log, Progress};
+use synod_storage::Progress;
+use synod_storage::wal::Log;
 use synod_transport::{Delivery, Homes, Introduction, ListenOptions, TlsOptions, Transport};
 use tokio::runtime::Handle;
 
@@ -52,8 +54,8 @@ pub struct Member {
     threads: Threads,
 }
 
-/// Dropping this ends the threads. Nothing more is made durable and nobody is told, as in a crash.
-/// Afterwards the data directory can be opened again.
+/// Dropping this ends the threads. Nothing more is made durable and no peer is notified, as in a
+/// crash. Afterwards the data directory can be opened again.
 struct Threads {
     shared: Arc<Shared>,
     handles: Vec<JoinHandle<()>>,
@@ -89,7 +91,7 @@ impl Drop for Threads {
     fn drop(&mut self) {
         self.join();
         self.shared.lives.close();
-        // Last, since it reports a thread that hangs.
+        // The watchdog ends last, since it reports a thread that hangs.
         if let Some((sender, watchdog)) = self.watchdog.take() {
             drop(sender);
             let _ = watchdog.join();
@@ -99,8 +101,8 @@ impl Drop for Threads {
 
 impl Member {
     /// Starts a member. The order matters:
-    /// 1. The data directory is checked. A member that has lost data must not talk to anybody.
-    /// 2. Its new life is made durable, and the store's state is published. Both tell which peers
+    /// 1. The data directory is checked. A member that has lost data must not contact any peer.
+    /// 2. Its new life is made durable, and the store's state is published. Both decide which peers
     ///    to admit.
     /// 3. The transport starts. What it receives waits in the core's queue.
     /// 4. The threads start, the core's first: when it ends, it ends the others.
@@ -116,7 +118,7 @@ impl Member {
         Member::start_with(config, TlsOptions::default(), metrics, runtime)
     }
 
-    /// As [`Member::start`], with more about TLS between peers.
+    /// As [`Member::start`], with further settings of TLS between peers.
     ///
     /// # Errors
     /// As [`Member::start`].
@@ -232,13 +234,24 @@ impl Member {
     }
 
     fn start_tasks(&self, directory_id: u64, tls: TlsOptions, runtime: &Handle) {
-        runtime.spawn(self.essential("asking for its cluster", join::watch_founder(self.backend(), tls)));
-        runtime.spawn(self.essential("publishing the member", publish(self.backend(), directory_id)));
-        runtime.spawn(self.essential("seeing to alarms", alarm_task::run(self.backend())));
-        runtime.spawn(self.essential("following the members", members::run(self.backend())));
-        runtime.spawn(self.essential("noting progress", admission::note_progress(self.backend())));
-        runtime.spawn(self.essential("confirming the state", freshness::confirm(self.backend())));
-        runtime.spawn(self.essential("following the leader", leader_log::run(self.backend())));
+        self.spawn_task("checking the founder", join::watch_founder(self.backend(), tls), runtime);
+        self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
+        self.spawn_task("handling alarms", alarm_task::run(self.backend()), runtime);
+        self.spawn_task("following the members", members::run(self.backend()), runtime);
+        self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
+        self.spawn_task("confirming the state", freshness::confirm(self.backend()), runtime);
+        self.spawn_task("following the leader", leader_log::run(self.backend()), runtime);
+    }
+
+    /// Runs an essential task until it ends or the member stops.
+    fn spawn_task(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+        runtime: &Handle,
+    ) {
+        let (task, shared) = (task.boxed(), Arc::clone(&self.shared));
+        runtime.spawn(self.essential(name, until_stopped(task, shared)));
     }
 
     /// A handle to this member for its own purposes, which may do everything.
@@ -286,6 +299,13 @@ impl Member {
                 shared.fail(format!("{name}: {}", panic_text(&*panic)));
             }
         }
+    }
+}
+
+async fn until_stopped(task: BoxFuture<'static, ()>, shared: Arc<Shared>) {
+    tokio::select! {
+        () = task => {}
+        () = shared.clients.closed() => {}
     }
 }
 
@@ -349,8 +369,8 @@ fn start_transport(
             Delivery::Disowned { peer } => return drop(admission.refused_by(peer, Mismatch::OtherDirectory)),
             Delivery::Removed { peer } => {
                 let peer = shared.members.state().describe(&known, peer);
-                tracing::warn!(peer, "a member says that this one was removed");
-                shared.members.told_of_removal.send_replace(true);
+                tracing::warn!(peer, "a peer reports that this member was removed");
+                shared.members.removal_reported.send_replace(true);
                 return;
             }
         };
@@ -367,11 +387,11 @@ fn published_directories(shared: Arc<Shared>) -> Homes {
 /// Publishes this member's name and client URLs to the cluster. Retries until that is committed.
 async fn publish(backend: MemberBackend, directory_id: u64) {
     let config = Arc::clone(&backend.config);
-    let name = config.members.iter().find(|member| member.id == config.member_id);
+
     let attributes = Attributes {
         member: NodeId(config.member_id),
         home: directory_id,
-        name: name.map_or_else(String::new, |member| member.name.clone()),
+        name: config.name_of(config.member_id),
         client_urls: config.client_urls.clone(),
     };
     let had_keys = backend.shared.revision() > 1;

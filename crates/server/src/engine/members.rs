@@ -1,8 +1,8 @@
 //! The cluster's members as this member has applied them, and what follows when they change.
 //!
-//! The apply thread publishes them. A task then has the transport know who is a peer and where, and
-//! saves the members in the data directory for the next start. When this member itself was removed,
-//! it ends, and its directory says why.
+//! The apply thread publishes them. A task then passes the peers and their addresses to the
+//! transport, and saves the members in the data directory for the next start. When this member
+//! itself was removed, it ends, and its directory says why.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use synod_database::peers::{Peers, Roster};
-use synod_database::{Attributes, MemberList, Replica, Write, raft};
+use synod_database::{Attributes, ListedMember, MemberList, Replica, Write, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::Kv;
 use synod_transport::{Address, PeerAddresses};
@@ -23,25 +23,25 @@ use super::peer_url;
 use super::requests::MemberBackend;
 use crate::backend::Member;
 
-/// A removed member serves this much longer, so that the one who asked for it gets an answer.
+/// A removed member serves this much longer, so that the client that removed it gets an answer.
 const FAREWELL: Duration = Duration::from_secs(1);
 
-/// The members, published.
+/// The published state of the members.
 pub struct Members {
     /// The first members of the cluster, which voted before the log had any configuration.
     pub founders: Vec<u64>,
     peers: Mutex<Peers>,
     pub state: watch::Sender<Arc<MembersState>>,
-    /// A peer has said that this member was removed.
-    pub told_of_removal: watch::Sender<bool>,
+    /// A peer has reported that this member was removed.
+    pub removal_reported: watch::Sender<bool>,
     /// The cluster does not know yet that this member has this data directory. Until then the store
     /// may lack what was there long before, and clients have to wait.
     is_new: AtomicBool,
-    /// [`Replica::members_changed`] of what was published last.
+    /// [`Replica::members_changed`] at the last publication.
     published: AtomicU64,
 }
 
-/// What a replica knows of the members.
+/// A replica's state of the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MembersState {
     /// `None` if the members never changed.
@@ -61,7 +61,7 @@ impl Members {
             founders: known.founders,
             peers: Mutex::new(Peers::new(NodeId(config.member_id), roster, saved)),
             state: watch::Sender::default(),
-            told_of_removal: watch::Sender::default(),
+            removal_reported: watch::Sender::default(),
             is_new: AtomicBool::new(false),
             published: AtomicU64::new(0),
         }
@@ -142,29 +142,19 @@ impl MembersState {
     /// All members by ascending id: those of the list, or those that founded the cluster. One that
     /// has never started has no name.
     pub fn all(&self, config: &MemberConfig) -> Vec<Member> {
-        let member = |id: u64, peer_urls: &[String], is_learner: bool| {
-            let attributes = self.attributes.get(&NodeId(id)).cloned().unwrap_or_default();
-            let Attributes { name, client_urls, .. } = attributes;
-            Member { id, name, peer_urls: peer_urls.to_vec(), client_urls, is_learner }
+        let member = |(id, ListedMember { peer_urls, is_learner }): (NodeId, ListedMember)| {
+            let Attributes { name, client_urls, .. } = self.attributes.get(&id).cloned().unwrap_or_default();
+            Member { id: id.0, name, peer_urls, client_urls, is_learner }
         };
-        let mut members: Vec<Member> = match &self.list {
-            Some(list) => {
-                let listed = list.members.iter();
-                listed.map(|(id, listed)| member(id.0, &listed.peer_urls, listed.is_learner)).collect()
-            }
-            None => config.members.iter().map(|known| member(known.id, &known.urls, false)).collect(),
-        };
-        members.sort_by_key(|member| member.id);
-        members
+        let listed = self.list.as_ref().map_or_else(|| config.listed(), |list| list.members.clone());
+        listed.into_iter().map(member).collect()
     }
 
     /// A member's name and addresses, for messages.
     pub fn describe(&self, config: &MemberConfig, id: u64) -> String {
-        let known = config.members.iter().find(|member| member.id == id);
-        let known_name = || known.map(|member| member.name.clone()).unwrap_or_default();
         match self.all(config).into_iter().find(|member| member.id == id) {
             Some(Member { name, peer_urls, .. }) => {
-                let name = if name.is_empty() { known_name() } else { name };
+                let name = if name.is_empty() { config.name_of(id) } else { name };
                 format!("{name} ({})", peer_urls.join(","))
             }
             None => format!("{id:x}"),
@@ -191,23 +181,15 @@ impl MembersState {
 }
 
 impl MemberBackend {
-    /// What a data directory keeps of the members, and what a process is told that is to become
-    /// one.
+    /// The members as a data directory saves them and as a joining node receives them.
     pub(super) fn describe_members(&self) -> Membership {
         let Members { founders, .. } = &self.shared.members;
         let state = self.shared.members.state();
         let has_directory = |id| self.shared.members.with_peers(|peers| peers.directory(id).is_some());
-        let known = |member: Member| {
-            let known = self.config.members.iter().find(|known| known.id == member.id);
-            KnownMember {
-                id: member.id,
-                has_started: !member.name.is_empty() || has_directory(NodeId(member.id)),
-                name: match known {
-                    Some(known) if member.name.is_empty() => known.name.clone(),
-                    _ => member.name,
-                },
-                peer_urls: member.peer_urls,
-            }
+        let known = |Member { id, name, peer_urls, .. }| {
+            let has_started = !name.is_empty() || has_directory(NodeId(id));
+            let name = if name.is_empty() { self.config.name_of(id) } else { name };
+            KnownMember { id, name, peer_urls, has_started }
         };
         Membership {
             index: state.list.as_ref().map_or(0, |list| list.version.0),
@@ -230,17 +212,17 @@ impl MemberBackend {
 /// Follows the members until the member stops.
 pub async fn run(backend: MemberBackend) {
     let (members, me) = (&backend.shared.members, NodeId(backend.config.member_id));
-    let (mut changes, mut told) = (members.state.subscribe(), members.told_of_removal.subscribe());
-    let mut failure = backend.shared.failure();
+    let (mut changes, mut reported) = (members.state.subscribe(), members.removal_reported.subscribe());
+
     let (mut saved, mut configuration) = (None, None);
     // After a crash the store may be behind the directory.
     let known = Membership::read(&backend.config.data_dir).ok().flatten().map_or(0, |known| known.index);
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
-        let is_removed = state.has_left(me) || *told.borrow_and_update();
+        let is_removed = state.has_left(me) || *reported.borrow_and_update();
         if let Some(transport) = backend.transport.upgrade() {
-            transport
-                .set_removed(members.with_peers(|peers| peers.removed().map(|id| id.0).collect::<Vec<_>>()));
+            let removed: Vec<u64> = members.with_peers(|peers| peers.removed().map(|id| id.0).collect());
+            transport.set_removed(removed);
             transport.set_plain_peers(members.plain_peers());
             transport.set_peers(members.peers(&backend.config));
         }
@@ -272,9 +254,7 @@ pub async fn run(backend: MemberBackend) {
         }
         tokio::select! {
             _ = changes.changed() => {}
-            _ = told.changed() => {}
-            _ = failure.changed() => return,
-            () = backend.shared.clients.closed() => return,
+            _ = reported.changed() => {}
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The members of the cluster and their addresses, as saved in a data directory.
 //!
 //! The flags that name the members matter only when a cluster is created; from then on the cluster
-//! decides who is a member. So the directory keeps who they are, and a member with data starts again
-//! without flags. The file has a version, and the index of the log entry that made its members so: 0
-//! for the first members, more once members were added, removed or moved. A member that is not among
+//! decides on its members. So the directory saves them, and a member with data starts again without
+//! flags. The file has a version, and the index of the log entry that made its members so: 0 for
+//! the first members, more once members were added, removed or moved. A member that is not among
 //! them was removed.
 
 use std::fs;
@@ -14,7 +14,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::checked_file;
-use super::config::{MemberConfig, StartError};
+use super::config::{MemberConfig, StartError, directory_error};
 
 const FILE: &str = "membership";
 /// The version of the file format.
@@ -48,7 +48,7 @@ pub struct KnownMember {
     pub name: String,
     /// Where other members reach it.
     pub peer_urls: Vec<String>,
-    /// Whether it has ever told the cluster its name.
+    /// Whether it has ever published its name.
     pub has_started: bool,
 }
 
@@ -64,28 +64,19 @@ impl Membership {
 
     fn read_in(directory: &Path) -> Result<Option<Membership>, StartError> {
         let path = directory.join(FILE);
-        let text = match fs::read(&path) {
-            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(source) => return Err(StartError::Directory { path, source }),
-        };
-        let document: Option<Value> =
-            checked_file::verify(&text).and_then(|document| serde_json::from_str(document).ok());
-        let version = document.as_ref().and_then(|document| document["version"].as_u64());
-        let source = match version {
-            Some(VERSION) => match document.as_ref().and_then(from_json) {
-                Some(membership) => return Ok(Some(membership)),
-                None => io::Error::new(io::ErrorKind::InvalidData, DAMAGED),
-            },
-            Some(later) => io::Error::new(
-                io::ErrorKind::Unsupported,
-                format!(
-                    "it is of version {later}, and this program knows version {VERSION}: use the one that wrote it"
-                ),
-            ),
-            None => io::Error::new(io::ErrorKind::InvalidData, DAMAGED),
-        };
-        Err(StartError::Directory { path, source })
+        let failed = directory_error(&path);
+        let Some(text) = checked_file::read(&path).map_err(failed)? else { return Ok(None) };
+        let document = checked_file::verify(&text).and_then(|document| serde_json::from_str(document).ok());
+        let document: Value = document.unwrap_or_default();
+        if let Some(later) = document["version"].as_u64().filter(|version| *version != VERSION) {
+            let text = format!(
+                "it is of version {later}, and this program knows version {VERSION}: use the one that wrote it"
+            );
+            return Err(failed(io::Error::new(io::ErrorKind::Unsupported, text)));
+        }
+        from_json(&document)
+            .map(Some)
+            .ok_or_else(|| failed(io::Error::new(io::ErrorKind::InvalidData, DAMAGED)))
     }
 
     /// Whether the member that has this directory was removed from the cluster.
@@ -93,7 +84,7 @@ impl Membership {
         self.members.iter().all(|member| member.id != self.member_id)
     }
 
-    /// The text with which a member describes the cluster to a process that is to become one.
+    /// The text with which a member describes the cluster to a joining node.
     pub(super) fn to_text(&self, has_leader: bool) -> String {
         let mut document = to_json(self);
         document["has_leader"] = has_leader.into();
@@ -107,8 +98,7 @@ impl Membership {
 
     /// Reads such a text; `None` if it is of another version.
     pub(super) fn parse(text: &[u8]) -> Option<Membership> {
-        let document: Value = serde_json::from_slice(text).ok()?;
-        (document["version"].as_u64() == Some(VERSION)).then(|| from_json(&document))?
+        from_json(&serde_json::from_slice(text).ok()?)
     }
 
     pub(super) fn of(config: &MemberConfig) -> Membership {
@@ -136,9 +126,11 @@ pub fn replace(directory: &Path, membership: &Membership) -> Result<(), StartErr
 /// Makes a data directory that knows its cluster, and has nothing else yet.
 pub fn found(data_dir: &Path, membership: &Membership) -> Result<(), StartError> {
     let directory = data_dir.join("member");
-    let mut builder = fs::DirBuilder::new();
-    let made = builder.recursive(true).mode(0o700).create(&directory);
-    made.map_err(|source| StartError::Directory { path: directory.clone(), source })?;
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&directory)
+        .map_err(directory_error(&directory))?;
     replace(&directory, membership)
 }
 
@@ -151,7 +143,7 @@ pub fn save(directory: &Path, config: &MemberConfig) -> Result<(), StartError> {
         }
         // The file is missing or damaged, and the flags are right: they name this directory's
         // owner.
-        _ => checked_file::write(directory, FILE, &to_json(&Membership::of(config)).to_string()),
+        _ => replace(directory, &Membership::of(config)),
     }
 }
 
@@ -171,6 +163,7 @@ fn to_json(membership: &Membership) -> Value {
 }
 
 fn from_json(document: &Value) -> Option<Membership> {
+    document["version"].as_u64().filter(|version| *version == VERSION)?;
     let member = |member: &Value| {
         let urls = member["peer_urls"].as_array()?.iter().map(|url| url.as_str().map(str::to_owned));
         Some(KnownMember {

@@ -1,16 +1,13 @@
-//! Changes of the cluster's members, as clients ask for them.
+//! Changes of the cluster's members, as clients request them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_database::auth::AuthChange;
-use synod_database::{Command, ListedMember, MembershipAction, MembershipChange, Observed, Refusal, Reply};
-use synod_machine::NodeId;
+use synod_database::{Command, MembershipAction, MembershipChange, Observed, Reply};
 
-use super::clients::ClientResponse;
-use super::config::PeerMember;
 use super::peer_url;
-use super::requests::{MemberBackend, refused, unexpected_reply};
+use super::requests::{MemberBackend, unexpected_reply};
 use crate::backend::{BackendError, Consistency, Member};
 
 /// How long a change of the members waits for consensus to have them, too.
@@ -26,24 +23,12 @@ impl MemberBackend {
         self.shared.auth.state().rights(&self.caller)?.all()?;
         // A member that is added may be needed for the majority before anybody starts it.
         let waits = !matches!(action, MembershipAction::Add(..));
-        let founder = |member: &PeerMember| {
-            let listed = ListedMember { peer_urls: member.urls.clone(), is_learner: false };
-            (NodeId(member.id), listed)
-        };
-        let founders = match self.shared.members.state().list {
-            None => self.config.members.iter().map(founder).collect(),
-            Some(_) => BTreeMap::new(),
-        };
+        let has_list = self.shared.members.state().list.is_some();
+        let founders = if has_list { BTreeMap::new() } else { self.config.listed() };
         let change = MembershipChange { founders, observed: Observed::default(), action };
-        match self.ask(Command::Auth(self.caller.clone(), AuthChange::Membership(change))).await {
-            Some(ClientResponse::Reply(Reply::Denied(error))) => return Err(error.into()),
-            Some(ClientResponse::Reply(Reply::Membership(changed))) => changed?,
-            Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
-                return Err(self.outdated(member.0));
-            }
-            Some(ClientResponse::Reply(Reply::Refused(refusal))) => return Err(refused(refusal)),
-            Some(_) => return Err(unexpected_reply()),
-            None => return Err(BackendError::Stopped),
+        match self.command(Command::Auth(self.caller.clone(), AuthChange::Membership(change))).await? {
+            Reply::Membership(changed) => changed?,
+            _ => return Err(unexpected_reply()),
         }
         if waits {
             let mut changes = self.shared.members.state.subscribe();
@@ -64,16 +49,11 @@ impl MemberBackend {
             }
             _ => return Ok(()),
         };
-        match self.config.peer_tls.is_none() && !urls.iter().any(|url| peer_url::is_plain(url)) {
-            true => Err(BackendError::Unsupported(
-                "a peer URL with https and none with http, while members have no --peer-cert-file and --peer-trusted-ca-file,",
-            )),
-            false => Ok(()),
+        if self.config.peer_tls.is_some() || urls.iter().any(|url| peer_url::is_plain(url)) {
+            return Ok(());
         }
-    }
-
-    /// Names the member that keeps the members from being changed.
-    fn outdated(&self, id: u64) -> BackendError {
-        BackendError::Outdated(self.shared.members.state().describe(&self.config, id))
+        Err(BackendError::Unsupported(
+            "a peer URL with https and none with http, while members have no --peer-cert-file and --peer-trusted-ca-file,",
+        ))
     }
 }

@@ -6,10 +6,10 @@
 //!
 //! # How it works
 //! - Frames are queued during a step, and written once the disk has its work: one write per peer.
-//! - A leader tells followers how far the log is committed. These commit notices are not urgent
-//!   while entries are sent one after another, since each append says the same. Then a notice waits
-//!   for the next append, for at most [`DELAY_MAX`]. A peer that forwarded proposals of its clients
-//!   gets it at once.
+//! - A leader notifies followers of how far the log is committed. These commit notices are not
+//!   urgent while entries are sent one after another, since each append says the same. Then a
+//!   notice waits for the next append, for at most [`DELAY_MAX`]. A peer that forwarded proposals
+//!   of its clients gets it at once.
 //! - Frames to one peer keep their order: a delayed notice leaves before any other frame, or is
 //!   replaced by an append or a newer notice.
 //!
@@ -17,10 +17,9 @@
 //! The peers see nothing that a slower network could not have caused. Watchers at a follower learn
 //! of a change at most [`DELAY_MAX`] later, and only while changes follow each other.
 //!
-//! # What it costs
-//! While a notice is delayed, the core's thread has a deadline: one wake-up per [`DELAY_MAX`],
-//! instead of one in two processes for each entry. On three members with a hundred watchers, a
-//! single writer's events per second rise by a quarter.
+//! # Cost While a notice is delayed, the core's thread has a deadline: one wake-up per
+//! [`DELAY_MAX`], instead of one in two processes for each entry. On three members with a hundred
+//! watchers, a single writer's events per second rise by a quarter.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -35,16 +35,16 @@ struct PeerUrl {
 fn parse(url: &str) -> Option<PeerUrl> {
     let (scheme, rest) = url.split_once("://")?;
     let scheme = scheme.to_ascii_lowercase();
-    let (address, place) = match scheme.as_str() {
+    let (address, location) = match scheme.as_str() {
         "unix" | "unixs" if !rest.is_empty() => (Address::of_file(rest), rest.to_owned()),
         "http" | "https" => {
             let address = host_and_port(rest.strip_suffix('/').unwrap_or(rest))?;
-            let place = address.to_string().to_ascii_lowercase();
-            (address, place)
+            let location = address.to_string().to_ascii_lowercase();
+            (address, location)
         }
         _ => return None,
     };
-    Some(PeerUrl { is_plain: !scheme.ends_with('s'), address, normalized: format!("{scheme}://{place}") })
+    Some(PeerUrl { is_plain: !scheme.ends_with('s'), address, normalized: format!("{scheme}://{location}") })
 }
 
 /// As in Go, brackets may hold any host, and an empty host is this machine.

@@ -13,7 +13,7 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::config::StartError;
+use super::config::{StartError, directory_error};
 
 const FILE: &str = "db";
 /// The name while the member can return to the first released version.
@@ -84,7 +84,7 @@ fn write(member: &Path, name: &str) -> Result<(), StartError> {
         fs::rename(&fresh, &path)?;
         [&snap, member].into_iter().try_for_each(|directory| File::open(directory)?.sync_all())
     };
-    replace().map_err(|source| StartError::Directory { path: snap.clone(), source })
+    replace().map_err(directory_error(&snap))
 }
 
 #[cfg(test)]

@@ -92,6 +92,9 @@ impl MemberBackend {
     /// Sends a command to the core and waits for its reply.
     pub(super) async fn command(&self, command: Command) -> Result<Reply, BackendError> {
         match self.ask(command).await {
+            Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
+                Err(BackendError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
+            }
             Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(refused(refusal)),
             Some(ClientResponse::Reply(Reply::Denied(error))) => Err(error.into()),
             Some(ClientResponse::Reply(reply)) => Ok(reply),
@@ -471,8 +474,7 @@ impl Backend for MemberBackend {
             caller => Command::Auth(caller.clone(), AuthChange::Alarm(change)),
         };
         match self.command(command).await {
-            // The core refuses a change that some member could not read.
-            Err(BackendError::BadLeaderTransferee) => {
+            Err(BackendError::Outdated(_)) => {
                 Err(BackendError::Unsupported("an alarm, while a member is down or of an older version,"))
             }
             result => result.map(drop),

@@ -1,4 +1,4 @@
-//! What the threads and tasks of a member share.
+//! The state that the threads and tasks of a member share.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -77,7 +77,7 @@ pub struct Shared {
     /// Counts at old revisions, which all views share.
     count_cache: Arc<CountCache>,
     raft_status: RwLock<RaftStatus>,
-    /// Who leads, for tasks that wait for changes.
+    /// The leader, for tasks that wait for changes.
     pub leader: watch::Sender<Option<u64>>,
     watch_streams: AtomicU64,
     view_dropped_at: Mutex<Option<Instant>>,
@@ -234,7 +234,8 @@ impl Shared {
 
     /// Publishes the store's state: reads that begin from now on see it.
     pub fn publish(&self, revision: Revision, compacted: Revision) {
-        self.revision.store(revision, Ordering::Relaxed);
+        let before = self.revision.swap(revision, Ordering::Relaxed);
+        assert!(revision >= before, "expected a store at revision {before} or later, found {revision}");
         self.compacted.store(compacted, Ordering::Relaxed);
         self.published.fetch_add(1, Ordering::Release);
     }

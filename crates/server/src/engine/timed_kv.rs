@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
+use synod_storage::Progress;
 use synod_storage::kv::{Batch, Direction, Entry, FjallKv, Kv, KvError, Reader, Space, Span};
-use synod_storage::wal::Progress;
 
 /// Measures each commit until it is durable.
 pub struct TimedKv {
@@ -25,7 +25,7 @@ impl TimedKv {
         TimedKv { engine, commit_seconds, begun: VecDeque::new(), progress: Arc::default() }
     }
 
-    /// For the watchdog.
+    /// The progress that the watchdog checks.
     pub fn progress(&self) -> &Arc<Progress> {
         &self.progress
     }

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use synod_storage::wal::Progress;
+use synod_storage::Progress;
 use tokio::runtime::Handle;
 
 use super::requests::MemberBackend;
@@ -32,7 +32,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 const TIMEOUT_ELECTIONS: u32 = 2;
 /// The shortest timeout: disks take some hundred milliseconds now and then.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// How much longer the timeout is for parts that nobody waits for yet, or that are slow at times.
+/// How much longer the timeout is for parts that no other part waits for yet, or that are slow at
+/// times.
 const LONG_TIMEOUT_FACTOR: u32 = 5;
 /// After this time a part that waits for no disk will never recover.
 const FATAL_AFTER: Duration = Duration::from_secs(60);
@@ -44,7 +45,7 @@ const OFFER_RETRY: Duration = Duration::from_secs(4);
 struct Part {
     /// Its label in metrics.
     name: &'static str,
-    /// What does not happen while it is stalled.
+    /// The message while it is stalled.
     complaint: &'static str,
     timeout: Duration,
     /// After this time the member stops; `None` for parts that may recover.
@@ -238,7 +239,7 @@ fn log_changes(before: &[Complaint], now: &[Complaint]) {
         tracing::error!(part = complaint.part, "{complaint}");
     }
     for complaint in before.iter().filter(|complaint| now.iter().all(|other| other.part != complaint.part)) {
-        tracing::warn!(part = complaint.part, "goes on; before, {complaint}");
+        tracing::warn!(part = complaint.part, "recovered; before, {complaint}");
     }
 }
 

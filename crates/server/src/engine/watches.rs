@@ -19,7 +19,7 @@ use super::core::{ClientCommand, CoreInput};
 use super::shared::Shared;
 use crate::backend::{WatchControls, WatchStream};
 
-/// Outputs that are taken before the replica is told of them.
+/// Outputs that are taken before they are reported to the replica.
 const TAKEN_STEP: u32 = STREAM_OUTPUTS_MAX / 4;
 
 pub fn open(shared: &Arc<Shared>) -> WatchStream {
@@ -65,7 +65,7 @@ struct Controls {
     stream: RequestId,
     /// This stream's entry in [`Backlogs`].
     backlog: Arc<AtomicU64>,
-    /// Outputs that were taken since the replica was told.
+    /// Outputs that were taken since the last report to the replica.
     taken: u32,
 }
 

@@ -21,7 +21,7 @@ type Calls = [AtomicU64; 2];
 /// The counters of `etcd_server_client_requests_total`.
 #[derive(Debug, Default)]
 pub(super) struct ClientVersions {
-    /// Filled from the front.
+    /// The array is filled from the front.
     versions: [(OnceLock<String>, Calls); VERSIONS_MAX],
     other: Calls,
 }

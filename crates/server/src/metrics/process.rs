@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::Metrics;
+use super::{Metrics, signed};
 
 /// Clock ticks per second in `/proc`, the same on all current Linux systems.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -14,10 +14,10 @@ pub fn observe(metrics: &Metrics) {
         metrics.virtual_bytes.set(bytes("VmSize:").unwrap_or(0));
     }
     if let Ok(files) = fs::read_dir("/proc/self/fd") {
-        metrics.open_files.set(i64::try_from(files.count()).unwrap_or(i64::MAX));
+        metrics.open_files.set(signed(files.count() as u64));
     }
     if let Ok(limits) = fs::read_to_string("/proc/self/limits") {
-        metrics.open_files_max.set(i64::try_from(limit(&limits, "Max open files")).unwrap_or(i64::MAX));
+        metrics.open_files_max.set(signed(limit(&limits, "Max open files")));
         metrics.virtual_bytes_max.set(limit(&limits, "Max address space") as f64);
     }
     if let Ok(stat) = fs::read_to_string("/proc/self/stat")

@@ -20,8 +20,26 @@ use tonic::Code;
 use super::clients::ClientVersions;
 use super::{collect, encode_counters};
 
-/// The number of gRPC's status codes.
-const CODES: usize = 17;
+/// The names that Go's gRPC gives the status codes, by their numbers.
+const CODE_NAMES: [&str; 17] = [
+    "OK",
+    "Canceled",
+    "Unknown",
+    "InvalidArgument",
+    "DeadlineExceeded",
+    "NotFound",
+    "AlreadyExists",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "FailedPrecondition",
+    "Aborted",
+    "OutOfRange",
+    "Unimplemented",
+    "Internal",
+    "Unavailable",
+    "DataLoss",
+    "Unauthenticated",
+];
 
 /// An RPC of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +63,7 @@ type Labels = [(&'static str, &'static str); 3];
 pub struct RpcMetrics {
     methods: Arc<Methods>,
     clients: Arc<ClientVersions>,
-    /// Only with `--metrics=extensive`.
+    /// It is set only with `--metrics=extensive`.
     seconds: OnceLock<SecondsFamily>,
 }
 
@@ -58,8 +76,8 @@ struct Methods {
 #[derive(Debug, Default)]
 struct Calls {
     started: Count,
-    /// By code.
-    handled: [Count; CODES],
+    /// The ended calls, by code.
+    handled: [Count; CODE_NAMES.len()],
 }
 
 /// The messages of streaming calls, which their services count.
@@ -153,9 +171,8 @@ impl Collector for Methods {
         encode_counters(&mut encoder, "grpc_server_started", "RPCs begun.", started)?;
         let handled = all.iter().flat_map(|(rpc, calls)| {
             let [method, service, kind] = labels(*rpc);
-            (0..).zip(&calls.handled).map(move |(code, count)| {
-                ([("grpc_code", code_name(Code::from_i32(code))), method, service, kind], count.get())
-            })
+            let codes = CODE_NAMES.into_iter().zip(&calls.handled);
+            codes.map(move |(code, count)| ([("grpc_code", code), method, service, kind], count.get()))
         });
         encode_counters(&mut encoder, "grpc_server_handled", "RPCs ended, by code.", handled)?;
         let messages = all.iter().map(|(rpc, calls)| (labels(*rpc), self.messages(*rpc, calls)));
@@ -203,27 +220,4 @@ impl RpcCounters {
 fn labels(rpc: Rpc) -> Labels {
     let (service, method) = rpc.names();
     [("grpc_method", method), ("grpc_service", service), ("grpc_type", rpc.kind)]
-}
-
-/// The name that Go's gRPC gives it.
-fn code_name(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "OK",
-        Code::Cancelled => "Canceled",
-        Code::Unknown => "Unknown",
-        Code::InvalidArgument => "InvalidArgument",
-        Code::DeadlineExceeded => "DeadlineExceeded",
-        Code::NotFound => "NotFound",
-        Code::AlreadyExists => "AlreadyExists",
-        Code::PermissionDenied => "PermissionDenied",
-        Code::ResourceExhausted => "ResourceExhausted",
-        Code::FailedPrecondition => "FailedPrecondition",
-        Code::Aborted => "Aborted",
-        Code::OutOfRange => "OutOfRange",
-        Code::Unimplemented => "Unimplemented",
-        Code::Internal => "Internal",
-        Code::Unavailable => "Unavailable",
-        Code::DataLoss => "DataLoss",
-        Code::Unauthenticated => "Unauthenticated",
-    }
 }

@@ -7,7 +7,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-use super::{latencies, register};
+use super::{doubling, register};
 
 type Peer = [(&'static str, String); 1];
 
@@ -29,7 +29,7 @@ impl SnapshotMetrics {
         let running = gauges("inflights_total", "Transfers of snapshots that are under way");
         let successes = gauges("success", "Transfers of snapshots that were completed");
         let failures = gauges("failures", "Transfers of snapshots that were given up");
-        let new: fn() -> Histogram = || Histogram::new(latencies(0.1, 10));
+        let new: fn() -> Histogram = || doubling(0.1, 10);
         let help = "Seconds that completed transfers of snapshots took";
         let seconds =
             register(registry, &name("total_duration_seconds"), help, Family::new_with_constructor(new));

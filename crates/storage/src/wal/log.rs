@@ -8,9 +8,10 @@ use super::format::{
     BLOCK_BYTES, DATA_OFFSET, FrameKind, Framer, LogId, MARK_FRAME_BYTES, RECORD_BYTES_MAX, RecordNumber,
     SECTOR_BYTES, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader, frame_bytes,
 };
-use super::progress::Progress;
+
 use super::recovery::{LogFiles, Recovered};
 use super::segment_pool::{PREPARING_NAME, SegmentPipeline, SegmentPool, segment_name, spare_name};
+use crate::Progress;
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;

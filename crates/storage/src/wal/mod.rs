@@ -114,7 +114,6 @@ mod error;
 #[cfg(feature = "disk")]
 mod log;
 #[cfg(feature = "disk")]
-mod progress;
 #[cfg(feature = "disk")]
 mod recovery;
 #[cfg(feature = "disk")]
@@ -127,6 +126,7 @@ pub use error::LogError;
 #[cfg(feature = "disk")]
 pub use log::{Log, LogOptions};
 #[cfg(feature = "disk")]
-pub use progress::Progress;
 #[cfg(feature = "disk")]
 pub use recovery::{Recovered, TornTail};
+
+pub use crate::Progress;

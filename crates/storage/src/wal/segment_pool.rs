@@ -17,7 +17,8 @@
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
-use super::progress::Progress;
+use crate::Progress;
+
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;

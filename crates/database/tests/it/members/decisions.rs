@@ -5,17 +5,15 @@ use synod_database::auth::{AuthChange, AuthError, Caller, ROOT};
 use super::*;
 
 fn removal(caller: Caller, id: NodeId) -> Command {
-    let founders = FOUNDERS.map(|id| (NodeId(id), member(id, false))).into();
-    let change =
-        MembershipChange { founders, observed: Observed::default(), action: MembershipAction::Remove(id) };
+    let change = of_founders(MembershipAction::Remove(id));
     Command::Auth(caller, AuthChange::Membership(change))
 }
 
 /// Asks for the removal of a live member while there is no leader, and the third member is lost.
 fn remove_at_an_election(flaws: Flaws) -> (World, Option<Reply>) {
     let mut world = flawed(4, flaws);
-    let [first, second, _] = FOUNDERS.map(NodeId);
-    FOUNDERS.iter().for_each(|id| world.crash(NodeId(*id)));
+    let [first, second, _] = FOUNDERS;
+    FOUNDERS.iter().for_each(|id| world.crash(*id));
     world.start(first);
     world.start(second);
     let asked = [(first, second), (second, first)]
@@ -69,7 +67,7 @@ fn a_removed_voter_stays_while_the_others_have_no_majority() {
 fn members_and_alarms_are_changed_only_by_a_caller_that_is_root_when_it_is_applied() {
     let mut world = published(7);
     let (leader, [through, other]) = world.roles();
-    for node in FOUNDERS.map(NodeId) {
+    for node in FOUNDERS {
         world.hears_level(node, Level::NEWEST);
     }
     let root = || ROOT.to_owned();

@@ -10,10 +10,11 @@ use synod_database::*;
 use synod_machine::*;
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
+use synod_storage::mvcc::{KeyRange, RangeRequest};
 
-const GROUP: GroupId = GroupId(0);
-const FOUNDERS: [u64; 3] = [1, 2, 3];
+use crate::common::*;
+
+const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 struct World {
     cluster: Cluster<Node, Workers<Replicas<MemoryKv>>>,
@@ -27,16 +28,14 @@ impl World {
     fn new(seed: u64, flaws: Flaws) -> World {
         let cluster = Cluster::with(Workers(BTreeMap::new())).seeded(seed);
         let mut world = World { cluster, engines: BTreeMap::new(), acknowledged: Vec::new(), flaws };
-        FOUNDERS.iter().for_each(|id| world.start(NodeId(*id)));
+        FOUNDERS.iter().for_each(|id| world.start(*id));
         world
     }
 
     /// Starts a node on what its disk has.
     fn start(&mut self, me: NodeId) {
         let engine = self.engines.remove(&me).unwrap_or_default();
-        let founders = raft::Configuration::of(FOUNDERS.map(NodeId));
-        let defaults = ReplicaConfig::new(me, GROUP, founders);
-        let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..defaults };
+        let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..config(me, &FOUNDERS) };
         let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
         let shard = ShardConfig { flaws: self.flaws, ..ShardConfig::new(raft) };
@@ -54,6 +53,13 @@ impl World {
         let mut engine = replicas.into_inner().remove(&GROUP).unwrap().into_engine();
         engine.crash(0);
         self.engines.insert(id, engine);
+    }
+
+    /// Loses the disk of a node.
+    fn wipe(&mut self, id: NodeId) {
+        self.crash(id);
+        self.cluster.wipe(id);
+        self.engines.remove(&id);
     }
 
     fn run(&mut self, millis: u64) {
@@ -87,15 +93,14 @@ impl World {
     /// The leader, and the two other founders.
     fn roles(&mut self) -> (NodeId, [NodeId; 2]) {
         let leader = self.leader();
-        let mut others = FOUNDERS.map(NodeId).into_iter().filter(|id| *id != leader);
+        let mut others = FOUNDERS.into_iter().filter(|id| *id != leader);
         (leader, [others.next().unwrap(), others.next().unwrap()])
     }
 
     /// Tells a node that the other founders read this level.
     fn hears_level(&mut self, node: NodeId, level: Level) {
-        for from in FOUNDERS.map(NodeId).into_iter().filter(|id| *id != node) {
-            let message = Message::Member(MemberMessage::Reads { level, asks: false });
-            self.cluster.step(node, Input::Receive { from, message });
+        for from in FOUNDERS.into_iter().filter(|id| *id != node) {
+            self.cluster.step(node, Input::Receive { from, message: reads(level) });
         }
     }
 
@@ -113,8 +118,7 @@ impl World {
     }
 
     fn change(&mut self, node: NodeId, action: MembershipAction) -> Reply {
-        let founders = FOUNDERS.map(|id| (NodeId(id), member(id, false))).into();
-        let change = MembershipChange { founders, observed: Observed::default(), action };
+        let change = of_founders(action);
         self.ask(node, Command::Membership(change)).expect("an answer")
     }
 
@@ -137,8 +141,7 @@ impl World {
     }
 
     fn put(&mut self, node: NodeId, key: String) {
-        let put = PutRequest { key: key.clone().into(), value: "v".into(), ..PutRequest::default() };
-        if let Some(Reply::Applied { .. }) = self.ask(node, Command::Propose(Operation::Put(put))) {
+        if let Some(Reply::Applied { .. }) = self.ask(node, Command::Propose(put(key.clone(), 0))) {
             self.acknowledged.push(key);
         }
     }
@@ -165,6 +168,14 @@ fn member(id: u64, is_learner: bool) -> ListedMember {
     ListedMember { peer_urls: vec![format!("http://n{id}:2380")], is_learner }
 }
 
+fn founders() -> BTreeMap<NodeId, ListedMember> {
+    FOUNDERS.map(|id| (id, member(id.0, false))).into()
+}
+
+fn of_founders(action: MembershipAction) -> MembershipChange {
+    MembershipChange { founders: founders(), observed: Observed::default(), action }
+}
+
 fn refused(refusal: MembershipRefusal) -> Reply {
     Reply::Membership(Err(refusal))
 }
@@ -175,7 +186,7 @@ fn published(seed: u64) -> World {
 
 fn flawed(seed: u64, flaws: Flaws) -> World {
     let mut world = World::new(seed, flaws);
-    for id in FOUNDERS.map(NodeId) {
+    for id in FOUNDERS {
         world.publish(id);
     }
     world
@@ -184,8 +195,7 @@ fn flawed(seed: u64, flaws: Flaws) -> World {
 #[test]
 fn a_learner_joins_and_is_promoted_and_the_leader_is_removed() {
     let mut world = published(1);
-    let leader = world.leader();
-    let follower = FOUNDERS.map(NodeId).into_iter().find(|id| *id != leader).unwrap();
+    let (leader, [follower, _]) = world.roles();
     world.put(follower, "before".to_owned());
     let joins = NodeId(4);
     let add = MembershipAction::Add(joins, member(4, true));
@@ -202,7 +212,7 @@ fn a_learner_joins_and_is_promoted_and_the_leader_is_removed() {
     world.crash(leader);
     world.put(joins, "after".to_owned());
     assert_eq!(world.acknowledged.len(), 2);
-    let left = FOUNDERS.map(NodeId).into_iter().filter(|id| *id != leader).chain([joins]).collect();
+    let left = FOUNDERS.into_iter().filter(|id| *id != leader).chain([joins]).collect();
     world.settle(&left);
 }
 
@@ -210,59 +220,45 @@ fn a_learner_joins_and_is_promoted_and_the_leader_is_removed() {
 /// that were removed, and perhaps lost.
 #[test]
 fn the_list_is_known_before_its_entry_counts_as_applied() {
-    let me = NodeId(1);
-    let config = ReplicaConfig::new(me, GROUP, raft::Configuration::of([me]));
-    let mut replica = Replica::open(config, MemoryKv::new()).unwrap();
-    let founders = [(me, member(1, false)), (NodeId(2), member(2, false))].into();
-    let observed = Observed::default();
-    let action = MembershipAction::Retain(me);
-    let change = proposal::Change::Membership(MembershipChange { founders, observed, action });
-    let envelope = proposal::Envelope { origin: me, boot: 1, sequence: 1, floor: 1, change };
-    let payload = raft::Payload::Command(envelope.encode());
-    let entries = vec![raft::Entry { term: raft::Term(1), index: raft::Index(1), payload }];
-    let mut out = Output::default();
-    replica.work(Job::Apply { group: GROUP, boot: 1, entries }, &mut out);
+    let change = proposal::Change::Membership(of_founders(MembershipAction::Retain(ME)));
+    let out = apply(&mut open(config(ME, &[ME])), &[entry(1, ME, change)]);
     let [Done::Listed { configuration, .. }, Done::Applied { .. }, ..] = &out.done[..] else {
         panic!("expected the list first, found {:?}", out.done)
     };
-    assert_eq!(configuration, &raft::Configuration::of([me]));
+    assert_eq!(configuration, &raft::Configuration::of([ME]));
 }
 
 #[test]
 fn the_next_leader_finishes_what_the_list_asks_for() {
     let mut world = published(2);
-    let leader = world.leader();
-    let lost = FOUNDERS.map(NodeId).into_iter().find(|id| *id != leader).unwrap();
+    let (leader, [lost, _]) = world.roles();
     world.crash(lost);
     world.run(2_000);
     // The leader dies as soon as the list has changed, before consensus has.
     let action = MembershipAction::Remove(lost);
-    let founders = FOUNDERS.map(|id| (NodeId(id), member(id, false))).into();
-    let change = MembershipChange { founders, observed: Observed::default(), action };
+    let change = of_founders(action);
     world.cluster.command(leader, Command::Membership(change));
     while world.replica(leader).member_list().is_none() {
         assert!(world.cluster.advance());
     }
     world.crash(leader);
     world.start(leader);
-    world.settle(&FOUNDERS.map(NodeId).into_iter().filter(|id| *id != lost).collect());
+    world.settle(&FOUNDERS.into_iter().filter(|id| *id != lost).collect());
 }
 
 #[test]
 fn a_lost_member_is_removed_though_nobody_knows_its_version_and_an_old_one_is_named() {
     let mut world = published(3);
-    let leader = world.leader();
-    let mut others = FOUNDERS.map(NodeId).into_iter().filter(|id| *id != leader);
-    let (old, lost) = (others.next().unwrap(), others.next().unwrap());
+    let (leader, [old, lost]) = world.roles();
     world.crash(lost);
     world.run(2_000);
     world.cluster.step(leader, Input::Link { peer: lost, up: false });
     world.cluster.step(leader, Input::Link { peer: old, up: true });
-    let says = |level| Message::Member(MemberMessage::Reads { level, asks: false });
-    world.cluster.step(leader, Input::Receive { from: old, message: says(Level::ALARMS) });
+
+    world.cluster.step(leader, Input::Receive { from: old, message: reads(Level::ALARMS) });
     let remove = MembershipAction::Remove(lost);
     assert_eq!(world.change(leader, remove.clone()), Reply::Refused(Refusal::Outdated(old)));
-    world.cluster.step(leader, Input::Receive { from: old, message: says(Level::MEMBERS) });
+    world.cluster.step(leader, Input::Receive { from: old, message: reads(Level::MEMBERS) });
     assert_eq!(world.change(leader, remove), Reply::Membership(Ok(())));
 }
 
@@ -274,10 +270,8 @@ fn every_member_is_replaced_while_nodes_crash_and_nothing_acknowledged_is_lost()
 #[test]
 fn a_removed_voter_that_still_counts_is_found() {
     let flaws = Flaws { removed_voter_counts: true, ..Flaws::default() };
-    let found =
-        std::panic::catch_unwind(|| replace_all(0, flaws)).expect_err("the dead outnumber the living");
-    let sentence = found.downcast_ref::<String>().expect("a sentence");
-    assert!(sentence.contains("expected a leader"), "{sentence}");
+    // The dead outnumber the living.
+    assert_stops(&["expected a leader"], || replace_all(0, flaws));
 }
 
 /// Why members know each other's data directories by number, and refuse one that comes back with
@@ -286,22 +280,15 @@ fn a_removed_voter_that_still_counts_is_found() {
 fn a_wiped_disk_that_returns_as_itself_loses_what_was_acknowledged() {
     let loses = |seed| {
         let mut world = World::new(seed, Flaws::default());
-        let leader = world.leader();
-        let mut others = FOUNDERS.map(NodeId).into_iter().filter(|id| *id != leader);
-        let (wiped, behind) = (others.next().unwrap(), others.next().unwrap());
+        let (leader, [wiped, behind]) = world.roles();
         world.crash(behind);
         world.put(leader, "k".to_owned());
         world.crash(leader);
-        world.crash(wiped);
-        world.cluster.wipe(wiped);
-        world.engines.remove(&wiped);
+        world.wipe(wiped);
         world.start(behind);
         world.start(wiped);
         let serves = world.leader();
-        let range = KeyRange { key: "k".into(), ..KeyRange::default() };
-        let read = Query::Range(RangeRequest { range, ..Default::default() });
-        let read = Command::Read { query: read, consistency: Consistency::Linearizable };
-        match world.ask(serves, read) {
+        match world.ask(serves, read("k")) {
             Some(Reply::Read { answer: Ok(Answer::Range(found)), .. }) => found.count == 0,
             other => panic!("expected a read to be answered, found {other:?}"),
         }
@@ -312,7 +299,7 @@ fn a_wiped_disk_that_returns_as_itself_loses_what_was_acknowledged() {
 /// The disks of members are lost one after the other, and nodes crash all the time.
 fn replace_all(seed: u64, flaws: Flaws) {
     let mut world = flawed(seed, flaws);
-    let mut members: BTreeSet<NodeId> = FOUNDERS.map(NodeId).into();
+    let mut members: BTreeSet<NodeId> = FOUNDERS.into();
     let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut draw = |below: usize| {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

@@ -9,8 +9,7 @@ use synod_machine::*;
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
 
-pub const ME: NodeId = NodeId(1);
-pub const PEER: NodeId = NodeId(2);
+use crate::common::*;
 
 /// A cluster of which only one node is there.
 pub struct Driver(Cluster<Node, Workers<Replicas<MemoryKv>>>);
@@ -43,12 +42,10 @@ impl Driver {
         driver
     }
 
-    fn start(&mut self, voters: &[NodeId], config: raft::Config, engine: MemoryKv) {
-        let group = GroupId::default();
-        let bootstrap = raft::Configuration::of(voters.iter().copied());
-        let replica = Replica::open(ReplicaConfig::new(ME, group, bootstrap), engine).unwrap();
-        let groups = vec![(group, ShardConfig::new(config), replica.boot().unwrap())];
-        self.environment.0.insert(ME, Replicas::new([(group, replica)]));
+    fn start(&mut self, voters: &[NodeId], raft: raft::Config, engine: MemoryKv) {
+        let replica = Replica::open(config(ME, voters), engine).unwrap();
+        let groups = vec![(GROUP, ShardConfig::new(raft), replica.boot().unwrap())];
+        self.environment.0.insert(ME, Replicas::new([(GROUP, replica)]));
         self.0.start(ME, Node::new(NodeConfig { me: ME, groups }));
     }
 
@@ -66,17 +63,17 @@ impl Driver {
     pub fn crash(&mut self, voters: &[NodeId]) {
         self.0.crash(ME, 0);
         let replicas = self.environment.0.remove(&ME).unwrap();
-        let mut engine = replicas.into_inner().remove(&GroupId::default()).unwrap().into_engine();
+        let mut engine = replicas.into_inner().remove(&GROUP).unwrap().into_engine();
         engine.crash(0);
         self.start(voters, raft::Config::default(), engine);
     }
 
     pub fn shard(&self) -> &Shard {
-        self.machine(ME).unwrap().shard(GroupId::default()).unwrap()
+        self.machine(ME).unwrap().shard(GROUP).unwrap()
     }
 
     pub fn replica(&self) -> &Replica<MemoryKv> {
-        self.environment.0[&ME].get(GroupId::default()).unwrap()
+        self.environment.0[&ME].get(GROUP).unwrap()
     }
 
     /// The jobs that are not done yet.
@@ -134,6 +131,18 @@ impl Driver {
             self.run();
         }
         self.now = until;
+    }
+
+    /// Passes a message of the peer to the node.
+    pub fn receive(&mut self, message: Message) {
+        self.step(Input::Receive { from: PEER, message });
+    }
+
+    /// Sends a command, runs, and takes its answers.
+    pub fn ask(&mut self, command: Command) -> Vec<Reply> {
+        let id = self.command(command);
+        self.run();
+        self.answers(id)
     }
 
     /// Takes the answers to a request.

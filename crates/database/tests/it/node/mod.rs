@@ -7,23 +7,12 @@ use std::time::Duration;
 use synod_database::proposal::{Change, Envelope};
 use synod_database::*;
 use synod_machine::*;
-use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{KeyRange, Operation, Outcome, PutRequest, RangeRequest};
 
-use self::driver::{Driver, ME, PEER};
+use bytes::Bytes;
+use synod_storage::mvcc::{Operation, Outcome};
 
-fn put(key: &'static str, value: &'static str) -> Operation {
-    Operation::Put(PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() })
-}
-
-fn get(key: &'static str) -> Query {
-    let range = KeyRange { key: key.into(), ..KeyRange::default() };
-    Query::Range(RangeRequest { range, ..RangeRequest::default() })
-}
-
-fn read(key: &'static str) -> Command {
-    Command::Read { query: get(key), consistency: Consistency::Linearizable }
-}
+use self::driver::Driver;
+use crate::common::*;
 
 /// The value in an answer to a read.
 fn found(replies: &[Reply]) -> Option<&[u8]> {
@@ -31,28 +20,53 @@ fn found(replies: &[Reply]) -> Option<&[u8]> {
     range.kvs.first().map(|kv| &kv.value[..])
 }
 
-/// The number of entries in the log that revoke the lease.
-fn revokes(driver: &Driver, id: i64) -> usize {
-    let needle = Change::Store(Operation::LeaseRevoke { id });
+/// The changes in the log.
+fn logged(driver: &Driver) -> impl Iterator<Item = Change> {
     let entries = driver.log().filter_map(|write| match write {
         Write::Raft { write: raft::Write::Append(entries), .. } => Some(entries),
         _ => None,
     });
-    let commands = entries.flatten().filter_map(|entry| match &entry.payload {
-        raft::Payload::Command(bytes) => Envelope::decode(bytes.clone()),
-        _ => None,
-    });
-    commands.filter(|envelope| envelope.change == needle).count()
+    entries.flatten().filter_map(Envelope::of).map(|envelope| envelope.change)
+}
+
+/// The number of entries in the log that revoke the lease.
+fn revokes(driver: &Driver, id: i64) -> usize {
+    logged(driver).filter(|change| *change == Change::Store(Operation::LeaseRevoke { id })).count()
+}
+
+/// A started follower of the peer.
+fn following() -> Driver {
+    let mut driver = Driver::new(&[ME, PEER]);
+    driver.run();
+    let message =
+        raft::Message::Heartbeat { term: raft::Term(1), commit: raft::Index(0), round: 1, quiesce: false };
+    driver.receive(Message::Raft { group: GROUP, message });
+    driver
+}
+
+/// A valid envelope of the peer.
+fn of_peer() -> Envelope {
+    Envelope { origin: PEER, boot: 1, sequence: 1, floor: 1, change: Change::Store(put("k", 0)) }
+}
+
+fn forward(envelopes: impl Into<Vec<Bytes>>) -> Message {
+    Message::Forward { group: GROUP, envelopes: envelopes.into() }
+}
+
+#[track_caller]
+fn assert_waiting(driver: &Driver, proposals: usize) {
+    let mut view = View::default();
+    driver.machine(ME).unwrap().inspect(&mut view);
+    assert!(
+        view.entries.contains(&("g0.proposals waiting".to_owned(), proposals.to_string())),
+        "found {view:?}"
+    );
 }
 
 #[test]
 fn nothing_leaves_before_the_boot_number_is_durable() {
     let mut driver = Driver::new(&[ME, PEER]);
-    let refused = Input::Receive {
-        from: PEER,
-        message: Message::Lease { group: GroupId(0), boot: 1, id: RequestId(1), lease: 7, renew: true },
-    };
-    driver.step(refused);
+    driver.receive(Message::Lease { group: GROUP, boot: 1, id: RequestId(1), lease: 7, renew: true });
     driver.fire_next();
     assert_eq!(driver.network, [], "an election, and an answer to a peer, and no word of either");
     driver.sync();
@@ -63,7 +77,7 @@ fn nothing_leaves_before_the_boot_number_is_durable() {
 #[test]
 fn a_change_is_answered_when_it_is_durable_and_applied() {
     let mut driver = Driver::leading();
-    let id = driver.command(Command::Propose(put("k", "v")));
+    let id = driver.command(Command::Propose(put("k", 0)));
     assert!(
         driver.jobs().next().is_none() && driver.is_unsynced(),
         "one voter must not commit before its disk"
@@ -75,9 +89,7 @@ fn a_change_is_answered_when_it_is_durable_and_applied() {
     let [Reply::Applied { revision: 2, outcome: Ok(Outcome::Put(_)) }] = &driver.answers(id)[..] else {
         panic!("expected an answer")
     };
-    let mut view = View::default();
-    driver.machine(ME).unwrap().inspect(&mut view);
-    assert!(view.entries.contains(&("g0.proposals waiting".to_owned(), "0".to_owned())), "found {view:?}");
+    assert_waiting(&driver, 0);
 }
 
 #[test]
@@ -86,7 +98,7 @@ fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_of
     let flaws = raft::Flaws { reply_before_durable: true, ..Default::default() };
     let mut driver = Driver::configured(&[ME], raft::Config { flaws, ..Default::default() });
     driver.run();
-    let id = driver.command(Command::Propose(put("k", "v")));
+    let id = driver.command(Command::Propose(put("k", 0)));
     // The node is elected, commits its first entry, and then proposes what was waiting for a
     // leader.
     driver.fire_next();
@@ -101,15 +113,9 @@ fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_of
 
 #[test]
 fn a_change_that_a_snapshot_decided_is_answered_at_once() {
-    let mut driver = Driver::new(&[ME, PEER]);
-    driver.run();
-    let term = raft::Term(1);
-    let from_leader =
-        |message| Input::Receive { from: PEER, message: Message::Raft { group: GroupId(0), message } };
-    let commit = raft::Index(0);
-    driver.step(from_leader(raft::Message::Heartbeat { term, commit, round: 1, quiesce: false }));
-    let decided = driver.command(Command::Propose(put("k", "v")));
-    let open = driver.command(Command::Propose(put("k", "w")));
+    let mut driver = following();
+    let decided = driver.command(Command::Propose(put("k", 0)));
+    let open = driver.command(Command::Propose(put("k", 0)));
     driver.run();
     let forwarded = driver.network.iter().filter_map(|sent| match &sent.message {
         Message::Forward { envelopes, .. } => Some(envelopes),
@@ -118,118 +124,72 @@ fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     let first = forwarded.flatten().next().expect("it goes to the leader").clone();
     // The leader commits the first one, and then has only its store and no entry that this node
     // needs.
-    let chunks = snapshot_after(vec![raft::Payload::Noop, raft::Payload::Command(first)], term);
-    for (point, chunk) in chunks {
-        driver.step(from_leader(raft::Message::Snapshot { term, point, chunk }));
+    let mut leader = open(config(PEER, &[ME, PEER]));
+    apply(&mut leader, &[entry_with(1, raft::Payload::Noop), entry_with(2, raft::Payload::Command(first))]);
+    for (point, chunk) in chunks(&mut leader) {
+        let message = raft::Message::Snapshot { term: raft::Term(1), point, chunk };
+        driver.receive(Message::Raft { group: GROUP, message });
         driver.run();
     }
     assert_eq!(driver.replica().revision(), 2, "the snapshot is installed");
     let refusal = Refusal::TimedOut { leader_known: true };
     assert_eq!(driver.answers(decided), [Reply::Refused(refusal)], "what came of it is not known here");
     assert_eq!(driver.answers(open), [], "it may be committed yet");
-    let mut view = View::default();
-    driver.machine(ME).unwrap().inspect(&mut view);
-    assert!(view.entries.contains(&("g0.proposals waiting".to_owned(), "1".to_owned())), "found {view:?}");
-}
-
-/// The chunks of the other node's snapshot after these entries.
-fn snapshot_after(payloads: Vec<raft::Payload>, term: raft::Term) -> Vec<(raft::SnapshotMeta, raft::Chunk)> {
-    let group = GroupId(0);
-    let config = ReplicaConfig::new(PEER, group, raft::Configuration::of([ME, PEER]));
-    let mut replica = Replica::open(config, MemoryKv::new()).unwrap();
-    let indexed = payloads.into_iter().zip(1..);
-    let entries =
-        indexed.map(|(payload, index)| raft::Entry { term, index: raft::Index(index), payload }).collect();
-    replica.work(Job::Apply { group, boot: 1, entries }, &mut Output::default());
-    let (mut chunks, mut cursor, mut point) = (Vec::new(), Some(bytes::Bytes::new()), None);
-    while let Some(at) = cursor {
-        let mut out = Output::default();
-        let job = raft::Job::Read { peer: ME, point: point.clone(), cursor: at };
-        replica.work(Job::Snapshot { group, job }, &mut out);
-        let Some(Done::Snapshot { done: raft::Done::Read { point: held, chunk, .. }, .. }) = out.done.pop()
-        else {
-            panic!("a piece cannot be read")
-        };
-        cursor = chunk.next.clone();
-        point = Some(held.clone());
-        chunks.push((held, chunk));
-    }
-    chunks
+    assert_waiting(&driver, 1);
 }
 
 #[test]
 fn a_change_of_a_new_format_waits_until_every_member_reads_it() {
-    let mut driver = Driver::new(&[ME, PEER]);
-    driver.run();
-    let heartbeat =
-        raft::Message::Heartbeat { term: raft::Term(1), commit: raft::Index(0), round: 1, quiesce: false };
-    driver.step(Input::Receive {
-        from: PEER,
-        message: Message::Raft { group: GroupId(0), message: heartbeat },
-    });
-    let raise = || {
-        let alarm = Alarm { member: ME, kind: AlarmKind::NoSpace };
-        Command::Member(MemberChange::Raise(alarm))
-    };
+    let mut driver = following();
+    let raise = || Command::Member(MemberChange::Raise(Alarm { member: ME, kind: AlarmKind::NoSpace }));
     let forwards = |driver: &Driver| {
         driver.network.iter().filter(|sent| matches!(sent.message, Message::Forward { .. })).count()
     };
-    let says = |level| Input::Receive {
-        from: PEER,
-        message: Message::Member(MemberMessage::Reads { level, asks: false }),
-    };
+    let outdated = [Reply::Refused(Refusal::Outdated(PEER))];
+
     driver.step(Input::Link { peer: PEER, up: true });
     let question = Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks: true });
     driver.run();
     assert!(driver.network.iter().any(|sent| sent.message == question), "found {:?}", driver.network);
-    let early = driver.command(raise());
-    assert_eq!(driver.answers(early), [Reply::Refused(Refusal::BadTarget)], "a program that does not answer");
-    driver.step(says(Level::FIRST));
-    let early = driver.command(raise());
-    assert_eq!(driver.answers(early), [Reply::Refused(Refusal::BadTarget)], "one that does not read it");
+    assert_eq!(driver.ask(raise()), outdated, "a program that does not answer");
+    driver.receive(reads(Level::FIRST));
+    assert_eq!(driver.ask(raise()), outdated, "one that does not read it");
     assert_eq!(forwards(&driver), 0);
-    driver.step(says(Level::NEWEST));
+
+    driver.receive(reads(Level::NEWEST));
     driver.command(raise());
     assert_eq!(forwards(&driver), 1);
     driver.step(Input::Link { peer: PEER, up: true });
-    let late = driver.command(raise());
-    assert_eq!(driver.answers(late), [Reply::Refused(Refusal::BadTarget)], "another program may have come");
+    assert_eq!(driver.ask(raise()), outdated, "another program may have come");
 }
 
 #[test]
 fn numbers_that_no_peer_can_have_reached_do_no_lasting_harm() {
     let mut driver = Driver::leading();
-    let change = || Change::Store(put("k", "v"));
     let lease = Change::Store(Operation::LeaseGrant { id: 7, ttl_seconds: i64::MAX });
     let nonsense = [
-        Envelope { origin: PEER, boot: u64::MAX, sequence: 1, floor: 1, change: change() },
-        Envelope { origin: PEER, boot: 1, sequence: u64::MAX, floor: 1, change: change() },
-        Envelope { origin: PEER, boot: 1, sequence: 1, floor: 2, change: change() },
-        Envelope { origin: ME, boot: 9, sequence: 1, floor: 1, change: change() },
-        Envelope { origin: NodeId(0), boot: 0, sequence: 0, floor: 0, change: change() },
-        Envelope { origin: PEER, boot: 1, sequence: 1, floor: 1, change: lease },
+        Envelope { boot: u64::MAX, ..of_peer() },
+        Envelope { sequence: u64::MAX, ..of_peer() },
+        Envelope { floor: 2, ..of_peer() },
+        Envelope { origin: ME, boot: 9, ..of_peer() },
+        Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, ..of_peer() },
+        Envelope { change: lease, ..of_peer() },
     ];
-    let forward = |envelopes: Vec<Envelope>| {
-        let envelopes = envelopes.iter().map(Envelope::encode).collect();
-        Input::Receive { from: PEER, message: Message::Forward { group: GroupId(0), envelopes } }
-    };
     for envelope in nonsense {
-        driver.step(forward(vec![envelope]));
+        driver.receive(forward([envelope.encode()]));
         driver.run();
     }
     assert_eq!(driver.replica().revision(), 1, "none of it is in the log");
-    driver.step(forward(vec![Envelope { origin: PEER, boot: 1, sequence: 1, floor: 1, change: change() }]));
+    driver.receive(forward([of_peer().encode()]));
     driver.run();
     assert_eq!(driver.replica().revision(), 2, "the peer's next change counts");
-    let own = driver.command(Command::Propose(put("k", "w")));
-    driver.run();
-    assert!(matches!(driver.answers(own)[..], [Reply::Applied { revision: 3, .. }]));
+    assert!(matches!(driver.ask(Command::Propose(put("k", 0)))[..], [Reply::Applied { revision: 3, .. }]));
 }
 
 #[test]
 fn a_read_waits_for_what_was_committed_before_it() {
     let mut driver = Driver::leading();
-    driver.command(Command::Propose(put("k", "v")));
+    driver.command(Command::Propose(put("k", 0)));
     driver.sync();
     let read = driver.command(read("k"));
     assert!(!driver.jobs().any(|job| matches!(job, Job::Read { .. })), "the change is not applied yet");
@@ -242,9 +202,7 @@ fn a_serializable_read_waits_for_nothing() {
     let mut driver = Driver::new(&[ME, PEER]);
     driver.run();
     let read = Command::Read { query: get("k"), consistency: Consistency::Serializable };
-    let read = driver.command(read);
-    driver.run();
-    assert_eq!(found(&driver.answers(read)), None);
+    assert_eq!(found(&driver.ask(read)), None);
 }
 
 #[test]
@@ -252,11 +210,7 @@ fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     let mut driver = Driver::leading();
     let grant = Operation::LeaseGrant { id: 7, ttl_seconds: 10 };
     driver.command(Command::Propose(grant));
-    driver.command(Command::Propose(Operation::Put(PutRequest {
-        key: "leased".into(),
-        lease: 7,
-        ..PutRequest::default()
-    })));
+    driver.command(Command::Propose(put("leased", 7)));
     driver.run();
     driver.pass(Duration::from_secs(6));
     let renewed = driver.command(Command::LeaseRenew(7));
@@ -278,9 +232,7 @@ fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
 
 /// The remaining time of lease 7.
 fn remaining(driver: &mut Driver, command: Command) -> Duration {
-    let asked = driver.command(command);
-    driver.run();
-    let [Reply::Lease(Some(time))] = driver.answers(asked)[..] else { panic!("it exists") };
+    let [Reply::Lease(Some(time))] = driver.ask(command)[..] else { panic!("it exists") };
     time.remaining
 }
 
@@ -314,17 +266,14 @@ fn a_long_lease_ends_however_often_the_leader_changes() {
         driver.pass(28 * minute);
         restart(&mut driver);
     }
-    let gone = driver.command(Command::LeaseTime(7));
-    driver.run();
-    assert_eq!(driver.answers(gone), [Reply::Lease(None)]);
+    assert_eq!(driver.ask(Command::LeaseTime(7)), [Reply::Lease(None)]);
 }
 
 #[test]
 fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
     let mut driver = Driver::leading();
     driver.command(Command::Propose(Operation::LeaseGrant { id: 7, ttl_seconds: 10 }));
-    let put = PutRequest { key: "leased".into(), lease: 7, ..PutRequest::default() };
-    driver.command(Command::Propose(Operation::Put(put)));
+    driver.command(Command::Propose(put("leased", 7)));
     driver.run();
     driver.replies.clear();
     driver.now = driver.now + Duration::from_secs(10);
@@ -336,7 +285,7 @@ fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
     let late = driver.command(Command::LeaseTime(7));
     let there = driver.command(read("leased"));
     driver.work();
-    assert_eq!(found(&driver.answers(there)), Some(&b""[..]));
+    assert_eq!(found(&driver.answers(there)), Some(&b"v"[..]));
     assert_eq!(driver.replies, [], "who heard now that it is gone could still find its key");
     driver.run();
     for id in early.into_iter().chain([late]) {
@@ -347,10 +296,8 @@ fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
 #[test]
 fn a_crash_keeps_what_was_acknowledged_and_begins_another_session() {
     let mut driver = Driver::leading();
-    let id = driver.command(Command::Propose(put("k", "v")));
-    driver.run();
-    assert_eq!(driver.answers(id).len(), 1);
-    driver.command(Command::Propose(put("lost", "v")));
+    assert_eq!(driver.ask(Command::Propose(put("k", 0))).len(), 1);
+    driver.command(Command::Propose(put("lost", 0)));
     driver.crash(&[ME]);
     driver.run();
     assert!(driver.log().any(|write| matches!(write, Write::Boot { number: 2 })));
@@ -361,9 +308,7 @@ fn a_crash_keeps_what_was_acknowledged_and_begins_another_session() {
     assert_eq!(found(&driver.answers(kept)), Some(&b"v"[..]));
     assert_eq!(found(&driver.answers(lost)), None);
     // Its request ids begin again, and are not taken for copies of earlier ones.
-    let id = driver.command(Command::Propose(put("k", "w")));
-    driver.run();
-    assert!(matches!(driver.answers(id)[..], [Reply::Applied { revision: 3, .. }]));
+    assert!(matches!(driver.ask(Command::Propose(put("k", 0)))[..], [Reply::Applied { revision: 3, .. }]));
 }
 
 #[test]
@@ -371,7 +316,7 @@ fn without_a_leader_requests_are_answered_when_their_time_is_up() {
     let mut driver = Driver::new(&[ME, PEER]);
     driver.run();
     let ids = [
-        driver.command(Command::Propose(put("k", "v"))),
+        driver.command(Command::Propose(put("k", 0))),
         driver.command(read("k")),
         driver.command(Command::LeaseRenew(7)),
     ];
@@ -393,13 +338,10 @@ fn an_answer_to_an_earlier_life_is_not_taken_for_one_to_this() {
     let id = driver.command(Command::LeaseRenew(7));
     let full = Duration::from_secs(10);
     let time = Some(LeaseTime { granted: full, remaining: full });
-    let answer = |boot| Input::Receive {
-        from: PEER,
-        message: Message::LeaseAnswer { group: GroupId(0), boot, id, lease: 7, time },
-    };
-    driver.step(answer(1));
+    let answer = |boot| Message::LeaseAnswer { group: GROUP, boot, id, lease: 7, time };
+    driver.receive(answer(1));
     assert_eq!(driver.answers(id), [], "its renewal counts from before this life's question");
-    driver.step(answer(2));
+    driver.receive(answer(2));
     assert_eq!(driver.answers(id), [Reply::Lease(time)]);
 }
 
@@ -407,14 +349,11 @@ fn an_answer_to_an_earlier_life_is_not_taken_for_one_to_this() {
 fn what_a_peer_forwards_gets_into_the_log_only_if_it_can_be_read_back() {
     let mut driver = Driver::leading();
     let written = driver.log().count();
-    let change = Change::Store(put("k", "v"));
-    let good = Envelope { origin: PEER, boot: 1, sequence: 1, floor: 1, change }.encode();
-    let forward =
-        |envelopes| Input::Receive { from: PEER, message: Message::Forward { group: GroupId(0), envelopes } };
-    driver.step(forward(vec![good.slice(..good.len() - 1)]));
+    let good = of_peer().encode();
+    driver.receive(forward([good.slice(..good.len() - 1)]));
     driver.run();
     assert_eq!((driver.log().count(), driver.notes["forwarded bytes that are no envelope"]), (written, 1));
-    driver.step(forward(vec![good.slice(1..), good.clone(), good]));
+    driver.receive(forward([good.slice(1..), good.clone(), good]));
     driver.run();
     assert_eq!(driver.replica().view().revision(), 2, "the good one, once");
 }
@@ -422,24 +361,16 @@ fn what_a_peer_forwards_gets_into_the_log_only_if_it_can_be_read_back() {
 #[test]
 fn a_copy_of_what_is_under_way_takes_no_second_place_in_the_log() {
     let mut driver = Driver::leading();
-    let forwarded = || {
-        let change = Change::Store(put("k", "v"));
-        let envelope = Envelope { origin: PEER, boot: 1, sequence: 64, floor: 64, change };
-        let message = Message::Forward { group: GroupId(0), envelopes: vec![envelope.encode()] };
-        Input::Receive { from: PEER, message }
-    };
-    let entries = |driver: &Driver| {
-        let appends = driver.log().filter_map(|write| match write {
-            Write::Raft { write: raft::Write::Append(entries), .. } => Some(entries),
-            _ => None,
-        });
-        appends.flatten().filter(|entry| matches!(entry.payload, raft::Payload::Command(_))).count()
-    };
-    driver.step(forwarded());
-    driver.step(forwarded());
-    assert_eq!(entries(&driver), 1, "the first copy waits for the disk");
+    let forwarded = || forward([of_peer().encode()]);
+    driver.receive(forwarded());
+    driver.receive(forwarded());
+    assert_eq!(logged(&driver).count(), 1, "the first copy waits for the disk");
     driver.run();
-    driver.step(forwarded());
+    driver.receive(forwarded());
     driver.run();
-    assert_eq!(entries(&driver), 2, "once committed it is not remembered here: the session table stops it");
+    assert_eq!(
+        logged(&driver).count(),
+        2,
+        "once committed it is not remembered here: the session table stops it"
+    );
 }

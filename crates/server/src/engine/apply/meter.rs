@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use synod_database::{Done, Job, Tally, raft};
 use synod_machine::NodeId;
 
-use crate::metrics::{Metrics, SnapshotMetrics};
+use crate::metrics::{Metrics, SnapshotMetrics, signed};
 
 /// A slower apply is counted as slow, as in etcd.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
@@ -114,7 +114,7 @@ impl Meter {
             tracing::info!(?took, "finished scheduled compaction");
             self.metrics.compaction_millis.observe(took.as_secs_f64() * 1e3);
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-            self.metrics.compacted_at_seconds.set(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
+            self.metrics.compacted_at_seconds.set(signed(now.as_secs()));
         }
     }
 

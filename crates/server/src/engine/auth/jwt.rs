@@ -1,7 +1,7 @@
 //! Signed tokens (`--auth-token jwt`): JSON Web Tokens, RFC 7519, with the claims of etcd's.
 //!
-//! Whoever has the key can make them, so a token needs no entry in the log, and outlives restarts.
-//! It counts until it expires or its user's password changes.
+//! Any holder of the key can make them, so a token needs no entry in the log, and outlives
+//! restarts. It counts until it expires or its user's password changes.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -95,7 +95,8 @@ const METHODS: [(&str, Method); 13] = [
 
 enum Signer {
     Hmac(hmac::Key),
-    /// With the public key. The signer is that of TLS, which takes larger keys than `ring`.
+    /// The second field is the public key. The signer is that of TLS, which takes larger keys than
+    /// `ring`.
     Rsa(Box<dyn rustls::sign::Signer>, Vec<u8>),
     Ecdsa(EcdsaKeyPair),
     P521(p521::ecdsa::SigningKey),

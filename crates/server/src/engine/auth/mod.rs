@@ -1,19 +1,18 @@
-//! Who a client is, and what it may do.
+//! Identifies clients, and checks their permissions.
 //!
 //! The users and roles are replicated ([`synod_database::auth`]). The apply thread publishes them
-//! here, as it does with alarms. While users do not count, a request checks one flag.
+//! here, as it does with alarms. While authentication is disabled, a request checks one flag.
 //!
-//! # No way round
-//! A client's calls go through a handle that is bound to its [`Caller`]
+//! # Every path is checked A client's calls go through a handle that is bound to its [`Caller`]
 //! ([`Backend::for_caller`](crate::backend::Backend::for_caller)), and the handle checks whatever
 //! reaches keys. Reads are checked with the users and roles that are in the view they read, so that
 //! no value is shown that was written after its reader had lost the permission. The flag is set
-//! before a change of users can reach a view, and cleared only when they do not count any more.
+//! before a change of users can reach a view, and cleared only when authentication is disabled.
 //!
 //! # Tokens
 //! A simple token is a random text that all members learn from the log ([`tokens`]). A member that
-//! does not know one may only be behind: it asks the leader how far it must have come, and looks
-//! again. A signed token says itself whose it is ([`jwt`]).
+//! does not know one may only be behind: it waits for a read index from the leader, and checks
+//! again. A signed token names its user ([`jwt`]).
 
 mod jwt;
 mod passwords;
@@ -27,7 +26,8 @@ use bytes::Bytes;
 use synod_database::auth::{
     AuthChange, AuthError, AuthState, Caller, Login, Rights, auth_of, auth_version_of,
 };
-use synod_database::{Applied, Command, Job, Level, proposal::Envelope, raft};
+use synod_database::proposal::{Envelope, command_of};
+use synod_database::{Applied, Command, Job, Level};
 use synod_storage::mvcc::KeyRange;
 
 use super::freshness::BEHIND;
@@ -40,7 +40,7 @@ use tokens::Tokens;
 
 pub use jwt::{Jwt, JwtError, JwtFiles};
 
-/// etcd's default, and what it takes for a cost that cannot be.
+/// etcd's default, which it also uses in place of an invalid cost.
 const BCRYPT_COST: u32 = 10;
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 
@@ -83,14 +83,13 @@ impl Auth {
         self.is_guarded.load(Ordering::Acquire)
     }
 
-    /// Prepares for a job that may change the users: whoever reads a view from now on must look
-    /// into it.
+    /// Prepares for a job that may change the users: from now on, a read must check the users in
+    /// its view.
     pub fn expect(&self, job: &Job) {
         let changes_users = match job {
-            Job::Apply { entries, .. } => entries.iter().any(|entry| match &entry.payload {
-                raft::Payload::Command(command) => Envelope::peek_level(command) >= Level::AUTH,
-                _ => false,
-            }),
+            Job::Apply { entries, .. } => {
+                entries.iter().filter_map(command_of).any(|bytes| Envelope::peek_level(bytes) >= Level::AUTH)
+            }
             Job::Snapshot { .. } => true,
             _ => false,
         };
@@ -167,7 +166,7 @@ impl MemberBackend {
         Ok(state.rights(&self.caller)?.read(range)?)
     }
 
-    /// Who a client is, if that permits what it needs.
+    /// Identifies a client, and checks that it has the rights that it needs.
     pub(super) async fn identify_client(
         &self,
         credentials: Credentials,
@@ -181,7 +180,7 @@ impl MemberBackend {
             self.wait_for(Consistency::Linearizable).await?;
         } else if self.shared.freshness.may_be_behind() {
             self.wait_for(Consistency::Linearizable).await.map_err(|error| match (error, need) {
-                // An operator asks, who may want to save this member's data.
+                // The caller is an operator, who may want to save this member's data.
                 (BackendError::TimeoutLeaderFailed, Need::Root) => BackendError::Refused(BEHIND.to_owned()),
                 (error, _) => error,
             })?;
@@ -197,7 +196,8 @@ impl MemberBackend {
         };
         // The token may have been waited for.
         let state = self.shared.auth.state();
-        // A certificate may name a user that does not exist. etcd says so where root is needed.
+        // A certificate may name a user that does not exist. etcd reports that where root is
+        // needed.
         if let Caller::User { name, .. } = &caller
             && need == Need::Root
             && state.version().enabled
@@ -220,11 +220,10 @@ impl MemberBackend {
                 self.wait_for(Consistency::Linearizable).await?;
             }
             // It is of another cluster with the same key, and no change of a password would end it.
-            return if is_future() {
-                Err(AuthError::OldRevision.into())
-            } else {
-                Ok(Caller::User { name, revision })
-            };
+            if is_future() {
+                return Err(AuthError::OldRevision.into());
+            }
+            return Ok(Caller::User { name, revision });
         }
         if let Some(caller) = self.known_user(token) {
             return Ok(caller);
@@ -276,8 +275,7 @@ impl MemberBackend {
 
     pub(super) async fn propose_users(&self, caller: Caller, change: AuthChange) -> Result<(), BackendError> {
         match self.command(Command::Auth(caller, change)).await {
-            // The core refuses a change that some member could not read.
-            Err(BackendError::BadLeaderTransferee) => Err(BackendError::Unsupported(
+            Err(BackendError::Outdated(_)) => Err(BackendError::Unsupported(
                 "a change of users, while a member is down or of an older version,",
             )),
             result => result.map(drop),

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::backend::BackendError;
 
-/// Longer ones cannot be hashed.
+/// Longer passwords cannot be hashed.
 const PASSWORD_BYTES_MAX: usize = 72;
 /// Passwords that wait or are being hashed.
 const WAITING_MAX: usize = 1_000;
@@ -43,7 +43,7 @@ impl Passwords {
     }
 
     pub async fn check(&self, password: String, hash: Bytes) -> Result<bool, BackendError> {
-        // What is no hash fits no password.
+        // An invalid hash matches no password.
         let fits = |hash: &str| bcrypt::verify(password, hash).unwrap_or(false);
         self.run(move || std::str::from_utf8(&hash).is_ok_and(fits)).await
     }
@@ -52,7 +52,7 @@ impl Passwords {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, BackendError> {
-        let _place = self.waiting.try_acquire().map_err(|_| BackendError::TooManyRequests)?;
+        let _waiting = self.waiting.try_acquire().map_err(|_| BackendError::TooManyRequests)?;
         let turn = Arc::clone(&self.running).acquire_owned().await.map_err(|_| BackendError::Stopped)?;
         let working = tokio::task::spawn_blocking(move || {
             let result = work();

@@ -13,14 +13,14 @@ use crate::backend::BackendError;
 /// Letters of a token. Each has some 5.7 bits.
 const TOKEN_LETTERS: usize = 32;
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-/// With more, the one that was not used for the longest time is forgotten.
+/// With more tokens, the one that was not used for the longest time is forgotten.
 const TOKENS_MAX: usize = 100_000;
 
 /// The logins that this member knows.
 pub struct Tokens(Mutex<Table>);
 
 struct Table {
-    /// By token, with the time of the last use.
+    /// The logins by token, with the time of the last use.
     logins: HashMap<Bytes, (Login, Instant)>,
     ttl: Duration,
     swept: Instant,

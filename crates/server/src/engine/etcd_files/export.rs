@@ -13,7 +13,7 @@ use ring::digest;
 use synod_database::auth::auth_of;
 use synod_storage::bbolt::{self, Buckets};
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, StoreError, View};
+use synod_storage::mvcc::{KeyChange, KeyValue, StoreError, View};
 
 use super::sorter::{Sorted, Sorter};
 use super::{BUCKETS, FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, TERM, users};
@@ -24,7 +24,7 @@ use crate::proto::mvccpb;
 const SORT_BYTES_MAX: usize = 64 << 20;
 /// About how large a piece is.
 const PIECE_BYTES: usize = 256 << 10;
-/// What a revision takes in the sorter's keys.
+/// The size of a revision in the sorter's keys.
 const POSITION_BYTES: usize = 12;
 
 /// Why a snapshot was not written.
@@ -36,7 +36,7 @@ pub enum ExportError {
     /// The temporary file cannot be used.
     #[error("a snapshot in etcd's format cannot be made: {0}")]
     Sort(#[from] io::Error),
-    /// Nobody takes it any more.
+    /// The receiver has gone.
     #[error("the receiver is gone")]
     Gone,
 }
@@ -65,10 +65,8 @@ pub fn export<S: Reader>(
     let auth = auth_of(view)?;
     let mut digest = digest::Context::new(&digest::SHA256);
     let mut piece = BytesMut::new();
-    let mut send = |piece: &mut BytesMut| match write(piece.split().freeze()) {
-        true => Ok(()),
-        false => Err(ExportError::Gone),
-    };
+    let mut send =
+        |piece: &mut BytesMut| write(piece.split().freeze()).then_some(()).ok_or(ExportError::Gone);
     bbolt::write(
         |buckets| {
             for bucket in BUCKETS {
@@ -103,14 +101,8 @@ fn sort<S: Reader>(view: &View<S>, mut sorter: Sorter) -> Result<Sorted, ExportE
             at.extend_from_slice(&kv.key);
             mvccpb::KeyValue { key: kv.key, ..Default::default() }
         } else {
-            mvccpb::KeyValue {
-                key: kv.key,
-                create_revision: kv.create_revision,
-                mod_revision: kv.mod_revision,
-                version: kv.version,
-                value: kv.value,
-                lease: kv.lease,
-            }
+            let KeyValue { key, value, create_revision, mod_revision, version, lease } = kv;
+            mvccpb::KeyValue { key, value, create_revision, mod_revision, version, lease }
         };
         Ok::<(), ExportError>(sorter.push(at.into(), value.encode_to_vec().into())?)
     })?;

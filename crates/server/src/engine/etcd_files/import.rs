@@ -17,15 +17,16 @@ use synod_storage::mvcc::{KeyChange, KeyValue, StoreError};
 use super::{
     FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, STORAGE_VERSION, TERM, users,
 };
-use crate::engine::backup::{DIGEST_BYTES, RestoreError, file_error};
-use crate::engine::{StartError, placeholder};
+use crate::engine::backup::DIGEST_BYTES;
+use crate::engine::placeholder;
+use crate::engine::restore_error::{RestoreError, file_error};
 use crate::proto::{etcdserverpb as pb, mvccpb};
 
 /// A snapshot's length without its hash is a multiple of this, and so is that of a page.
 const BLOCK_BYTES: u64 = 512;
 /// Members send each other an entry as a whole, in messages of at most 16 MiB.
 const ENTRY_BYTES_MAX: usize = 15 << 20;
-/// A log that came so far is damage.
+/// A higher index of the log is damage.
 const INDEX_MAX: u64 = 1 << 62;
 /// The newest storage version of etcd whose buckets are known to be those that are read here.
 const STORAGE_VERSION_MAX: (u32, u32) = (3, 7);
@@ -44,7 +45,7 @@ pub struct ImportProgress {
     pub bytes: u64,
 }
 
-/// Is told of progress many times a second, and may interrupt the work.
+/// Receives the progress many times a second, and may interrupt the work.
 pub type Observer<'a> = &'a mut dyn FnMut(ImportProgress) -> ControlFlow<()>;
 
 /// The error after an [`Observer`] has interrupted the work on this path.
@@ -52,7 +53,7 @@ pub(super) fn interrupted(path: &Path) -> RestoreError {
     file_error(path)(io::ErrorKind::Interrupted.into())
 }
 
-/// What is accepted of a file of etcd.
+/// The checks that a file of etcd must pass.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RestoreOptions {
     /// Whether the SHA-256 of a snapshot is ignored, also of one in Synod's format.
@@ -69,8 +70,8 @@ pub struct EtcdFile {
 }
 
 impl EtcdFile {
-    /// Opens a file and checks its hash; `None` if it is something else. What the operator should
-    /// know is added to `notes`.
+    /// Opens a file and checks its hash; `None` if it is something else. Notes for the operator are
+    /// added to `notes`.
     pub fn open(
         path: &Path,
         options: RestoreOptions,
@@ -156,11 +157,10 @@ impl EtcdFile {
         engine: K,
         notes: &mut Vec<String>,
     ) -> Result<Importing<K>, RestoreError> {
-        let reader = self.reader()?;
         self.check_storage_version()?;
-        let users = self.read_users(&reader, notes)?;
+        let users = self.read_users(notes)?;
         self.note_alarms(notes)?;
-        let compacted = self.read_meta(&reader)?.compacted;
+        let compacted = self.read_meta()?.compacted;
         let mut importing = Importing::begin(engine, compacted).map_err(|error| self.refused(error))?;
         importing.change_users_after(self.users_revision()?, users).map_err(|error| {
             self.broken(&format!(
@@ -170,6 +170,7 @@ impl EtcdFile {
         if importing.last_change().is_some() {
             return Ok(importing);
         }
+        let reader = self.reader()?;
         for entry in reader.bucket(b"lease").map_err(|error| self.damaged(error))? {
             let (_, value) = entry.map_err(|error| self.damaged(error))?;
             let lease = Lease::decode(value).map_err(|error| self.broken(&format!("a lease: {error}")))?;
@@ -190,11 +191,11 @@ impl EtcdFile {
         let main_of = |key: &[u8]| RevisionKey::decode(key).map_or(0, |at| at.main);
         let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
         let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| main_of(&key));
-        // With the mark of a deletion it is not before any key of that place.
+        // With the mark of a deletion it is not before any key of that revision and index.
         let done =
             importing.last_change().map(|(main, sub)| RevisionKey { main, sub: sub.into(), deleted: true });
         let done = done.map_or_else(Vec::new, RevisionKey::encode);
-        let meta = self.read_meta(&reader)?;
+        let meta = self.read_meta()?;
         let (mut revision, mut bytes, mut report_at) = (meta.compacted, 0, REPORT_BYTES);
         for entry in reader.bucket_near(b"key", &done).map_err(damaged)? {
             let (key, value) = entry.map_err(damaged)?;
@@ -223,7 +224,7 @@ impl EtcdFile {
 
     /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.
     pub(super) fn check_storage_version(&self) -> Result<(), RestoreError> {
-        let found = self.value(&self.reader()?, "meta", STORAGE_VERSION)?.unwrap_or_default();
+        let found = self.value("meta", STORAGE_VERSION)?.unwrap_or_default();
         let found = String::from_utf8_lossy(&found);
         let mut numbers = found.split('.').map(|number| number.parse::<u32>().ok());
         let version = numbers.next().flatten().zip(numbers.next().flatten());
@@ -240,7 +241,7 @@ impl EtcdFile {
 
     /// The revision of the users and roles; 0 if there were never any.
     pub(super) fn users_revision(&self) -> Result<u64, RestoreError> {
-        let value = self.value(&self.reader()?, "auth", users::REVISION)?;
+        let value = self.value("auth", users::REVISION)?;
         Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
@@ -270,24 +271,19 @@ impl EtcdFile {
     }
 
     /// The changes that make the file's users and roles.
-    fn read_users(
-        &self,
-        reader: &Reader<'_, File>,
-        notes: &mut Vec<String>,
-    ) -> Result<Vec<AuthChange>, RestoreError> {
+    fn read_users(&self, notes: &mut Vec<String>) -> Result<Vec<AuthChange>, RestoreError> {
         let mut changes = Vec::new();
         let decoders = [
             ("authRoles", users::decode_role as fn(Bytes) -> Result<Vec<AuthChange>, prost::DecodeError>),
             ("authUsers", users::decode_user),
         ];
         for (bucket, decode) in decoders {
-            for entry in reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))? {
-                let (_, value) = entry.map_err(|error| self.damaged(error))?;
-                let decoded = decode(value);
-                changes.extend(decoded.map_err(|error| self.broken(&format!("its {bucket}: {error}")))?);
+            for (_, value) in self.entries(bucket)? {
+                changes
+                    .extend(decode(value).map_err(|error| self.broken(&format!("its {bucket}: {error}")))?);
             }
         }
-        let is_enabled = self.value(reader, "auth", users::ENABLED)?.is_some_and(|value| value[..] == [1]);
+        let is_enabled = self.value("auth", users::ENABLED)?.is_some_and(|value| value[..] == [1]);
         if self.without_auth {
             if !changes.is_empty() {
                 notes.push("etcd's users and roles are left out: everybody may do everything.".to_owned());
@@ -316,15 +312,15 @@ impl EtcdFile {
         Ok(())
     }
 
-    fn read_meta(&self, reader: &Reader<'_, File>) -> Result<Meta, RestoreError> {
+    fn read_meta(&self) -> Result<Meta, RestoreError> {
         let number = |name: &str| {
-            let Some(value) = self.value(reader, "meta", name)? else { return Ok(1) };
+            let Some(value) = self.value("meta", name)? else { return Ok(1) };
             let number = value[..].try_into().map(u64::from_be_bytes).ok();
             let number = number.filter(|number| *number < INDEX_MAX);
             number.map(|number| number.max(1)).ok_or_else(|| self.broken(&format!("its {name} is damaged")))
         };
         let revision = |name: &str| {
-            let Some(value) = self.value(reader, "meta", name)? else { return Ok(0) };
+            let Some(value) = self.value("meta", name)? else { return Ok(0) };
             let revision =
                 RevisionKey::decode(&value).ok_or_else(|| self.broken(&format!("its {name} is damaged")));
             revision.map(|revision| revision.main)
@@ -337,19 +333,9 @@ impl EtcdFile {
         })
     }
 
-    fn value(
-        &self,
-        reader: &Reader<'_, File>,
-        bucket: &str,
-        key: &str,
-    ) -> Result<Option<Bytes>, RestoreError> {
-        for entry in reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))? {
-            let (found, value) = entry.map_err(|error| self.damaged(error))?;
-            if found == key {
-                return Ok(Some(value));
-            }
-        }
-        Ok(None)
+    /// A value in a small bucket.
+    fn value(&self, bucket: &str, key: &str) -> Result<Option<Bytes>, RestoreError> {
+        Ok(self.entries(bucket)?.into_iter().find(|(found, _)| found == key).map(|(_, value)| value))
     }
 
     pub(super) fn reader(&self) -> Result<Reader<'_, File>, RestoreError> {
@@ -366,19 +352,17 @@ impl EtcdFile {
     pub(super) fn refused(&self, error: StoreError) -> RestoreError {
         match error {
             StoreError::Snapshot(found) => self.broken(&found),
-            // A full disk says nothing about the file.
-            StoreError::Engine(_) => StartError::Store(error).into(),
-            error => self.broken(&error.to_string()),
+            error => RestoreError::refused(&self.path, error),
         }
     }
 
     pub(super) fn broken(&self, found: &str) -> RestoreError {
-        RestoreError::NoCopy { path: self.path.clone(), found: found.to_owned() }
+        RestoreError::broken(&self.path, found)
     }
 
     /// The last entry of etcd's log whose change it has.
     pub(super) fn applied(&self) -> Result<u64, RestoreError> {
-        self.read_meta(&self.reader()?).map(|meta| meta.index)
+        self.read_meta().map(|meta| meta.index)
     }
 }
 
@@ -396,7 +380,7 @@ fn raised_revision(key: &[u8], value: &[u8]) -> Option<i64> {
 
 fn decode_change(key: &[u8], value: Bytes) -> Result<KeyChange, String> {
     let at = RevisionKey::decode(key).ok_or("is no revision")?;
-    let sub_revision = u32::try_from(at.sub).map_err(|_| "has an impossible place")?;
+    let sub_revision = u32::try_from(at.sub).map_err(|_| "has an impossible index within its revision")?;
     if value.len() > ENTRY_BYTES_MAX {
         return Err(format!("has {} bytes, and members take at most {ENTRY_BYTES_MAX}", value.len()));
     }
@@ -408,13 +392,7 @@ fn decode_change(key: &[u8], value: Bytes) -> Result<KeyChange, String> {
     if kv.mod_revision != at.main {
         return Err(format!("says that it is of revision {}", kv.mod_revision));
     }
-    let kv = KeyValue {
-        key: kv.key,
-        value: kv.value,
-        create_revision: kv.create_revision,
-        mod_revision: kv.mod_revision,
-        version: kv.version,
-        lease: kv.lease,
-    };
+    let mvccpb::KeyValue { key, value, create_revision, mod_revision, version, lease } = kv;
+    let kv = KeyValue { key, value, create_revision, mod_revision, version, lease };
     Ok(KeyChange { kv, sub_revision, deleted: false })
 }

@@ -1,5 +1,5 @@
-//! Reads the log of an etcd: whose it is, how far it goes, and the requests that etcd's database
-//! file may lack.
+//! Reads the log of an etcd: its owner, its last entry, and the requests that etcd's database file
+//! may lack.
 //!
 //! The log is a directory of files `<number>-<index>.wal`. Each is a sequence of records: a length,
 //! a protocol buffer, and zeros up to a multiple of 8. A record has a CRC-32C of the data of all
@@ -12,8 +12,8 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::import::{ImportProgress, Observer, interrupted};
-use super::request::Request;
-use crate::engine::backup::{RestoreError, file_error};
+use super::request::{Entry, Request};
+use crate::engine::restore_error::{RestoreError, file_error};
 
 /// The kinds of records.
 pub(super) const METADATA: i64 = 1;
@@ -46,18 +46,6 @@ pub(super) struct Metadata {
     pub cluster: u64,
 }
 
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct Entry {
-    #[prost(int32, tag = "1")]
-    pub kind: i32,
-    #[prost(uint64, tag = "2")]
-    pub term: u64,
-    #[prost(uint64, tag = "3")]
-    pub index: u64,
-    #[prost(bytes = "bytes", tag = "4")]
-    pub data: Bytes,
-}
-
 /// Raft's durable state, without the term and the vote.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct HardState {
@@ -74,10 +62,10 @@ pub(super) struct SnapshotMark {
     pub term: u64,
 }
 
-/// What a log says.
+/// The content of a log.
 #[derive(Debug, Default)]
 pub(super) struct EtcdLog {
-    /// Whose log it is.
+    /// The member that wrote the log.
     pub member_id: u64,
     /// The member's cluster.
     pub cluster_id: u64,
@@ -89,7 +77,7 @@ pub(super) struct EtcdLog {
     pub last: u64,
     /// The log has all entries after this one.
     complete_after: u64,
-    /// Oldest first.
+    /// The snapshots, oldest first.
     pub snapshots: Vec<SnapshotMark>,
     /// The requests of entries, with their indexes in ascending order. Changes of keys, leases,
     /// users and alarms are left out up to the index that the database file has applied.
@@ -127,7 +115,7 @@ impl EtcdLog {
             log.read_file(path, applied)?;
         }
         match log.member_id {
-            0 => Err(damaged(directory, "it does not say whose log it is")),
+            0 => Err(damaged(directory, "it does not name its member")),
             _ => Ok(log),
         }
     }

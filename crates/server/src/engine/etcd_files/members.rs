@@ -1,4 +1,4 @@
-//! Finds out who the members of an etcd's cluster are.
+//! Finds the members of an etcd's cluster.
 //!
 //! The database file is not reliable for that. etcd 3.5 writes neither new names and peer URLs nor
 //! promotions into it, and a restore by etcd 3.4 leaves the members of the old cluster there. Up to
@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::import::EtcdFile;
 use super::log::{EtcdLog, SnapshotMark};
 use super::request::{MemberChange, Request};
-use crate::engine::backup::RestoreError;
+use crate::engine::restore_error::RestoreError;
 
 /// The kinds of changes of the members.
 pub const ADD: i32 = 0;

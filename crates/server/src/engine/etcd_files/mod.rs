@@ -5,7 +5,7 @@
 //!
 //! | bucket | key | value |
 //! |---|---|---|
-//! | `key` | revision, `_`, place within it, and `t` for a deletion | the key's new version |
+//! | `key` | revision, `_`, index within it, and `t` for a deletion | the key's new version |
 //! | `lease` | id | id and time to live |
 //! | `meta` | `consistent_index`, `term` | the last entry of etcd's log that was applied |
 //! | | `scheduledCompactRev`, `finishedCompactRev` | revisions, as in `key` |
@@ -54,7 +54,7 @@ const BUCKETS: &[&str] = &[
     "members_removed",
     "meta",
 ];
-/// In the bucket `meta`.
+/// The keys in the bucket `meta`.
 const INDEX: &str = "consistent_index";
 const STORAGE_VERSION: &str = "storageVersion";
 const TERM: &str = "term";

@@ -18,7 +18,7 @@ use synod_storage::mvcc::{Operation, RequestOp};
 use super::import::EtcdFile;
 use super::log::EtcdLog;
 use super::request::{Header, Request};
-use crate::engine::backup::RestoreError;
+use crate::engine::restore_error::RestoreError;
 use crate::proto::etcdserverpb::alarm_request::AlarmAction;
 use crate::proto::etcdserverpb::{AlarmMember, AlarmType};
 

@@ -8,7 +8,6 @@ use prost::{DecodeError, Message};
 use synod_database::auth::AuthChange;
 use synod_storage::mvcc::{KeyRange, Operation};
 
-use super::log::Entry;
 use super::users::access_of;
 use crate::api::convert;
 use crate::proto::etcdserverpb as pb;
@@ -16,6 +15,19 @@ use crate::proto::etcdserverpb as pb;
 /// The kind of an entry that changes the members.
 pub const CONFIGURATION: i32 = 1;
 const V2_METHODS: [&str; 5] = ["PUT", "POST", "DELETE", "QGET", "SYNC"];
+
+/// An entry of etcd's log.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Entry {
+    #[prost(int32, tag = "1")]
+    pub kind: i32,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    #[prost(uint64, tag = "3")]
+    pub index: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub data: Bytes,
+}
 
 /// A request that may change something.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use bytes::Bytes;
 /// A key and its value.
 type Entry = (Bytes, Bytes);
 
-/// What an entry takes in memory beside its bytes.
+/// The memory that an entry takes besides its bytes.
 const ENTRY_BYTES: usize = 160;
 /// How much of each run is read at once.
 const READ_BYTES: usize = 128 << 10;
@@ -24,7 +24,7 @@ const FREE_BYTES_MIN: u64 = 512 << 20;
 
 /// Takes entries in any order.
 pub struct Sorter {
-    /// Of the temporary file.
+    /// The directory of the temporary file.
     directory: PathBuf,
     memory_bytes_max: usize,
     entries: Vec<Entry>,

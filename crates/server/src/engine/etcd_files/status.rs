@@ -1,12 +1,13 @@
-//! What `snapshot status` says of a file, as etcd's tools compute it.
+//! The figures that `snapshot status` prints, computed as etcd's tools do.
 
 use std::path::Path;
 
-use crate::engine::backup::{RestoreError, SnapshotFile};
+use crate::engine::RestoreError;
+use crate::engine::backup::SnapshotFile;
 
 use super::{EtcdFile, RestoreOptions, RevisionKey};
 
-/// What a snapshot has.
+/// A summary of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotStatus {
     /// A CRC-32C of the content. For a file of etcd it is that of `etcdutl snapshot status`.

@@ -13,7 +13,6 @@ use std::fs;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use synod_database::{Importing, ListedMember, MemberList, Restored};
 use synod_machine::NodeId;
@@ -23,10 +22,10 @@ use super::import::{EtcdFile, ImportProgress, Observer, RestoreOptions};
 use super::log::EtcdLog;
 use super::members::{EtcdCluster, EtcdMember};
 use super::replay;
-use crate::engine::backup::{self, RestoreError, file_error};
 use crate::engine::log_directory::LogDirectory;
+use crate::engine::restore_error::{RestoreError, file_error, sync_directory};
 use crate::engine::{
-    MemberConfig, Membership, PeerMember, checked_file, identity, membership, peer_url, placeholder,
+    MemberConfig, Membership, PeerMember, backup, checked_file, identity, membership, placeholder,
 };
 
 /// Where the new member is made.
@@ -46,7 +45,7 @@ pub struct TakeOverOptions {
     pub force_new_cluster: bool,
 }
 
-/// What was taken over.
+/// The result of a take-over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TakenOver {
@@ -55,7 +54,7 @@ pub struct TakenOver {
     pub revision: Option<i64>,
     /// The directory with etcd's own files. The member does without them.
     pub kept: PathBuf,
-    /// What the operator should know.
+    /// Notes for the operator.
     pub notes: Vec<String>,
 }
 
@@ -73,7 +72,7 @@ pub enum TakeOverError {
         file.display()
     )]
     Several {
-        /// Where they are.
+        /// The data directory.
         data_dir: PathBuf,
         /// The keys of this member.
         file: PathBuf,
@@ -130,8 +129,8 @@ impl From<RestoreError> for TakeOverError {
 }
 
 /// Whether a directory has the data of an etcd. One that is started in a member's directory ends at
-/// once, for it cannot read the log. The empty keys that it leaves there, without a log, are
-/// nobody's data.
+/// once, because it cannot read the log. The empty database file that it leaves there, without a
+/// log, does not count.
 pub fn has_data_of_etcd(data_dir: &Path) -> bool {
     let member = data_dir.join("member");
     let (has_file, has_log) = (placeholder::path(&member).exists(), EtcdLog::exists(&member.join("wal")));
@@ -184,7 +183,7 @@ impl TakeOver<'_> {
         }
         self.check_room()?;
         let Some((file, log)) = self.open(observer)? else {
-            tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: begins without data");
+            tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
             fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
             self.wal_dir.as_ref().map_or(Ok(()), |wal_dir| wal_dir.set_aside(KEPT))?;
             return Ok(None);
@@ -204,7 +203,7 @@ impl TakeOver<'_> {
             );
         }
         fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
-        backup::sync_directory(self.data_dir)?;
+        sync_directory(self.data_dir)?;
         self.move_in()?;
         taken(Some(restored.revision), notes)
     }
@@ -234,7 +233,7 @@ impl TakeOver<'_> {
         // Its hash is behind snapshots only.
         let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
         let Some(file) = EtcdFile::open(&path, options, &mut Vec::new())? else {
-            return Err(RestoreError::NoCopy { path, found: "it is something else".to_owned() }.into());
+            return Err(RestoreError::broken(&path, "it is something else").into());
         };
         file.lock()?;
         file.check_storage_version()?;
@@ -277,13 +276,18 @@ impl TakeOver<'_> {
             let (data_dir, file) = (self.data_dir.to_owned(), placeholder::path(&self.member));
             return Err(TakeOverError::Several { data_dir, file, members: cluster.members.len() });
         }
-        notes.extend(others().filter(|_| log.has_served).map(|(id, member)| match member.is_learner {
-            true => format!("The learner {id:x} stays a member: start it with Synod and an empty directory, or remove it."),
-            false => format!(
-                "The member {id:x} has never started, and there is no majority without it: start it with Synod and an empty \
-                 directory, or start this member again with --force-new-cluster."
-            ),
-        }));
+        for (id, member) in others().filter(|_| log.has_served) {
+            notes.push(if member.is_learner {
+                format!(
+                    "The learner {id:x} stays a member: start it with Synod and an empty directory, or remove it."
+                )
+            } else {
+                format!(
+                    "The member {id:x} has never started, and there is no majority without it: start it with Synod \
+                     and an empty directory, or start this member again with --force-new-cluster."
+                )
+            });
+        }
         if cluster.has_v2_keys {
             notes.push(
                 "Keys were written with the API of etcd 2, which Synod lacks. They are only in etcd's files."
@@ -322,7 +326,12 @@ impl TakeOver<'_> {
         let restored = founding.finish(configuration).map_err(|error| file.refused(error))?;
         let source = self.fresh.join(SOURCE);
         fs::remove_file(&source).map_err(file_error(&source))?;
-        let config = config(self.data_dir, log, cluster);
+        let member = |(id, member): (&u64, &EtcdMember)| {
+            PeerMember::at(*id, member.name.clone(), member.peer_urls.clone())
+        };
+        let members = cluster.members.iter().map(member).collect();
+        let config =
+            MemberConfig::of_directory(self.data_dir.to_owned(), log.cluster_id, log.member_id, members);
         if has_learners {
             let founders = restored.point.configuration.voters.iter().map(|id| id.0).collect();
             let known = Membership { index: restored.point.index.0, founders, ..Membership::of(&config) };
@@ -357,9 +366,9 @@ impl TakeOver<'_> {
         notes.extend(found);
         match importing.last_change() {
             Some((revision, _)) => {
-                tracing::info!(path = %path.display(), revision, "continues to take over the data of etcd")
+                tracing::info!(path = %path.display(), revision, "continuing to take over the data of etcd")
             }
-            None => tracing::info!(path = %path.display(), "takes over the data of etcd"),
+            None => tracing::info!(path = %path.display(), "taking over the data of etcd"),
         }
         Ok(importing)
     }
@@ -371,30 +380,6 @@ impl TakeOver<'_> {
             wal_dir.receive_log(&self.fresh)?;
         }
         fs::rename(&self.fresh, &self.member).map_err(file_error(&self.member))?;
-        backup::sync_directory(self.data_dir)
-    }
-}
-
-/// The member that etcd was, with its ids.
-fn config(data_dir: &Path, log: &EtcdLog, cluster: &EtcdCluster) -> MemberConfig {
-    let member = |(id, member): (&u64, &EtcdMember)| PeerMember {
-        id: *id,
-        name: member.name.clone(),
-        urls: member.peer_urls.clone(),
-        addresses: peer_url::addresses(&member.peer_urls),
-    };
-    MemberConfig {
-        cluster_id: log.cluster_id,
-        member_id: log.member_id,
-        data_dir: data_dir.to_owned(),
-        client_urls: Vec::new(),
-        listen_peers: Vec::new(),
-        peer_tls: None,
-        members: cluster.members.iter().map(member).collect(),
-        heartbeat: Duration::ZERO,
-        election: Duration::ZERO,
-        snapshot_entries: 0,
-        quota_bytes: 0,
-        cache_bytes: 0,
+        sync_directory(self.data_dir)
     }
 }

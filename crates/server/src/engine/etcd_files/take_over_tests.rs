@@ -13,11 +13,11 @@ use synod_storage::kv::{FjallKv, FjallOptions};
 use synod_storage::mvcc::{KeyRange, RangeRequest, Store};
 use tempfile::TempDir;
 
-use super::log::{self, Entry, HardState, Metadata, Record, SnapshotMark};
+use super::log::{self, HardState, Metadata, Record, SnapshotMark};
 use super::members::{ADD, ADD_LEARNER, REMOVE, SnapContent, SnapFile, UPDATE};
 use super::request::{
-    Attributes, CONFIGURATION, Change, ClusterRequest, DatabaseRequest, Header, MemberChange, Published,
-    V2Request,
+    Attributes, CONFIGURATION, Change, ClusterRequest, DatabaseRequest, Entry, Header, MemberChange,
+    Published, V2Request,
 };
 use super::tests::{Entry as Stored, put, snapshot, users};
 use super::{
@@ -401,16 +401,16 @@ fn a_member_that_was_removed_is_refused() {
 
 #[test]
 fn a_log_in_a_directory_of_its_own_is_read_and_the_new_one_is_made_there() {
-    for (place, kept) in [("disk", "disk/member.etcd"), ("member/log", "member.etcd/log")] {
+    for (location, kept) in [("disk", "disk/member.etcd"), ("member/log", "member.etcd/log")] {
         let mut etcd = Etcd::served(1);
         etcd.request("", write("c", "only in the log"));
         etcd.write();
-        fs::rename(etcd.path("member/wal"), etcd.path(place)).expect("moved");
+        fs::rename(etcd.path("member/wal"), etcd.path(location)).expect("moved");
         assert!(etcd.refusal().to_string().contains("If etcd ran with --wal-dir"));
-        let options = TakeOverOptions { wal_dir: Some(etcd.path(place)), ..TakeOverOptions::default() };
+        let options = TakeOverOptions { wal_dir: Some(etcd.path(location)), ..TakeOverOptions::default() };
         assert_eq!(etcd.take_over_with(&options).expect("taken over").expect("data").revision, Some(4));
-        assert_eq!(fs::read_link(etcd.path("member/wal")).expect("a link"), etcd.path(place));
-        assert!(etcd.path(place).join("0000000000000001.wal").exists());
+        assert_eq!(fs::read_link(etcd.path("member/wal")).expect("a link"), etcd.path(location));
+        assert!(etcd.path(location).join("0000000000000001.wal").exists());
         assert!(etcd.path(kept).join(SEGMENT).exists());
         assert!(etcd.take_over_with(&options).expect("the next start").is_none());
     }

@@ -15,7 +15,7 @@ use tempfile::NamedTempFile;
 
 use super::export::ExportError;
 use super::*;
-use crate::engine::backup::RestoreError;
+use crate::engine::restore_error::RestoreError;
 use crate::proto::etcdserverpb::{AlarmMember, AlarmType};
 use crate::proto::mvccpb::KeyValue;
 
@@ -67,6 +67,19 @@ fn revision(main: i64) -> Vec<u8> {
     RevisionKey { main, sub: 0, deleted: false }.encode()
 }
 
+fn on_disk(content: &[u8]) -> NamedTempFile {
+    let file = NamedTempFile::new().unwrap();
+    fs::write(file.path(), content).unwrap();
+    file
+}
+
+/// The entries of a bucket of a snapshot.
+fn bucket(snapshot: &[u8], name: &str) -> Vec<(Bytes, Bytes)> {
+    let file = on_disk(snapshot);
+    let reader = bbolt::Reader::open(file.as_file()).unwrap();
+    reader.bucket(name.as_bytes()).unwrap().map(Result::unwrap).collect()
+}
+
 fn import(file: &EtcdFile, engine: FjallKv, notes: &mut Vec<String>) -> Result<Restored, RestoreError> {
     let importing = file.begin_import(engine, notes)?;
     let founding = file.import_keys(importing, &mut |_| std::ops::ControlFlow::Continue(()))?;
@@ -79,8 +92,7 @@ fn restore(
     options: RestoreOptions,
 ) -> Result<(Restored, Vec<String>, Vec<(Bytes, Bytes)>), RestoreError> {
     let directory = tempfile::tempdir().unwrap();
-    let on_disk = NamedTempFile::new().unwrap();
-    fs::write(on_disk.path(), file).unwrap();
+    let on_disk = on_disk(file);
     let mut notes = Vec::new();
     let Some(file) = EtcdFile::open(on_disk.path(), options, &mut notes)? else {
         panic!("it is a file of etcd")
@@ -141,8 +153,7 @@ pub(super) fn users() -> [Entry; 4] {
 #[test]
 fn users_come_along_and_go_back() {
     let directory = tempfile::tempdir().unwrap();
-    let on_disk = NamedTempFile::new().unwrap();
-    fs::write(on_disk.path(), snapshot(&users())).unwrap();
+    let on_disk = on_disk(&snapshot(&users()));
     let mut notes = Vec::new();
     let file = EtcdFile::open(on_disk.path(), RestoreOptions::default(), &mut notes).unwrap();
     let open = || FjallKv::open(directory.path(), FjallOptions::default()).unwrap();
@@ -153,14 +164,11 @@ fn users_come_along_and_go_back() {
     assert_eq!(auth.user("root").expect("a user").password, "hash");
     let range = (Bytes::from("a"), Bytes::from("b"));
     assert_eq!(auth.role("app").expect("a role").permissions[&range], Access::ReadWrite);
-    fs::write(on_disk.path(), exported(&view)).unwrap();
-    let reader = bbolt::Reader::open(on_disk.as_file()).unwrap();
-    for (bucket, key, value) in users() {
-        let entries: Vec<(Bytes, Bytes)> =
-            reader.bucket(bucket.as_bytes()).unwrap().map(Result::unwrap).collect();
+    for (name, key, value) in users() {
+        let entries = bucket(&exported(&view), name);
         let found = entries.iter().find(|(found, _)| *found == key).expect("it is there");
         // The options of a user follow, though they say nothing.
-        assert!(found.1.starts_with(&value), "{bucket} {key:?}: {found:?}");
+        assert!(found.1.starts_with(&value), "{name} {key:?}: {found:?}");
     }
 }
 
@@ -237,10 +245,7 @@ fn a_large_deletion_is_written_key_by_key() {
     }
     store.flush().unwrap();
     let file = exported(&store.view());
-    let on_disk = NamedTempFile::new().unwrap();
-    fs::write(on_disk.path(), &file).unwrap();
-    let reader = bbolt::Reader::open(on_disk.as_file()).unwrap();
-    let changes: Vec<(Bytes, Bytes)> = reader.bucket(b"key").unwrap().map(Result::unwrap).collect();
+    let changes = bucket(&file, "key");
     let found: Vec<(RevisionKey, Bytes)> = changes
         .into_iter()
         .map(|(at, kv)| (RevisionKey::decode(&at).unwrap(), KeyValue::decode(kv).unwrap().key))
@@ -273,8 +278,7 @@ fn a_receiver_that_is_gone_ends_an_export() {
 #[test]
 fn the_status_is_that_of_etcds_tools() {
     let file = snapshot(&[put(2, "a", 1, "1"), put(9, "a", 2, "2"), ("lease", vec![0; 8], vec![])]);
-    let on_disk = NamedTempFile::new().unwrap();
-    fs::write(on_disk.path(), &file).unwrap();
+    let on_disk = on_disk(&file);
     let status = snapshot_status(on_disk.path()).unwrap();
     assert_eq!((status.revision, status.entries, status.bytes), (9, 3, file.len() as u64 - 32));
 }

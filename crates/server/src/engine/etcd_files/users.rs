@@ -10,7 +10,7 @@ use synod_storage::mvcc::KeyRange;
 
 use crate::proto::authpb::{Permission, UserAddOptions, permission::Type};
 
-/// In the bucket `auth`.
+/// The keys in the bucket `auth`.
 pub const ENABLED: &str = "authEnabled";
 pub const REVISION: &str = "authRevision";
 
@@ -37,7 +37,7 @@ struct Role {
     permissions: Vec<Permission>,
 }
 
-/// What a permission allows.
+/// The access that a permission allows.
 pub fn access_of(permission: &Permission) -> Access {
     match permission.perm_type() {
         Type::Read => Access::Read,

@@ -18,6 +18,11 @@ impl Keys {
         path
     }
 
+    /// Options with this private key.
+    fn private(&self, method: &str, key: &str) -> JwtFiles {
+        JwtFiles { private_key: Some(self.write(method, key)), ..files(method) }
+    }
+
     /// Options with the files of a new key.
     fn generate(&self, method: &str, algorithm: &'static rcgen::SignatureAlgorithm) -> JwtFiles {
         let key = KeyPair::generate_for(algorithm).unwrap();
@@ -36,14 +41,14 @@ fn files(method: &str) -> JwtFiles {
 #[test]
 fn a_token_is_genuine_until_a_bit_of_it_changes() {
     let keys = Keys::new();
-    let secret = files("HS256");
+
     let cases = [
-        JwtFiles { private_key: Some(keys.write("secret", "a secret")), ..secret },
+        keys.private("HS256", "a secret"),
         keys.generate("ES256", &PKCS_ECDSA_P256_SHA256),
         keys.generate("ES384", &PKCS_ECDSA_P384_SHA384),
         keys.generate("EdDSA", &PKCS_ED25519),
         // `openssl ecparam -name secp521r1 -genkey` made it.
-        JwtFiles { private_key: Some(keys.write("p521", include_str!("p521.pem"))), ..files("ES512") },
+        keys.private("ES512", include_str!("p521.pem")),
     ];
     let others: Vec<Jwt> = cases.iter().map(|files| Jwt::load(files).unwrap()).collect();
     for (number, jwt) in others.iter().enumerate() {
@@ -85,8 +90,7 @@ fn a_member_with_the_public_key_checks_tokens_and_issues_none() {
 #[test]
 fn an_expired_token_is_worth_nothing() {
     let keys = Keys::new();
-    let secret = Some(keys.write("secret", "a secret"));
-    let jwt = Jwt::load(&JwtFiles { private_key: secret, ttl: Duration::ZERO, ..files("HS512") }).unwrap();
+    let jwt = Jwt::load(&JwtFiles { ttl: Duration::ZERO, ..keys.private("HS512", "a secret") }).unwrap();
     assert_eq!(jwt.verify(jwt.sign("ann", 1).unwrap().as_bytes()), None);
 }
 
@@ -134,8 +138,7 @@ fn a_shared_secret_needs_no_public_key_and_ignores_one() {
 #[test]
 fn the_times_in_tokens_of_other_issuers_count_as_in_etcd() {
     let keys = Keys::new();
-    let jwt = Jwt::load(&JwtFiles { private_key: Some(keys.write("secret", "a secret")), ..files("HS256") })
-        .unwrap();
+    let jwt = Jwt::load(&keys.private("HS256", "a secret")).unwrap();
     let (past, future) = (json!(now() - 1), json!(now() + 3_600));
     let cases = [
         ("exp", &future, true),
@@ -161,17 +164,10 @@ fn the_times_in_tokens_of_other_issuers_count_as_in_etcd() {
 #[test]
 fn rsa_keys_may_have_up_to_8192_bits() {
     let keys = Keys::new();
-    for (key, methods) in
-        [(include_str!("rsa2048.pem"), ["RS256", "PS512"]), (include_str!("rsa8192.pem"), ["RS512", "PS256"])]
-    {
-        for method in methods {
-            let jwt =
-                Jwt::load(&JwtFiles { private_key: Some(keys.write("rsa", key)), ..files(method) }).unwrap();
-            assert_eq!(
-                jwt.verify(jwt.sign("ann", 1).unwrap().as_bytes()),
-                Some(("ann".to_owned(), 1)),
-                "{method}"
-            );
-        }
+    let (small, large) = (include_str!("rsa2048.pem"), include_str!("rsa8192.pem"));
+    for (method, key) in [("RS256", small), ("PS512", small), ("RS512", large), ("PS256", large)] {
+        let jwt = Jwt::load(&keys.private(method, key)).unwrap();
+        let token = jwt.sign("ann", 1).unwrap();
+        assert_eq!(jwt.verify(token.as_bytes()), Some(("ann".to_owned(), 1)), "{method}");
     }
 }

@@ -1,0 +1,265 @@
+//! The binary form of everything that a node stores or sends.
+//!
+//! Numbers are little-endian. A list, a set, a map or a text follows its length, which has 32 bits.
+//! An option or an enum begins with one byte that names its variant. The macros `record!` and
+//! `variants!` list the fields of a type once, in the order of their bytes, and make both directions
+//! from that list. `field as form` gives a field one of the other forms at the end of this file.
+//!
+//! These bytes are in users' logs and stores, so a list never changes: see [`level`](crate::level).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes};
+use synod_machine::{NodeId, RequestId};
+use synod_protocols::consensus::raft::{self, Index, Term};
+use synod_storage::mvcc::{KeyRange, StoreError};
+
+/// A type with a binary form.
+pub trait Codec: Sized {
+    /// Appends the binary form.
+    fn encode(&self, out: &mut impl BufMut);
+
+    /// Decodes a value from the front of `bytes`. Returns `None` if there is no valid one.
+    fn decode(bytes: &mut Bytes) -> Option<Self>;
+
+    /// The binary form.
+    fn to_bytes(&self) -> Bytes {
+        let mut out = Vec::with_capacity(64);
+        self.encode(&mut out);
+        out.into()
+    }
+
+    /// Decodes a value that takes all of `bytes`.
+    fn from_bytes(mut bytes: Bytes) -> Option<Self> {
+        Self::decode(&mut bytes).filter(|_| bytes.is_empty())
+    }
+}
+
+pub(crate) fn encode(value: &impl Codec, out: &mut impl BufMut) {
+    value.encode(out);
+}
+
+pub(crate) fn decode<T: Codec>(bytes: &mut Bytes) -> Option<T> {
+    T::decode(bytes)
+}
+
+/// Decodes metadata of a store, which may lack it. `name` is a plural, for the error.
+pub(crate) fn decode_stored<T: Codec>(stored: Option<Bytes>, name: &str) -> Result<Option<T>, StoreError> {
+    stored.map(|bytes| T::from_bytes(bytes).ok_or_else(|| unknown_version(name))).transpose()
+}
+
+pub(crate) fn unknown_version(name: &str) -> StoreError {
+    StoreError::Engine(format!("the store's {name} are not of this version"))
+}
+
+/// Gives a struct the binary form of these fields.
+macro_rules! record {
+    ($type:ty { $($field:tt $(as $form:ident)?),* $(,)? }) => {
+        impl $crate::codec::Codec for $type {
+            fn encode(&self, out: &mut impl bytes::BufMut) {
+                $($crate::codec$(::$form)?::encode(&self.$field, out);)*
+            }
+
+            fn decode(bytes: &mut bytes::Bytes) -> Option<Self> {
+                Some(Self { $($field: $crate::codec$(::$form)?::decode(bytes)?),* })
+            }
+        }
+    };
+}
+
+/// Gives an enum the binary form of a tag and the fields of that variant. A variant that has
+/// several tags chooses between them with a guard.
+macro_rules! variants {
+    ($type:ty { $(
+        $tag:literal $(if $guard:expr)? => $variant:ident
+            $(($($item:ident $(as $item_form:ident)?),*))?
+            $({ $($field:ident $(as $form:ident)?),* })?
+    ),* $(,)? }) => {
+        impl $crate::codec::Codec for $type {
+            fn encode(&self, out: &mut impl bytes::BufMut) {
+                match self {
+                    $(Self::$variant $(($($item),*))? $({ $($field),* })? $(if $guard)? => {
+                        out.put_u8($tag);
+                        $($($crate::codec$(::$item_form)?::encode($item, out);)*)?
+                        $($($crate::codec$(::$form)?::encode($field, out);)*)?
+                    })*
+                }
+            }
+
+            fn decode(bytes: &mut bytes::Bytes) -> Option<Self> {
+                match $crate::codec::decode::<u8>(bytes)? {
+                    $($tag => {
+                        $($(let $item = $crate::codec$(::$item_form)?::decode(bytes)?;)*)?
+                        $($(let $field = $crate::codec$(::$form)?::decode(bytes)?;)*)?
+                        Some(Self::$variant $(($($item),*))? $({ $($field),* })?)
+                    })*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+pub(crate) use {record, variants};
+
+/// Gives a type the binary form of two expressions: one encodes it, and the other decodes it.
+macro_rules! forms {
+    ($(
+        $(<$($part:ident $(: $bound:ident)?),*>)? for $type:ty:
+            |$value:pat_param, $out:ident| $encode:expr, |$bytes:ident| $decode:expr;
+    )*) => {$(
+        impl$(<$($part: Codec $(+ $bound)?),*>)? Codec for $type {
+            #[inline]
+            fn encode(&self, $out: &mut impl BufMut) {
+                let $value = self;
+                $encode;
+            }
+
+            #[inline]
+            fn decode($bytes: &mut Bytes) -> Option<Self> {
+                $decode
+            }
+        }
+    )*};
+}
+
+forms! {
+    for u8: |number, out| out.put_u8(*number), |bytes| bytes.try_get_u8().ok();
+    for u32: |number, out| out.put_u32_le(*number), |bytes| bytes.try_get_u32_le().ok();
+    for u64: |number, out| out.put_u64_le(*number), |bytes| bytes.try_get_u64_le().ok();
+    for i64: |number, out| out.put_i64_le(*number), |bytes| bytes.try_get_i64_le().ok();
+    for bool:
+        |flag, out| out.put_u8(u8::from(*flag)),
+        |bytes| [false, true].get(usize::from(u8::decode(bytes)?)).copied();
+    for Duration:
+        |time, out| out.put_u64_le(time.as_nanos() as u64),
+        |bytes| decode(bytes).map(Duration::from_nanos);
+    for String:
+        |text, out| put_slice(text.as_bytes(), out),
+        |bytes| String::from_utf8(take_slice(bytes)?.to_vec()).ok();
+    // It is copied, so that a value which lives long does not keep a whole entry in memory.
+    for Bytes:
+        |text, out| put_slice(text, out),
+        |bytes| take_slice(bytes).map(|slice| Bytes::copy_from_slice(&slice));
+
+    <A, B> for (A, B):
+        |(first, second), out| { first.encode(out); second.encode(out) },
+        |bytes| Some((decode(bytes)?, decode(bytes)?));
+    <T> for Option<T>:
+        |option, out| { option.is_some().encode(out); present::encode(option, out) },
+        |bytes| if decode(bytes)? { present::decode(bytes) } else { Some(None) };
+    <T> for Vec<T>: |list, out| put_all(list.iter(), out, T::encode), |bytes| take_all(bytes);
+    <T: Ord> for BTreeSet<T>: |set, out| put_all(set.iter(), out, T::encode), |bytes| take_all(bytes);
+    <K: Ord, V> for BTreeMap<K, V>:
+        |map, out| put_all(map.iter(), out, |(key, value), out| { key.encode(out); value.encode(out) }),
+        |bytes| take_all(bytes);
+
+    // These have encodings of their own, and take all remaining bytes without a copy.
+    for raft::Message:
+        |message, out| raft::wire::encode_message(message, out),
+        |bytes| raft::wire::decode_message(std::mem::take(bytes)).ok();
+    for raft::Write:
+        |write, out| raft::wire::encode_write(write, out),
+        |bytes| raft::wire::decode_write(std::mem::take(bytes)).ok();
+}
+
+record!(NodeId { 0 });
+record!(RequestId { 0 });
+record!(Index { 0 });
+record!(Term { 0 });
+record!(KeyRange { key, end });
+record!(raft::EntryId { term, index });
+record!(raft::Configuration { voters, outgoing, learners });
+record!(raft::SnapshotMeta { index, term, configuration });
+
+/// Appends the number of items, and each of them.
+pub(crate) fn put_all<I: ExactSizeIterator, O: BufMut>(items: I, out: &mut O, put: impl Fn(I::Item, &mut O)) {
+    out.put_u32_le(items.len() as u32);
+    items.for_each(|item| put(item, out));
+}
+
+/// The collection grows with the items that are there, whatever number the bytes claim.
+fn take_all<T: Codec, C: FromIterator<T>>(bytes: &mut Bytes) -> Option<C> {
+    (0..u32::decode(bytes)?).map(|_| decode(bytes)).collect()
+}
+
+fn put_slice(slice: &[u8], out: &mut impl BufMut) {
+    out.put_u32_le(slice.len() as u32);
+    out.put_slice(slice);
+}
+
+fn take_slice(bytes: &mut Bytes) -> Option<Bytes> {
+    let length = u32::decode(bytes)? as usize;
+    (length <= bytes.len()).then(|| bytes.split_to(length))
+}
+
+/// A field without bytes. It has its default after decoding.
+pub(crate) mod skipped {
+    use super::*;
+
+    pub fn encode<T>(_: &T, _: &mut impl BufMut) {}
+
+    pub fn decode<T: Default>(_: &mut Bytes) -> Option<T> {
+        Some(T::default())
+    }
+}
+
+/// An option without its flag, where a tag shows that it has a value.
+pub(crate) mod present {
+    use super::*;
+
+    pub fn encode(option: &Option<impl Codec>, out: &mut impl BufMut) {
+        option.iter().for_each(|value| value.encode(out));
+    }
+
+    pub fn decode<T: Codec>(bytes: &mut Bytes) -> Option<Option<T>> {
+        T::decode(bytes).map(Some)
+    }
+}
+
+/// A text whose length has 16 bits. A longer one is cut.
+pub(crate) mod short_text {
+    use super::*;
+
+    pub fn encode(text: &str, out: &mut impl BufMut) {
+        // Half a character could not be decoded, and such an entry would stop every replica.
+        let length = text.floor_char_boundary(usize::from(u16::MAX));
+        out.put_u16_le(length as u16);
+        out.put_slice(&text.as_bytes()[..length]);
+    }
+
+    pub fn decode(bytes: &mut Bytes) -> Option<String> {
+        let length = usize::from(bytes.try_get_u16_le().ok()?);
+        String::from_utf8((length <= bytes.len()).then(|| bytes.split_to(length))?.to_vec()).ok()
+    }
+}
+
+/// Up to [`urls::MAX`] short texts, whose number has 16 bits. Further ones are left out.
+pub(crate) mod urls {
+    use super::*;
+
+    pub const MAX: usize = 64;
+
+    pub fn encode(urls: &[String], out: &mut impl BufMut) {
+        out.put_u16_le(urls.len().min(MAX) as u16);
+        urls.iter().take(MAX).for_each(|url| short_text::encode(url, out));
+    }
+
+    pub fn decode(bytes: &mut Bytes) -> Option<Vec<String>> {
+        let count = bytes.try_get_u16_le().ok().filter(|count| usize::from(*count) <= MAX)?;
+        (0..count).map(|_| short_text::decode(bytes)).collect()
+    }
+}
+
+/// A list of up to 65,536 envelopes, which are decoded as slices of the input.
+pub(crate) mod envelopes {
+    use super::*;
+
+    pub(crate) use super::encode;
+
+    pub fn decode(bytes: &mut Bytes) -> Option<Vec<Bytes>> {
+        let count = u32::decode(bytes).filter(|count| *count <= 1 << 16)?;
+        (0..count).map(|_| take_slice(bytes)).collect()
+    }
+}

@@ -1,0 +1,29 @@
+//! The metrics that are copied from the node's state at each scrape.
+
+use super::{Metrics, process, signed};
+use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
+use crate::backend::{Identity, Position, Status};
+
+impl Metrics {
+    /// Updates the metrics that mirror the node's state.
+    pub fn observe(&self, identity: Identity, position: Position, status: Option<&Status>) {
+        self.has_leader.set(i64::from(position.leader.is_some()));
+        self.is_leader.set(i64::from(position.leader == Some(identity.member_id)));
+        self.is_learner.set(i64::from(position.is_learner));
+        self.revision.set(position.revision);
+        self.server_version.get_or_create(&[("server_version", ETCD_VERSION)]).set(1);
+        self.cluster_version
+            .get_or_create(&[("cluster_version", ETCD_CLUSTER_VERSION.trim_end_matches(".0"))])
+            .set(1);
+        self.synod_version.get_or_create(&[("version", VERSION)]).set(1);
+        self.server_id.get_or_create(&[("server_id", format!("{:x}", identity.member_id))]).set(1);
+        if let Some(status) = status {
+            self.proposals_committed.set(signed(status.committed_index));
+            self.proposals_applied.set(signed(status.applied_index));
+            self.store_bytes.set(signed(status.store_bytes));
+            self.store_bytes_in_use.set(signed(status.store_bytes_in_use));
+            self.quota_bytes.set(signed(status.quota_bytes));
+        }
+        process::observe(self);
+    }
+}
