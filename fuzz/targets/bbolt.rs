@@ -1,5 +1,5 @@
-//! Files of etcd's database: damaged ones give entries or an error with its place, and every walk
-//! ends.
+//! Files of etcd's database: damaged ones give entries or an error with its position, and every
+//! walk ends.
 //!
 //! The meta pages have a checksum, which mutations would not find. So they are always those of a
 //! small file, and the input is what comes after them.

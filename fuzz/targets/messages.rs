@@ -5,9 +5,11 @@
 
 #![no_main]
 
+use std::time::Duration;
+
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use synod_database::raft::{self, Chunk, Configuration, Entry, Index, Payload, Place, SnapshotPoint, Term};
+use synod_database::raft::{self, Chunk, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 use synod_database::{GroupId, LeaseTime, Message, Write, wire};
 use synod_machine::{NodeId, RequestId};
 
@@ -24,35 +26,34 @@ fn exercise(input: &[u8]) {
     let bytes = Bytes::copy_from_slice(rest);
     if kind % 2 == MESSAGE {
         let Some(message) = wire::decode_message(bytes) else { return };
-        let again = encoded(|out| wire::encode_message(&message, out));
+        let again = encoded(&message);
         assert_eq!(wire::decode_message(again), Some(message), "a message survives its own encoding");
     } else {
         let Some(write) = wire::decode_write(bytes) else { return };
-        let again = encoded(|out| wire::encode_write(&write, out));
+        let again = wire::record_of(&write);
         assert_eq!(wire::decode_write(again), Some(write), "a write survives its own encoding");
     }
 }
 
-fn encoded(encode: impl FnOnce(&mut BytesMut)) -> Bytes {
+fn encoded(message: &Message) -> Bytes {
     let mut out = BytesMut::new();
-    encode(&mut out);
+    wire::encode_message(message, &mut out);
     out.freeze()
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let messages =
-        messages().into_iter().map(|message| (MESSAGE, encoded(|out| wire::encode_message(&message, out))));
-    let writes = writes().into_iter().map(|write| (WRITE, encoded(|out| wire::encode_write(&write, out))));
+    let messages = messages().into_iter().map(|message| (MESSAGE, encoded(&message)));
+    let writes = writes().into_iter().map(|write| (WRITE, wire::record_of(&write)));
     messages.chain(writes).map(|(kind, bytes)| [&[kind], &bytes[..]].concat()).collect()
 }
 
 fn messages() -> Vec<Message> {
     let (group, term, index) = (GroupId(0), Term(3), Index(9));
-    let place = Place { term, index };
+    let id = EntryId { term, index };
     let of_raft = [
-        raft::Message::Vote { term, last: place, pre: true, transfer: false },
-        raft::Message::Append { term, previous: place, entries: entries(), commit: index },
-        raft::Message::Rejected { term, previous: index, hint: place },
+        raft::Message::Vote { term, last: id, pre: true, transfer: false },
+        raft::Message::Append { term, previous: id, entries: entries(), commit: index },
+        raft::Message::Rejected { term, previous: index, hint: id },
         raft::Message::Heartbeat { term, commit: index, round: 5, quiesce: false },
         raft::Message::Snapshot {
             term,
@@ -60,10 +61,7 @@ fn messages() -> Vec<Message> {
             chunk: Chunk { cursor: Bytes::new(), next: Some("next".into()), data: "data".into() },
         },
     ];
-    let time = Some(LeaseTime {
-        granted: std::time::Duration::from_secs(60),
-        remaining: std::time::Duration::from_secs(1),
-    });
+    let time = Some(LeaseTime { granted: Duration::from_secs(60), remaining: Duration::from_secs(1) });
     let mut messages = vec![
         Message::Forward { group, envelopes: vec!["one".into(), "two".into()] },
         Message::Lease { group, boot: 3, id: RequestId(1), lease: 7, renew: true },
@@ -95,8 +93,8 @@ fn entries() -> Vec<Entry> {
         .collect()
 }
 
-fn point() -> SnapshotPoint {
-    SnapshotPoint { index: Index(9), term: Term(3), configuration: configuration() }
+fn point() -> SnapshotMeta {
+    SnapshotMeta { index: Index(9), term: Term(3), configuration: configuration() }
 }
 
 fn configuration() -> Configuration {

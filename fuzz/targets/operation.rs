@@ -39,22 +39,18 @@ fn exercise(input: &[u8]) {
         );
     }
     store.flush().expect("an engine in memory does not fail");
-    let all = RangeRequest { range: everything(), ..RangeRequest::default() };
+    let all = RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
     let _ = store.view().range(&all);
     let reopened = Store::open(store.engine().clone()).expect("what was flushed opens again");
     assert_eq!(reopened.revision(), store.revision(), "a store opens where it was flushed");
 }
 
-fn everything() -> KeyRange {
-    KeyRange { key: Bytes::from_static(b"\0"), end: Bytes::from_static(b"\0") }
-}
-
 fn seeds() -> Vec<Vec<u8>> {
     let key = || Bytes::from_static(b"key");
-    let one = || KeyRange { key: key(), end: Bytes::new() };
+    let one = || KeyRange::key(key());
     let put = PutRequest { key: key(), value: "value".into(), prev_kv: true, ..PutRequest::default() };
     let delete = DeleteRequest { range: one(), prev_kv: true };
-    let read = RangeRequest { range: everything(), ..RangeRequest::default() };
+    let read = RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
     let guards = [
         CompareTarget::Version(1),
         CompareTarget::Create(2),

@@ -39,7 +39,7 @@ fn exercise(input: &[u8]) {
         assert_eq!(store.revision(), 1, "a refused snapshot changes nothing");
         return;
     }
-    let all = KeyRange { key: Bytes::from_static(b"\0"), end: Bytes::from_static(b"\0") };
+    let all = KeyRange::all();
     for revision in [0, 1, store.revision()] {
         let _ = store.view().range(&RangeRequest { range: all.clone(), revision, ..RangeRequest::default() });
     }

@@ -13,9 +13,9 @@ use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
 use synod_database::raft::wire::{decode_message, encode_message};
 use synod_database::raft::{
-    Command, Config, Configuration, Done, Index, Job, Message, Place, Raft, SnapshotPoint, Term, Timer,
+    Command, Config, Configuration, Done, EntryId, Index, Job, Message, Raft, SnapshotMeta, Term, Timer,
 };
-use synod_machine::{Buffer, Context, Effect, First, Input, Machine, Mono, NodeId, RequestId, Ticket};
+use synod_machine::{Action, Context, First, Input, Mono, NodeId, RequestId, Runner, Ticket};
 
 const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 /// Most steps after one message: invalid messages may cause endless answers.
@@ -29,7 +29,7 @@ fuzz_target!(
 );
 
 struct Group {
-    members: Vec<(Raft, Buffer<Raft, First>)>,
+    members: Vec<(Raft, Runner<Raft>)>,
     now: Mono,
     steps: usize,
 }
@@ -37,8 +37,8 @@ struct Group {
 impl Group {
     fn new() -> Self {
         let configuration = Configuration::of(MEMBERS);
-        let point = SnapshotPoint { configuration, ..SnapshotPoint::default() };
-        let member = |id| (Raft::new(id, Config::default(), point.clone()), Buffer::new(First, Ticket(1)));
+        let point = SnapshotMeta { configuration, ..SnapshotMeta::default() };
+        let member = |id| (Raft::new(id, Config::default(), point.clone()), Runner::new(Ticket(0)));
         let mut group = Group { members: MEMBERS.map(member).into(), now: Mono::ZERO, steps: 0 };
         MEMBERS.map(|id| group.drive(id, Input::Start { saved: Vec::new() }));
         group.elect();
@@ -60,23 +60,27 @@ impl Group {
             && self.steps < STEPS_MAX
         {
             self.steps += 1;
-            let (raft, buffer) = &mut self.members[me.0 as usize - 1];
-            raft.step(&Context::at(me, self.now), input, &mut buffer.effects());
-            for effect in buffer.effects.drain(..) {
-                match effect {
-                    Effect::Write { ticket, .. } => inputs.push_front((me, Input::Durable(ticket))),
-                    Effect::Send { to, message, .. } if MEMBERS.contains(&to) => {
-                        inputs.push_back((to, Input::Receive { from: me, message }));
-                    }
-                    Effect::Work(Job::Install { point, .. }) => {
-                        inputs.push_back((me, Input::Done(Done::Uninstallable { point })));
-                    }
-                    Effect::Work(Job::Read { peer, .. }) => {
-                        inputs.push_back((me, Input::Done(Done::Unreadable { peer })));
-                    }
-                    _ => {}
-                }
+            let (raft, runner) = &mut self.members[me.0 as usize - 1];
+            let mut actions = match input {
+                Input::Durable(ticket) => runner.synced(ticket),
+                _ => Vec::new(),
+            };
+            let mut effects = Vec::new();
+            runner.step(raft, &Context::at(me, self.now), input, &mut First, &mut effects);
+            actions.extend(effects.into_iter().filter_map(|effect| runner.admit(effect)));
+            if actions.iter().any(|action| matches!(action, Action::Write(..))) {
+                inputs.push_front((me, Input::Durable(runner.written())));
             }
+            inputs.extend(actions.into_iter().filter_map(|action| match action {
+                Action::Send { to, message, .. } if MEMBERS.contains(&to) => {
+                    Some((to, Input::Receive { from: me, message }))
+                }
+                Action::Work(Job::Install { point, .. }) => {
+                    Some((me, Input::Done(Done::Uninstallable { point })))
+                }
+                Action::Work(Job::Read { peer, .. }) => Some((me, Input::Done(Done::Unreadable { peer }))),
+                _ => None,
+            }));
         }
     }
 }
@@ -104,10 +108,10 @@ fn exercise(input: &[u8]) {
 
 fn seeds() -> Vec<Vec<u8>> {
     let (index, term) = (Index(9), Term(u64::MAX));
-    let previous = Place { term: Term(1), index: Index(1) };
+    let previous = EntryId { term: Term(1), index: Index(1) };
     let messages = [
         Message::Outdated { term },
-        Message::Vote { term: Term(3), last: Place { term, index }, pre: false, transfer: true },
+        Message::Vote { term: Term(3), last: EntryId { term, index }, pre: false, transfer: true },
         Message::Append { term: Term(1), previous, entries: Vec::new(), commit: index },
         Message::Heartbeat { term: Term(1), commit: index, round: u64::MAX, quiesce: true },
         Message::Appended { term: Term(1), matched: index },

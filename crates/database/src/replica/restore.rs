@@ -77,6 +77,14 @@ impl<K: Kv> Restoring<K> {
         self.into_founding()?.finish(configuration)
     }
 
+    /// As [`Restoring::finish`], but returns the engine, on which a replica can be opened.
+    ///
+    /// # Errors
+    /// As [`Restoring::finish`].
+    pub fn finish_into_engine(self, configuration: raft::Configuration) -> Result<K, StoreError> {
+        self.into_founding()?.complete(configuration).map(|(_, store)| store.into_engine())
+    }
+
     /// Installs the copy, for more changes before it becomes a replica.
     ///
     /// # Errors
@@ -337,9 +345,7 @@ mod tests {
             let chunk = copied.view().snapshot_chunk(&SnapshotCursor::default(), 1 << 20).unwrap();
             let mut restoring = Restoring::begin(MemoryKv::new()).unwrap();
             assert!(restoring.accept(&chunk.bytes).unwrap(), "it fits into one piece");
-            let (_, store) =
-                restoring.into_founding().unwrap().complete(raft::Configuration::of([ME])).unwrap();
-            let restored = replica(store.into_engine());
+            let restored = replica(restoring.finish_into_engine(raft::Configuration::of([ME])).unwrap());
             assert_eq!(restored.auth().user("ann"), copied.auth().user("ann"));
             assert_eq!(restored.remembered().level, expected);
         }

@@ -208,6 +208,12 @@ impl<W: QueueWorker> Combiner<W> {
         self.wake.notify_all();
     }
 
+    /// Keeps the worker from processing items until the result is dropped.
+    #[cfg(test)]
+    pub fn pause(&self) -> impl Sized {
+        self.active()
+    }
+
     fn enqueue_locked(
         &self,
         mut queue: MutexGuard<'_, Queue<W::Item>>,

@@ -10,7 +10,7 @@ use synod_database::{Command, Done, Event, Job, Message, Node, Timer, wire};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
-use synod_transport::{Permit, Transport, random};
+use synod_transport::{Permit, Transport, random, random_fraction};
 
 use super::apply;
 use super::clients::{ClientResponse, Waiter};
@@ -47,7 +47,7 @@ pub enum CoreInput {
 #[derive(Debug)]
 pub struct ClientCommand {
     pub command: Command,
-    /// Who gets the response, if anybody.
+    /// The client that gets the response, if any.
     pub waiter: Option<Waiter>,
 }
 
@@ -57,7 +57,7 @@ pub struct Core {
     shared: Arc<Shared>,
     transport: Arc<Transport>,
     runner: Runner<Node, Mono>,
-    choices: RandomChoices,
+
     began: Instant,
     next_request: u64,
     /// Writes that the disk does not have yet, and the ticket of the first.
@@ -82,7 +82,7 @@ impl Core {
             shared,
             transport,
             runner: Runner::new(Ticket(next.0.saturating_sub(1))),
-            choices: RandomChoices::new(),
+
             began: Instant::now(),
             // A life on an older copy of the directory must not repeat the names of proposals.
             next_request: (random() >> 3) + 1,
@@ -136,7 +136,7 @@ impl Core {
             waiters.extend(waiter.map(|waiter| (RequestId(id), waiter)));
             commands.push(command);
         }
-        // Before the step, since another thread may respond at once.
+        // They are registered before the step, since another thread may respond at once.
         self.shared.clients.register(waiters);
         self.step(Input::Command { id: RequestId(first), command: Command::Batch(commands) });
     }
@@ -145,7 +145,7 @@ impl Core {
         let credit = TransportCredit(&self.transport);
         let context = Context { me: self.me, now: self.now(), wall: wall(), credit: &credit };
         let mut effects = std::mem::take(&mut self.effects);
-        self.runner.step(&mut self.node, &context, input, &mut self.choices, &mut effects);
+        self.runner.step(&mut self.node, &context, input, &mut RandomChoices, &mut effects);
         for effect in effects.drain(..) {
             if let Some(action) = self.runner.admit(effect) {
                 self.execute(action);
@@ -162,7 +162,7 @@ impl Core {
             Action::Reply(id, reply) => self.responses.push((id, ClientResponse::Reply(reply))),
             Action::Emit(event) => self.handle_event(event),
             Action::Arm(timer, least, most) => {
-                let drawn = most.saturating_sub(least).mul_f64(self.choices.fraction());
+                let drawn = most.saturating_sub(least).mul_f64(random_fraction());
                 self.runner.arm(timer, self.now() + least + drawn);
             }
             Action::Disarmed(_) => {}
@@ -319,37 +319,15 @@ impl Credit for TransportCredit<'_> {
     }
 }
 
-/// A pseudo-random generator with a random seed.
-struct RandomChoices {
-    state: u64,
-}
-
-impl RandomChoices {
-    fn new() -> Self {
-        RandomChoices { state: random() }
-    }
-
-    /// A step of SplitMix64.
-    fn next(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.state;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// Between 0 and 1.
-    fn fraction(&mut self) -> f64 {
-        (self.next() >> 11) as f64 / (1u64 << 53) as f64
-    }
-}
+/// Draws the node's choices from the process's random source.
+struct RandomChoices;
 
 impl Choices for RandomChoices {
     fn choose(&mut self, _: &'static str, options: u32) -> u32 {
-        (self.next() % u64::from(options)) as u32
+        (random() % u64::from(options)) as u32
     }
 
     fn entropy(&mut self) -> u64 {
-        self.next()
+        random()
     }
 }

@@ -418,3 +418,74 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
         "published local member to cluster"
     );
 }
+
+#[cfg(test)]
+mod tests {
+    use synod_database::raft::{EntryId, Term};
+    use synod_database::{MemberMessage, Message};
+    use synod_transport::{Config, PeerAddresses};
+
+    use super::*;
+    use crate::engine::PeerMember;
+
+    /// The test plays member 2, and asks member 1 for its vote while that member's disk hangs.
+    #[test]
+    fn a_vote_leaves_only_when_it_is_durable() {
+        let (runtime, data) = (tokio::runtime::Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let loopback = || vec![([127, 0, 0, 1], 0).into()];
+        let (sender, deliveries) = mpsc::channel();
+        let deliver = move |delivery| drop(sender.send(delivery));
+        let peer = Transport::start(Config::new(7, 2, loopback()), deliver, runtime.handle()).unwrap();
+        let urls = [(1, Vec::new()), (2, vec![format!("http://{}", peer.local_addresses()[0])])];
+        let members = urls.map(|(id, urls)| PeerMember::at(id, format!("n{id}"), urls)).into();
+        let config = MemberConfig {
+            listen_peers: loopback(),
+            heartbeat: Duration::from_secs(1),
+            election: Duration::from_secs(600),
+            snapshot_entries: 100,
+            cache_bytes: 1 << 20,
+            ..MemberConfig::of_directory(data.path().to_owned(), 7, 1, members)
+        };
+        let member = Member::start(config, Arc::default(), runtime.handle()).unwrap();
+        peer.set_peers([PeerAddresses {
+            id: 1,
+            addresses: vec![member.transport.local_addresses()[0].into()],
+        }]);
+
+        let next = || deliveries.recv_timeout(Duration::from_secs(20)).expect("a delivery");
+        // The member's first message shows that the record of its start is durable.
+        let (mut is_up, mut has_started) = (false, false);
+        while !(is_up && has_started) {
+            match next() {
+                Delivery::Up { .. } => is_up = true,
+                Delivery::Frame { .. } => has_started = true,
+                other => panic!("expected a link, found {other:?}"),
+            }
+        }
+        let send = |message| {
+            let mut frame = bytes::BytesMut::new();
+            wire::encode_message(&message, &mut frame);
+            peer.send(1, frame.freeze()).unwrap();
+        };
+        let next_answer = || loop {
+            let Delivery::Frame { bytes, .. } = next() else { continue };
+            match wire::decode_message(bytes).unwrap() {
+                Message::Raft { message: raft::Message::Vote { .. }, .. }
+                | Message::Member(MemberMessage::Reads { asks: true, .. }) => {}
+                answer => return answer,
+            }
+        };
+
+        let hang = member.shared.disk.pause();
+        let message =
+            raft::Message::Vote { term: Term(5), last: EntryId::default(), pre: false, transfer: true };
+        send(Message::Raft { group: GroupId::default(), message });
+        // The answer to this needs no write. It would follow a vote that had left at once.
+        send(Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks: true }));
+        let first = next_answer();
+        drop(hang);
+        assert!(matches!(first, Message::Member(_)), "expected no vote before the sync, found {first:?}");
+        let second = next_answer();
+        assert!(matches!(second, Message::Raft { .. }), "expected the vote after the sync, found {second:?}");
+    }
+}

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_database::*;
-use synod_machine::*;
+use synod_machine::{Input, NodeId};
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{KeyRange, RangeRequest};

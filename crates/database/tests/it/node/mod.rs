@@ -115,7 +115,7 @@ fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_of
 fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     let mut driver = following();
     let decided = driver.command(Command::Propose(put("k", 0)));
-    let open = driver.command(Command::Propose(put("k", 0)));
+    let undecided = driver.command(Command::Propose(put("k", 0)));
     driver.run();
     let forwarded = driver.network.iter().filter_map(|sent| match &sent.message {
         Message::Forward { envelopes, .. } => Some(envelopes),
@@ -134,7 +134,7 @@ fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     assert_eq!(driver.replica().revision(), 2, "the snapshot is installed");
     let refusal = Refusal::TimedOut { leader_known: true };
     assert_eq!(driver.answers(decided), [Reply::Refused(refusal)], "what came of it is not known here");
-    assert_eq!(driver.answers(open), [], "it may be committed yet");
+    assert_eq!(driver.answers(undecided), [], "it may be committed yet");
     assert_waiting(&driver, 1);
 }
 

@@ -2,17 +2,13 @@
 
 use bytes::Bytes;
 use pb::alarm_request::AlarmAction;
-use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
-use synod_server::api::errors::{self, ApiError};
-use synod_server::backend::{Backend as _, WatchControl, WatchCreate, WatchOutput};
+use synod_server::api::errors::{self};
+use synod_server::backend::{Backend as _, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, Kv, Reader, Space};
-use synod_storage::mvcc::KeyRange;
 use tonic::Status;
 
-use super::fetch;
-use super::support::{Cluster, get, put, soon, value, wait_for};
+use super::support::*;
 
 async fn alarm(
     cluster: &Cluster,
@@ -20,20 +16,16 @@ async fn alarm(
     action: AlarmAction,
     (member_id, kind): (u64, pb::AlarmType),
 ) -> Result<Vec<pb::AlarmMember>, Status> {
-    let mut maintenance = MaintenanceClient::new(cluster.channel(member).await);
+    let mut maintenance = cluster.maintenance(member).await;
     let request = pb::AlarmRequest { action: action.into(), member_id, alarm: kind.into() };
     Ok(soon(maintenance.alarm(request)).await?.into_inner().alarms)
-}
-
-fn is(found: &Status, expected: ApiError) -> bool {
-    (found.code(), found.message()) == (expected.code, expected.text)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_alarm_for_space_binds_every_member_until_it_is_lowered() {
     let cluster = Cluster::start(3).await;
     let full = (77, pb::AlarmType::Nospace);
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     let raised = wait_for("all members to have said what they read", async || {
         alarm(&cluster, 1, AlarmAction::Activate, full).await.ok()
     });
@@ -42,10 +34,10 @@ async fn an_alarm_for_space_binds_every_member_until_it_is_lowered() {
         let mut kv = cluster.kv(member).await;
         // After a linearizable read the member has applied the alarm.
         assert_eq!(value(&mut kv, "k").await.unwrap(), "v");
-        assert!(is(&soon(kv.put(put("k", "w"))).await.unwrap_err(), errors::NO_SPACE));
+        assert_refused(soon(kv.put(put("k", "w"))).await, errors::NO_SPACE);
         let grant = pb::LeaseGrantRequest { ttl: 60, id: 7 };
-        let mut leases = LeaseClient::new(cluster.channel(member).await);
-        assert!(is(&soon(leases.lease_grant(grant)).await.unwrap_err(), errors::NO_SPACE));
+        let mut leases = cluster.leases(member).await;
+        assert_refused(soon(leases.lease_grant(grant)).await, errors::NO_SPACE);
         let gone = pb::DeleteRangeRequest { key: "other".into(), ..Default::default() };
         soon(kv.delete_range(gone)).await.expect("deletions go on");
         let listed = alarm(&cluster, member, AlarmAction::Get, (0, pb::AlarmType::None)).await.unwrap();
@@ -69,16 +61,10 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
     const VALUE_BYTES: usize = 20_000;
     let mut cluster = Cluster::down(3);
     cluster.quotas_bytes[FULL] = 10 * VALUE_BYTES as u64;
-    for member in cluster.members() {
-        cluster.restart(member).await;
-    }
-    cluster.leader().await;
+    cluster.start_all().await;
     let mut kv = cluster.kv(0).await;
-    let value_of = |number: usize| -> String {
-        (0..VALUE_BYTES)
-            .map(|place| char::from(b'a' + (place * place % (number % 99 + 7) % 26) as u8))
-            .collect()
-    };
+    let letter = |at: usize, number: usize| char::from(b'a' + (at * at % (number % 99 + 7) % 26) as u8);
+    let value_of = |number| (0..VALUE_BYTES).map(|at| letter(at, number)).collect::<String>();
     let mut number = 0;
     let refused = wait_for("a member without a quota to refuse a put", async || {
         number += 1;
@@ -93,10 +79,10 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
     }
 
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
-    let deleted = soon(kv.delete_range(all)).await.unwrap().into_inner();
+    let deleted = ok(kv.delete_range(all)).await;
     let revision = deleted.header.unwrap().revision;
     soon(kv.compact(pb::CompactionRequest { revision, physical: true })).await.unwrap();
-    let mut maintenance = MaintenanceClient::new(cluster.channel(FULL).await);
+    let mut maintenance = cluster.maintenance(FULL).await;
     for member in cluster.members() {
         let mut kv = cluster.kv(member).await;
         let room = wait_for("room", async || {
@@ -116,7 +102,7 @@ async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
         soon(kv.put(put(key, value))).await.unwrap();
     }
     let wrong = cluster.follower().await;
-    value(&mut cluster.kv(wrong).await, "b").await;
+    cluster.value(wrong, "b").await;
     cluster.stop(wrong).await;
     let path = cluster.config(wrong).data_dir.join("member").join("store");
     let mut engine = FjallKv::open(&path, FjallOptions::default()).unwrap();
@@ -141,7 +127,7 @@ async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
         read.err().filter(|error| is(error, errors::CORRUPT))
     })
     .await;
-    assert!(is(&soon(cluster.kv(wrong).await.put(put("c", "3"))).await.unwrap_err(), errors::CORRUPT));
+    assert_refused(soon(cluster.kv(wrong).await.put(put("c", "3"))).await, errors::CORRUPT);
     let mut kv = cluster.kv(right).await;
     soon(kv.put(put("c", "3"))).await.expect("the others go on");
     assert_eq!(value(&mut kv, "a").await.unwrap(), "1");
@@ -155,15 +141,13 @@ async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused
     let mut kv = cluster.kv(0).await;
     let large = "v".repeat(120_000);
     soon(kv.put(put("a", &large))).await.unwrap();
-    assert!(is(&soon(kv.put(put("b", &large))).await.unwrap_err(), errors::NO_SPACE));
+    assert_refused(soon(kv.put(put("b", &large))).await, errors::NO_SPACE);
     assert_eq!(cluster.running(0).backend().alarms().len(), 1);
     // The store is far below its quota, but nobody has made room.
     for _ in 0..20 {
-        soon(kv.delete_range(pb::DeleteRangeRequest { key: "x".into(), ..Default::default() }))
-            .await
-            .unwrap();
+        ok(kv.delete_range(pb::DeleteRangeRequest { key: "x".into(), ..Default::default() })).await;
     }
-    assert!(is(&soon(kv.put(put("b", "small"))).await.unwrap_err(), errors::NO_SPACE));
+    assert_refused(soon(kv.put(put("b", "small"))).await, errors::NO_SPACE);
     soon(kv.compact(pb::CompactionRequest { revision: 2, physical: true })).await.unwrap();
     wait_for("the alarm to be lowered", async || soon(kv.put(put("b", "small"))).await.ok()).await;
 }
@@ -171,9 +155,7 @@ async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_corrupt_member_lives_and_is_not_ready() {
     let cluster = Cluster::start(1).await;
-    let mut watch = cluster.running(0).backend().watch_stream();
-    watch.controls.ask(WatchControl::Create(WatchCreate { range: KeyRange::all(), ..Default::default() }));
-    assert!(matches!(soon(watch.outputs.recv()).await, Some(WatchOutput::Created { .. })));
+    let mut watch = cluster.watch_all(0, 0).await;
     let corrupt = (1, pb::AlarmType::Corrupt);
     alarm(&cluster, 0, AlarmAction::Activate, corrupt).await.unwrap();
     for (path, status) in [
@@ -183,11 +165,11 @@ async fn a_corrupt_member_lives_and_is_not_ready() {
         ("/health", 503),
         ("/health?exclude=CORRUPT", 200),
     ] {
-        let response = fetch(&cluster, 0, path).await;
+        let response = cluster.fetch(0, path).await;
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
     }
     alarm(&cluster, 0, AlarmAction::Deactivate, corrupt).await.unwrap();
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     let output = soon(watch.outputs.recv()).await;
     assert!(matches!(output, Some(WatchOutput::Events { .. })), "a member that is alone keeps its watches");
 }

@@ -1,25 +1,17 @@
 //! Answers at the edges of the API that depend on a real member, and are as etcd's.
 
-use pb::cluster_client::ClusterClient;
-use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
 use synod_server::api::errors;
-use synod_server::backend::{
-    Backend as _, ListedMember, MembershipAction, WatchControl, WatchCreate, WatchEnd, WatchOutput,
-};
+use synod_server::backend::{Backend as _, ListedMember, MembershipAction, WatchEnd, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
-use synod_storage::mvcc::KeyRange;
 use tonic::Code;
 
-use super::support::{Cluster, put, soon, value};
+use super::support::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_hash_of_a_revision_stays_when_history_is_compacted_at_it() {
     let cluster = Cluster::start(1).await;
     let mut kv = cluster.kv(0).await;
-    let mut maintenance = MaintenanceClient::new(cluster.channel(0).await);
-    let mut hash =
-        async |revision| maintenance.hash_kv(pb::HashKvRequest { revision }).await.unwrap().into_inner();
+    let hash = async |revision| cluster.hash_kv(0, revision).await;
     for value in ["1", "2", "3"] {
         soon(kv.put(put("k", value))).await.unwrap();
     }
@@ -35,15 +27,15 @@ async fn the_hash_of_a_revision_stays_when_history_is_compacted_at_it() {
 async fn the_hash_of_the_store_changes_with_its_data_and_not_with_a_restart() {
     let mut cluster = Cluster::start(1).await;
     let hash = async |cluster: &Cluster| {
-        value(&mut cluster.kv(0).await, "k").await;
-        let mut maintenance = MaintenanceClient::new(cluster.channel(0).await);
-        soon(maintenance.hash(pb::HashRequest {})).await.unwrap().into_inner().hash
+        cluster.value(0, "k").await;
+        let mut maintenance = cluster.maintenance(0).await;
+        ok(maintenance.hash(pb::HashRequest {})).await.hash
     };
     let empty = hash(&cluster).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     let with_key = hash(&cluster).await;
     let grant = pb::LeaseGrantRequest { ttl: 600, id: 7 };
-    soon(LeaseClient::new(cluster.channel(0).await).lease_grant(grant)).await.unwrap();
+    soon(cluster.leases(0).await.lease_grant(grant)).await.unwrap();
     let with_lease = hash(&cluster).await;
     assert!(empty != with_key && with_key != with_lease);
     cluster.stop(0).await;
@@ -54,12 +46,12 @@ async fn the_hash_of_the_store_changes_with_its_data_and_not_with_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leases_are_listed_in_the_order_in_which_they_expire() {
     let cluster = Cluster::start(1).await;
-    let mut leases = LeaseClient::new(cluster.channel(0).await);
+    let mut leases = cluster.leases(0).await;
     for (id, ttl) in [(1, 900), (4, 600), (3, 600), (2, 600)] {
         soon(leases.lease_grant(pb::LeaseGrantRequest { ttl, id })).await.unwrap();
     }
     cluster.running(0).backend().lease_keep_alive(4).await.unwrap();
-    let listed = soon(leases.lease_leases(pb::LeaseLeasesRequest {})).await.unwrap().into_inner().leases;
+    let listed = ok(leases.lease_leases(pb::LeaseLeasesRequest {})).await.leases;
     assert_eq!(listed.iter().map(|lease| lease.id).collect::<Vec<_>>(), [3, 2, 4, 1]);
 }
 
@@ -69,11 +61,8 @@ async fn a_negative_start_of_a_watch_counts_as_compacted() {
     let mut kv = cluster.kv(0).await;
     // How the watch ends, or `None` if it gets the next event.
     let end = async |start_revision| {
-        let mut stream = cluster.running(0).backend().watch_stream();
-        let create = WatchCreate { range: KeyRange::all(), start_revision, ..Default::default() };
-        stream.controls.ask(WatchControl::Create(create));
-        assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Created { .. })));
-        soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+        let mut stream = cluster.watch_all(0, start_revision).await;
+        cluster.put(0, "k", "v").await;
         match soon(stream.outputs.recv()).await.unwrap() {
             WatchOutput::Canceled { reason, .. } => Some(reason),
             _ => None,
@@ -89,7 +78,7 @@ async fn a_negative_start_of_a_watch_counts_as_compacted() {
 async fn changes_of_members_that_cannot_work_are_refused_as_by_etcd() {
     let alone = Cluster::start(1).await;
     let remove = pb::MemberRemoveRequest { id: 1 };
-    let refused = soon(ClusterClient::new(alone.channel(0).await).member_remove(remove)).await.unwrap_err();
+    let refused = soon(alone.membership(0).await.member_remove(remove)).await.unwrap_err();
     assert_eq!((refused.code(), refused.message()), (Code::Unknown, errors::TOO_FEW_STARTED_MEMBERS.text));
 
     let mut cluster = Cluster::down(3);

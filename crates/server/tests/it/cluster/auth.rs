@@ -1,4 +1,4 @@
-//! Users over real sockets: who may call what, and tokens at several members.
+//! Users over real sockets: the permissions of each method, and tokens at several members.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,22 +22,7 @@ use tokio::net::TcpStream;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Code, Status};
 
-use super::backups::copy;
-use super::support::{Cluster, get, put, soon, wait_for};
-
-/// The cheapest hash: tests are not compiled to be quick.
-fn quick() -> AuthOptions {
-    AuthOptions { bcrypt_cost: 4, ..AuthOptions::default() }
-}
-
-async fn start(members: usize) -> Cluster {
-    let mut cluster = Cluster::down(members);
-    cluster.auth = quick();
-    for member in 0..members {
-        cluster.restart(member).await;
-    }
-    cluster
-}
+use super::support::*;
 
 /// Posts to the JSON gateway, and returns the first line of the response.
 async fn post(address: SocketAddr, token: Option<&str>, path: &str, body: &Value) -> Value {
@@ -92,13 +77,13 @@ async fn add_users(address: SocketAddr) {
     }
 }
 
-/// What is neither of the refusals below.
+/// Any answer but the two refusals below.
 const ANYTHING: &str = "*";
 const OK: &str = "";
 const NO_USER: &str = errors::USER_EMPTY.text;
 const DENIED: &str = errors::PERMISSION_DENIED.text;
 
-/// A method with a request, and what nobody, eve, ann and root are told.
+/// A method with a request, and the answers to an anonymous client, eve, ann and root.
 type Row = (&'static str, &'static str, Value, [&'static str; 4]);
 
 const OPEN: [&str; 4] = [OK, OK, OK, OK];
@@ -106,7 +91,7 @@ const USERS: [&str; 4] = [NO_USER, OK, OK, OK];
 const ANN: [&str; 4] = [NO_USER, DENIED, OK, OK];
 const ROOT: [&str; 4] = [NO_USER, DENIED, DENIED, OK];
 
-/// Only root is let in, and told this.
+/// Only root is admitted, and gets this answer.
 fn root(text: &'static str) -> [&'static str; 4] {
     [NO_USER, DENIED, DENIED, text]
 }
@@ -173,6 +158,8 @@ fn about_members() -> Vec<Row> {
 
 fn about_users() -> Vec<Row> {
     let no_role = json!({ "user": "eve", "name": "eve", "role": "?" });
+    let (unknown_role, no_permission) =
+        (root(errors::ROLE_NOT_FOUND.text), root(errors::PERMISSION_NOT_GIVEN.text));
     vec![
         ("Auth/AuthEnable", "auth/enable", json!({}), ROOT),
         ("Auth/AuthStatus", "auth/status", json!({}), ROOT),
@@ -182,32 +169,22 @@ fn about_users() -> Vec<Row> {
         ("Auth/UserList", "auth/user/list", json!({}), ROOT),
         ("Auth/UserChangePassword", "auth/user/changepw", json!({ "name": "new" }), ROOT),
         ("Auth/UserDelete", "auth/user/delete", json!({ "name": "new" }), ROOT),
-        ("Auth/UserGrantRole", "auth/user/grant", no_role.clone(), root(errors::ROLE_NOT_FOUND.text)),
+        ("Auth/UserGrantRole", "auth/user/grant", no_role.clone(), unknown_role),
         ("Auth/UserRevokeRole", "auth/user/revoke", no_role, root(errors::ROLE_NOT_GRANTED.text)),
         ("Auth/RoleAdd", "auth/role/add", json!({ "name": "new" }), ROOT),
         ("Auth/RoleGet", "auth/role/get", json!({ "role": "r" }), ANN),
         ("Auth/RoleList", "auth/role/list", json!({}), ROOT),
         ("Auth/RoleDelete", "auth/role/delete", json!({ "role": "new" }), ROOT),
-        (
-            "Auth/RoleGrantPermission",
-            "auth/role/grant",
-            json!({ "name": "r" }),
-            root(errors::PERMISSION_NOT_GIVEN.text),
-        ),
-        (
-            "Auth/RoleRevokePermission",
-            "auth/role/revoke",
-            json!({ "role": "?" }),
-            root(errors::ROLE_NOT_FOUND.text),
-        ),
+        ("Auth/RoleGrantPermission", "auth/role/grant", json!({ "name": "r" }), no_permission),
+        ("Auth/RoleRevokePermission", "auth/role/revoke", json!({ "role": "?" }), unknown_role),
         ("Auth/AuthDisable", "auth/disable", json!({}), ROOT),
     ]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_method_is_for_whom_it_is() {
-    let cluster = start(1).await;
-    let address = cluster.running(0).addresses()[0];
+    let cluster = Cluster::start(1).await;
+    let address = cluster.address(0);
     for (path, body) in [
         ("lease/grant", json!({ "ID": 1, "TTL": 600 })),
         ("lease/grant", json!({ "ID": 2, "TTL": 600 })),
@@ -247,16 +224,10 @@ fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {
     request
 }
 
-#[track_caller]
-fn refused<T: std::fmt::Debug>(answer: Result<T, Status>, error: errors::ApiError) {
-    let status = answer.expect_err("it must be refused");
-    assert_eq!((status.code(), status.message()), (error.code, error.text));
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_of_one_member_is_good_at_all_until_the_password_changes() {
-    let mut cluster = start(3).await;
-    let addresses = cluster.members().map(|member| cluster.running(member).addresses()[0]);
+    let mut cluster = Cluster::start(3).await;
+    let addresses = cluster.members().map(|member| cluster.address(member));
     let addresses: Vec<SocketAddr> = addresses.collect();
     add_users_to_all(&cluster).await;
     for member in cluster.members() {
@@ -266,8 +237,8 @@ async fn a_token_of_one_member_is_good_at_all_until_the_password_changes() {
             let mut kv = cluster.kv(other).await;
             soon(kv.put(with_token(put("a", "v"), &token))).await.unwrap();
             soon(kv.range(with_token(get("a"), &token))).await.unwrap();
-            refused(soon(kv.range(with_token(get("b"), &token))).await, errors::PERMISSION_DENIED);
-            refused(soon(kv.range(with_token(get("a"), "guessed"))).await, errors::INVALID_AUTH_TOKEN);
+            assert_refused(soon(kv.range(with_token(get("b"), &token))).await, errors::PERMISSION_DENIED);
+            assert_refused(soon(kv.range(with_token(get("a"), "guessed"))).await, errors::INVALID_AUTH_TOKEN);
         }
     }
     let token = log_in(addresses[0], "ann", "a").await;
@@ -291,36 +262,29 @@ async fn a_token_of_one_member_is_good_at_all_until_the_password_changes() {
     let mut kv = cluster.kv(follower).await;
     let status = soon(kv.put(put("a", "v"))).await.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::InvalidArgument, NO_USER));
-    let token = log_in(cluster.running(follower).addresses()[0], "ann", "new").await;
+    let token = log_in(cluster.address(follower), "ann", "new").await;
     soon(kv.put(with_token(put("a", "v"), &token))).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn probes_and_clients_with_passwords_work_whether_or_not_users_count() {
-    let cluster = start(1).await;
-    let address = cluster.running(0).addresses()[0];
+    let cluster = Cluster::start(1).await;
+    let address = cluster.address(0);
     let login = json!({ "name": "ann", "password": "a" });
     let response = post(address, None, "auth/authenticate", &login).await;
     assert_eq!(error(&response), errors::AUTH_NOT_ENABLED.text);
     let mut kv = cluster.kv(0).await;
     soon(kv.put(with_token(put("a", "v"), "whatever"))).await.unwrap();
     add_users(address).await;
-    let stream = TokioIo::new(TcpStream::connect(address).await.unwrap());
-    let (mut client, connection) = http1::handshake(stream).await.unwrap();
-    tokio::spawn(connection);
     for path in ["/health", "/readyz", "/livez", "/metrics"] {
-        let request = Request::get(path).header("host", "x").body(Full::<Bytes>::default()).unwrap();
-        soon(client.ready()).await.unwrap();
-        let response = soon(client.send_request(request)).await.unwrap();
-        assert_eq!(response.status(), 200, "{path}");
-        soon(response.into_body().collect()).await.unwrap();
+        assert!(cluster.fetch(0, path).await.starts_with("HTTP/1.1 200"), "{path}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
-    let cluster = start(1).await;
-    let (address, backend) = (cluster.running(0).addresses()[0], cluster.running(0).backend());
+    let cluster = Cluster::start(1).await;
+    let (address, backend) = (cluster.address(0), cluster.running(0).backend());
     add_users(address).await;
     for path in ["lock/lock", "election/leader"] {
         let response = post(address, None, path, &json!({ "name": "eA==" })).await;
@@ -332,19 +296,19 @@ async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
         ("stranger", Need::User, errors::PERMISSION_DENIED),
     ] {
         let certificate = Credentials { token: None, common_name: Some(name.into()) };
-        refused(backend.identify(certificate, need).await.map_err(Status::from), expected);
+        assert_refused(backend.identify(certificate, need).await.map_err(Status::from), expected);
     }
     let token = Credentials { token: Some(log_in(address, "ann", "a").await.into()), common_name: None };
     let stream = backend.for_caller(backend.identify(token, Need::User).await.unwrap()).unwrap();
     stream.check_watch(&KeyRange::key("a")).unwrap();
     let (root, change) = (log_in(address, "root", "r").await, json!({ "name": "ann", "password": "new" }));
     assert_eq!(error(&post(address, Some(&root), "auth/user/changepw", &change).await), OK);
-    refused(stream.check_watch(&KeyRange::key("a")).map_err(Status::from), errors::INVALID_AUTH_TOKEN);
+    assert_refused(stream.check_watch(&KeyRange::key("a")).map_err(Status::from), errors::INVALID_AUTH_TOKEN);
 }
 
 /// Adds the users once all members are known to read such changes.
 async fn add_users_to_all(cluster: &Cluster) {
-    let address = cluster.running(0).addresses()[0];
+    let address = cluster.address(0);
     wait_for("members that know each other's version", async || {
         let add = json!({ "name": "first", "options": { "no_password": true } });
         (!error(&post(address, None, "auth/user/add", &add).await).starts_with("synod:")).then_some(())
@@ -355,18 +319,18 @@ async fn add_users_to_all(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_has_crashed_lets_no_stranger_in_and_knows_no_old_token() {
-    let mut cluster = start(3).await;
-    soon(cluster.kv(0).await.put(put("a", "secret"))).await.unwrap();
+    let mut cluster = Cluster::start(3).await;
+    cluster.put(0, "a", "secret").await;
     // The store is durable from here on, with the key and without users.
     cluster.stop(0).await;
     cluster.restart(0).await;
     add_users_to_all(&cluster).await;
-    let token = log_in(cluster.running(0).addresses()[0], "ann", "a").await;
+    let token = log_in(cluster.address(0), "ann", "a").await;
     cluster.members().for_each(|member| cluster.kill(member));
     // As after a power cut.
     let _ = fs::remove_file(cluster.directory(0).join("member/lives.recent"));
     cluster.restart(0).await;
-    let address = cluster.running(0).addresses()[0];
+    let address = cluster.address(0);
     let calls = [
         ("kv/range", json!({ "key": "YQ==", "serializable": true })),
         ("watch", json!({ "create_request": { "key": "YQ==" } })),
@@ -380,14 +344,17 @@ async fn a_member_that_has_crashed_lets_no_stranger_in_and_knows_no_old_token() 
         let (path, response) = call.await.unwrap();
         assert!(error(&response).contains(NO_USER), "{path}: {response}");
     }
-    refused(soon(cluster.kv(0).await.range(with_token(get("a"), &token))).await, errors::INVALID_AUTH_TOKEN);
+    assert_refused(
+        soon(cluster.kv(0).await.range(with_token(get("a"), &token))).await,
+        errors::INVALID_AUTH_TOKEN,
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_when_its_member_learns_that_users_had_begun_to_count() {
-    let mut cluster = start(3).await;
+    let mut cluster = Cluster::start(3).await;
     add_users_to_all(&cluster).await;
-    let address = cluster.running(0).addresses()[0];
+    let address = cluster.address(0);
     let root = log_in(address, "root", "r").await;
     assert_eq!(error(&post(address, Some(&root), "auth/disable", &json!({})).await), OK);
     wait_for("a member without users", async || cluster.kv(2).await.range(get("a")).await.ok()).await;
@@ -398,13 +365,8 @@ async fn a_watch_ends_when_its_member_learns_that_users_had_begun_to_count() {
     cluster.stop(0).await;
     cluster.stop(1).await;
     cluster.restart(2).await;
-    let create = pb::WatchCreateRequest { key: "a".into(), ..Default::default() };
-    let create =
-        pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
-    let requests = tokio_stream::StreamExt::chain(tokio_stream::once(create), tokio_stream::pending());
-    let mut watches = pb::watch_client::WatchClient::new(cluster.channel(2).await);
-    let mut stream = soon(watches.watch(requests)).await.unwrap().into_inner();
-    assert!(soon(stream.message()).await.unwrap().unwrap().created, "the member cannot know better yet");
+    // The member cannot know better yet.
+    let mut stream = cluster.watch(2, pb::WatchCreateRequest { key: "a".into(), ..Default::default() }).await;
     cluster.restart(0).await;
     let next = soon(stream.message()).await;
     assert!(!matches!(next, Ok(Some(_))), "expected the end of the stream, found {next:?}");
@@ -418,21 +380,20 @@ async fn signed_tokens_of_the_original_or_of_another_cluster_do_not_count_after_
     let jwt = JwtFiles { method, private_key, public_key: None, ttl: Duration::from_secs(600) };
     let jwt = Arc::new(Jwt::load(&jwt).unwrap());
     let [mut original, mut restored] = [Cluster::down(1), Cluster::down(1)];
-    original.auth = AuthOptions { jwt: Some(Arc::clone(&jwt)), ..quick() };
+    original.auth = AuthOptions { jwt: Some(Arc::clone(&jwt)), ..original.auth.clone() };
     restored.auth = original.auth.clone();
     original.restart(0).await;
-    let file = tempfile::NamedTempFile::new().unwrap();
-    soon(original.kv(0).await.put(put("a", "v"))).await.unwrap();
-    fs::write(file.path(), copy(&original, 0).await).unwrap();
-    add_users(original.running(0).addresses()[0]).await;
-    let old = log_in(original.running(0).addresses()[0], "ann", "a").await;
+    original.put(0, "a", "v").await;
+    let file = original.save(0).await;
+    add_users(original.address(0)).await;
+    let old = log_in(original.address(0), "ann", "a").await;
     restore(&restored.config(0), file.path()).unwrap();
     restored.restart(0).await;
-    add_users(restored.running(0).addresses()[0]).await;
+    add_users(restored.address(0)).await;
     let mut kv = restored.kv(0).await;
     for token in [old, jwt.sign("ann", u64::MAX).unwrap()] {
-        refused(soon(kv.range(with_token(get("a"), &token))).await, errors::AUTH_OLD_REVISION);
+        assert_refused(soon(kv.range(with_token(get("a"), &token))).await, errors::AUTH_OLD_REVISION);
     }
-    let new = log_in(restored.running(0).addresses()[0], "ann", "a").await;
+    let new = log_in(restored.address(0), "ann", "a").await;
     soon(kv.range(with_token(get("a"), &new))).await.unwrap();
 }

@@ -3,39 +3,17 @@
 use std::fs;
 use std::path::Path;
 
-use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
 use synod_server::engine::{RestoreError, RestorePlan, defragment_offline, restore, restore_as};
 use synod_server::proto::etcdserverpb as pb;
-use tonic::Request;
-use tonic::metadata::MetadataValue;
 
-use super::support::{Cluster, get, put, soon, value};
+use super::support::*;
 
 /// More than one piece of a snapshot, and more than a client's window.
 const KEYS: u32 = 40;
 const VALUE_BYTES: usize = 100_000;
 
-pub async fn copy(cluster: &Cluster, member: usize) -> Vec<u8> {
-    let mut request = Request::new(pb::SnapshotRequest {});
-    request.metadata_mut().insert("snapshot-format", MetadataValue::from_static("synod"));
-    copy_as(cluster, member, request).await
-}
-
-pub async fn copy_as(cluster: &Cluster, member: usize, request: Request<pb::SnapshotRequest>) -> Vec<u8> {
-    let mut maintenance = MaintenanceClient::new(cluster.channel(member).await);
-    let mut pieces = soon(maintenance.snapshot(request)).await.unwrap().into_inner();
-    let mut copy = Vec::new();
-    while let Some(piece) = soon(pieces.message()).await.unwrap() {
-        copy.extend_from_slice(&piece.blob);
-    }
-    assert_eq!(copy.len() % 512, 32, "etcdctl asks no more of a digest than that there is room for it");
-    copy
-}
-
 async fn fill(cluster: &Cluster) {
-    let mut leases = LeaseClient::new(cluster.channel(0).await);
-    soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 7 })).await.unwrap();
+    cluster.grant(0, 7, 600).await;
     let mut kv = cluster.kv(0).await;
     for number in 0..KEYS {
         let value = format!("{number:02}").repeat(VALUE_BYTES / 2);
@@ -48,48 +26,39 @@ async fn fill(cluster: &Cluster) {
 async fn a_cluster_of_three_made_from_one_members_copy_goes_on_where_that_was() {
     let one = Cluster::start(1).await;
     fill(&one).await;
-    let copy = copy(&one, 0).await;
-    let mut kv = one.kv(0).await;
-    let later = soon(kv.put(put("later", "not in the copy"))).await.unwrap().into_inner();
-    let revision = later.header.unwrap().revision - 1;
-
+    let file = one.save(0).await;
+    let revision = one.put(0, "later", "not in the copy").await - 1;
     let mut three = Cluster::down(3);
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(file.path(), &copy).unwrap();
     for member in three.members() {
         let restored = restore(&three.config(member), file.path()).unwrap();
         assert_eq!(restored.revision, revision);
         assert!(three.config(member).data_dir.join("member/snap/db").exists());
         assert!(matches!(restore(&three.config(member), file.path()), Err(RestoreError::Exists(_))));
     }
-    for member in three.members() {
-        three.restart(member).await;
-    }
-    three.leader().await;
+    three.start_all().await;
     for member in three.members() {
         let mut kv = three.kv(member).await;
         assert_eq!(value(&mut kv, "later").await, None);
-        let found = soon(kv.range(get("key39"))).await.unwrap().into_inner();
+        let found = ok(kv.range(get("key39"))).await;
         assert_eq!(found.kvs[0].value.len(), VALUE_BYTES);
         assert_eq!(found.kvs[0].mod_revision, revision - 1);
     }
-    let mut leases = LeaseClient::new(three.channel(1).await);
+    let mut leases = three.leases(1).await;
     let ask = pb::LeaseTimeToLiveRequest { id: 7, keys: true };
-    assert_eq!(soon(leases.lease_time_to_live(ask)).await.unwrap().into_inner().keys, ["leased"]);
-    let put = soon(three.kv(2).await.put(put("new", "v"))).await.unwrap().into_inner();
-    assert_eq!(put.header.unwrap().revision, revision + 1);
+    assert_eq!(ok(leases.lease_time_to_live(ask)).await.keys, ["leased"]);
+    assert_eq!(three.put(2, "new", "v").await, revision + 1);
     // A restored member can make a snapshot, too.
     let follower = three.follower().await;
     three.kill(follower);
     three.restart(follower).await;
-    assert_eq!(value(&mut three.kv(follower).await, "new").await.unwrap(), "v");
+    assert_eq!(three.value(follower, "new").await.unwrap(), "v");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_that_is_damaged_or_cut_off_makes_no_member() {
     let one = Cluster::start(1).await;
     fill(&one).await;
-    let copy = copy(&one, 0).await;
+    let copy = one.snapshot(0, OWN_FORMAT).await;
     let target = Cluster::down(1);
     let file = tempfile::NamedTempFile::new().unwrap();
     let refused = |bytes: &[u8]| -> String {
@@ -102,9 +71,9 @@ async fn a_copy_that_is_damaged_or_cut_off_makes_no_member() {
         assert!(refused(&copy[..cut]).contains("it is cut off"), "at {cut}");
     }
     assert!(refused(b"SQLite format 3 and more").contains("begins with something else"));
-    for place in [30, copy.len() / 2, copy.len() - 3] {
+    for at in [30, copy.len() / 2, copy.len() - 3] {
         let mut damaged = copy.clone();
-        damaged[place] ^= 1;
+        damaged[at] ^= 1;
         refused(&damaged);
     }
     assert!(refused(&[&copy[..], b"more"].concat()).contains("4 bytes behind its end"));
@@ -120,17 +89,12 @@ async fn a_client_that_leaves_a_copy_leaves_room_for_the_next() {
     let one = Cluster::start(1).await;
     fill(&one).await;
     for _ in 0..8 {
-        let mut maintenance = MaintenanceClient::new(one.channel(0).await);
-        let mut pieces = soon(async {
-            loop {
-                // Until the member notices that the clients before are gone.
-                match maintenance.snapshot(pb::SnapshotRequest {}).await {
-                    Ok(pieces) => return pieces.into_inner(),
-                    Err(status) => assert_eq!(status.code(), tonic::Code::ResourceExhausted, "{status}"),
-                }
-            }
-        })
-        .await;
+        let mut maintenance = one.maintenance(0).await;
+        // The member may not have noticed yet that the clients before are gone.
+        let is_busy =
+            |status: &tonic::Status| assert_eq!(status.code(), tonic::Code::ResourceExhausted, "{status}");
+        let begin = async || maintenance.snapshot(pb::SnapshotRequest {}).await.inspect_err(is_busy).ok();
+        let mut pieces = wait_for("room for a snapshot", begin).await.into_inner();
         assert!(soon(pieces.message()).await.unwrap().is_some());
     }
 }
@@ -139,13 +103,13 @@ async fn a_client_that_leaves_a_copy_leaves_room_for_the_next() {
 async fn defragmentation_changes_nothing_that_is_seen() {
     let one = Cluster::start(1).await;
     fill(&one).await;
-    let mut maintenance = MaintenanceClient::new(one.channel(0).await);
-    let hash = soon(maintenance.hash_kv(pb::HashKvRequest { revision: 0 })).await.unwrap().into_inner();
-    let answer = soon(maintenance.defragment(pb::DefragmentRequest {})).await.unwrap().into_inner();
+    let mut maintenance = one.maintenance(0).await;
+    let hash = one.hash_kv(0, 0).await;
+    let answer = ok(maintenance.defragment(pb::DefragmentRequest {})).await;
     assert_eq!(answer.header, None, "as in etcd");
-    let after = soon(maintenance.hash_kv(pb::HashKvRequest { revision: 0 })).await.unwrap().into_inner();
+    let after = one.hash_kv(0, 0).await;
     assert_eq!((hash.hash, hash.hash_revision), (after.hash, after.hash_revision));
-    assert_eq!(value(&mut one.kv(0).await, "key1").await.unwrap().len(), VALUE_BYTES);
+    assert_eq!(one.value(0, "key1").await.unwrap().len(), VALUE_BYTES);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -160,16 +124,13 @@ async fn a_new_member_has_the_file_that_scripts_look_for_and_it_is_no_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_with_a_higher_revision_compacts_the_history_and_defragmenting_frees_it() {
     let one = Cluster::start(1).await;
-    let mut kv = one.kv(0).await;
     let mut seen = 0;
     for number in 0..20_u32 {
         // Random enough that compression does not shrink it.
         let noise = (0..5_000).map(|at: u32| format!("{:08x}", (at * 20 + number).wrapping_mul(0x9e37_79b9)));
-        let answer = soon(kv.put(put("k", &noise.collect::<String>()))).await.unwrap();
-        seen = answer.into_inner().header.unwrap().revision;
+        seen = one.put(0, "k", &noise.collect::<String>()).await;
     }
-    let in_etcds_format = copy_as(&one, 0, Request::new(pb::SnapshotRequest {})).await;
-    for copy in [copy(&one, 0).await, in_etcds_format] {
+    for copy in [one.snapshot(0, OWN_FORMAT).await, one.snapshot(0, &[]).await] {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("snapshot");
         fs::write(&file, copy).unwrap();
@@ -197,8 +158,8 @@ async fn a_restore_with_a_higher_revision_compacts_the_history_and_defragmenting
         let mut kv = new.kv(0).await;
         let old = soon(kv.range(pb::RangeRequest { revision: seen + 999, ..get("k") })).await.unwrap_err();
         assert!(old.message().contains("has been compacted"), "{old}");
-        assert_eq!(soon(kv.range(get("k"))).await.unwrap().into_inner().kvs[0].mod_revision, seen);
-        let put = soon(kv.put(put("k", "v"))).await.unwrap().into_inner();
+        assert_eq!(ok(kv.range(get("k"))).await.kvs[0].mod_revision, seen);
+        let put = ok(kv.put(put("k", "v"))).await;
         assert_eq!(put.header.unwrap().revision, seen + 1_001);
     }
 }

@@ -2,25 +2,17 @@
 
 use std::fs;
 
-use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
-use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use synod_server::engine::{restore, snapshot_status};
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::proto::mvccpb::Event;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Request;
-use tonic::metadata::MetadataValue;
 
-use super::backups::copy_as;
-use super::support::{Cluster, get, put, soon};
+use super::support::*;
 
 const COMPACTED: i64 = 20;
 
 /// Keys that were written, overwritten and deleted, with leases, and a compacted history.
 async fn fill(cluster: &Cluster) -> i64 {
-    let mut leases = LeaseClient::new(cluster.channel(0).await);
+    let mut leases = cluster.leases(0).await;
     for id in [7, -3] {
         soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id })).await.unwrap();
     }
@@ -29,13 +21,10 @@ async fn fill(cluster: &Cluster) -> i64 {
     for number in 0..60 {
         let lease = if number % 5 == 0 { 7 } else { 0 };
         let put = pb::PutRequest { lease, ..put(&format!("key{}", number % 17), &number.to_string()) };
-        revision = soon(kv.put(put)).await.unwrap().into_inner().header.unwrap().revision;
+        revision = ok(kv.put(put)).await.header.unwrap().revision;
         if number % 10 == 3 {
-            let delete = pb::DeleteRangeRequest {
-                key: "key1".into(),
-                range_end: "key12".into(),
-                ..Default::default()
-            };
+            let delete =
+                pb::DeleteRangeRequest { key: "key1".into(), range_end: "key12".into(), prev_kv: false };
             soon(kv.delete_range(delete)).await.unwrap();
         }
     }
@@ -50,10 +39,10 @@ async fn seen(cluster: &Cluster, member: usize, newest: i64) -> (Vec<pb::RangeRe
     let mut ranges = Vec::new();
     for revision in COMPACTED..=newest {
         let all = pb::RangeRequest { range_end: "l".into(), revision, ..get("k") };
-        let answer = soon(kv.range(all)).await.unwrap().into_inner();
+        let answer = ok(kv.range(all)).await;
         ranges.push(pb::RangeResponse { header: None, ..answer });
     }
-    let (ask, asked) = tokio::sync::mpsc::channel(4);
+
     let create = pb::WatchCreateRequest {
         key: "k".into(),
         range_end: "l".into(),
@@ -61,10 +50,7 @@ async fn seen(cluster: &Cluster, member: usize, newest: i64) -> (Vec<pb::RangeRe
         prev_kv: true,
         ..Default::default()
     };
-    let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    ask.send(create).await.unwrap();
-    let mut client = WatchClient::new(cluster.channel(member).await);
-    let mut answers = soon(client.watch(ReceiverStream::new(asked))).await.unwrap().into_inner();
+    let mut answers = cluster.watch(member, create).await;
     let mut events: Vec<Event> = Vec::new();
     while events.last().is_none_or(|event| event.kv.as_ref().unwrap().mod_revision < newest) {
         events.extend(soon(answers.message()).await.unwrap().unwrap().events);
@@ -72,17 +58,11 @@ async fn seen(cluster: &Cluster, member: usize, newest: i64) -> (Vec<pb::RangeRe
     (ranges, events)
 }
 
-async fn hash(cluster: &Cluster, member: usize) -> (u32, i64) {
-    let mut maintenance = MaintenanceClient::new(cluster.channel(member).await);
-    let answer = soon(maintenance.hash_kv(pb::HashKvRequest { revision: 0 })).await.unwrap().into_inner();
-    (answer.hash, answer.compact_revision)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stock_clients_snapshot_has_history_revisions_and_leases() {
     let one = Cluster::start(1).await;
     let newest = fill(&one).await;
-    let copy = copy_as(&one, 0, Request::new(pb::SnapshotRequest {})).await;
+    let copy = one.snapshot(0, &[]).await;
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), &copy).unwrap();
     assert_eq!(snapshot_status(file.path()).unwrap().revision, newest);
@@ -91,26 +71,23 @@ async fn a_stock_clients_snapshot_has_history_revisions_and_leases() {
     for member in three.members() {
         assert_eq!(restore(&three.config(member), file.path()).unwrap().revision, newest);
     }
-    for member in three.members() {
-        three.restart(member).await;
-    }
-    three.leader().await;
+    three.start_all().await;
     let expected = seen(&one, 0, newest).await;
     for member in three.members() {
         assert_eq!(seen(&three, member, newest).await, expected);
-        assert_eq!(hash(&three, member).await, hash(&one, 0).await);
+        let [restored, original] = [three.hash_kv(member, 0).await, one.hash_kv(0, 0).await];
+        assert_eq!((restored.hash, restored.compact_revision), (original.hash, original.compact_revision));
     }
-    let mut leases = [LeaseClient::new(one.channel(0).await), LeaseClient::new(three.channel(1).await)];
+    let mut leases = [one.leases(0).await, three.leases(1).await];
     let mut keys = Vec::new();
     for client in &mut leases {
         let ask = pb::LeaseTimeToLiveRequest { id: 7, keys: true };
-        let answer = soon(client.lease_time_to_live(ask)).await.unwrap().into_inner();
+        let answer = ok(client.lease_time_to_live(ask)).await;
         assert_eq!(answer.granted_ttl, 600);
         keys.push(answer.keys);
     }
     assert!(keys[0] == keys[1] && !keys[0].is_empty(), "{keys:?}");
-    let next = soon(three.kv(2).await.put(put("new", "v"))).await.unwrap().into_inner();
-    assert_eq!(next.header.unwrap().revision, newest + 1);
+    assert_eq!(three.put(2, "new", "v").await, newest + 1);
 }
 
 /// Its former versions restore nothing else.
@@ -123,12 +100,8 @@ async fn the_programs_own_client_gets_its_own_format_unless_it_wants_etcds() {
         ("grpc-go/1.60.1", None, false),
         ("grpc-go/1.60.1", Some("synod"), true),
     ] {
-        let mut request = Request::new(pb::SnapshotRequest {});
-        request.metadata_mut().insert("user-agent", MetadataValue::from_static(agent));
-        if let Some(format) = format {
-            request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(format));
-        }
-        let copy = copy_as(&one, 0, request).await;
+        let metadata = [("user-agent", agent), ("snapshot-format", format.unwrap_or_default())];
+        let copy = one.snapshot(0, &metadata[..1 + usize::from(format.is_some())]).await;
         assert_eq!(copy.starts_with(b"synod snapshot"), is_own, "{agent}, {format:?}");
     }
 }

@@ -1,7 +1,6 @@
 //! Members after crashes, on copies of their directories, and after restores.
 
 use std::fs;
-use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,20 +10,7 @@ use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_transport::TlsOptions;
 
-use super::backups::copy;
-use super::support::{Cluster, get, put, soon, value, wait_for};
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let to = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy_directory(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).unwrap();
-        }
-    }
-}
+use super::support::*;
 
 /// Three members that have all met each other and published themselves.
 async fn acquainted() -> Cluster {
@@ -56,25 +42,18 @@ pub async fn wait_until_noted(cluster: &Cluster, member: usize) {
     .await;
 }
 
-async fn assert_ends(cluster: &mut Cluster, member: usize, words: &str) {
-    let reason = soon(cluster.running(member).failure()).await;
-    assert!(reason.contains(words) && reason.contains("synod member remove"), "{reason}");
-    cluster.kill(member);
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_disk_gets_no_vote_of_a_member_that_has_crashed() {
     let mut cluster = acquainted().await;
     cluster.kill(1);
-    soon(cluster.kv(0).await.put(put("paid", "yes"))).await.unwrap();
+    cluster.put(0, "paid", "yes").await;
     cluster.kill(0);
-    cluster.kill(2);
-    fs::remove_dir_all(cluster.directory(2)).unwrap();
+    cluster.wipe(2);
     cluster.restart(1).await;
     cluster.restart(2).await;
-    assert_ends(&mut cluster, 2, "another data directory").await;
+    cluster.assert_ends(2, &["another data directory", "synod member remove"]).await;
     cluster.restart(0).await;
-    assert_eq!(value(&mut cluster.kv(1).await, "paid").await.unwrap(), "yes");
+    assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,10 +66,10 @@ async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_i
     // With member 0 away, the two have to meet.
     cluster.stop(0).await;
     cluster.restart(2).await;
-    soon(cluster.kv(2).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(2, "k", "v").await;
     cluster.restart(0).await;
     cluster.kill(1);
-    soon(cluster.kv(2).await.put(put("paid", "yes"))).await.unwrap();
+    cluster.put(2, "paid", "yes").await;
     cluster.stop(2).await;
     cluster.stop(0).await;
     copy_directory(&directory, &newest);
@@ -99,18 +78,18 @@ async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_i
     cluster.restart(1).await;
     for _ in 0..3 {
         cluster.restart(2).await;
-        assert_ends(&mut cluster, 2, "older copy").await;
+        cluster.assert_ends(2, &["older copy", "synod member remove"]).await;
     }
     fs::remove_dir_all(&directory).unwrap();
     fs::rename(&newest, &directory).unwrap();
     cluster.restart(2).await;
-    assert_eq!(value(&mut cluster.kv(1).await, "paid").await.unwrap(), "yes");
+    assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_of_a_crash_shows_its_keys_and_has_them_in_its_snapshot() {
     let mut cluster = acquainted().await;
-    soon(cluster.kv(0).await.put(put("paid", "yes"))).await.unwrap();
+    cluster.put(0, "paid", "yes").await;
     // With its leader gone, nothing is added to its log any more.
     cluster.kill(1);
     cluster.kill(2);
@@ -118,24 +97,21 @@ async fn a_survivor_of_a_crash_shows_its_keys_and_has_them_in_its_snapshot() {
     cluster.kill(0);
     cluster.restart(0).await;
     let read = pb::RangeRequest { serializable: true, ..get("paid") };
-    assert_eq!(soon(cluster.kv(0).await.range(read)).await.unwrap().into_inner().count, 1);
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(file.path(), copy(&cluster, 0).await).unwrap();
+    assert_eq!(ok(cluster.kv(0).await.range(read)).await.count, 1);
+    let file = cluster.save(0).await;
     assert_eq!(restore(&Cluster::down(1).config(0), file.path()).unwrap().revision, 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_is_not_forced_and_not_ended_by_an_old_member_with_its_id() {
     let mut cluster = acquainted().await;
-    soon(cluster.kv(0).await.put(put("base", "yes"))).await.unwrap();
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(file.path(), copy(&cluster, 0).await).unwrap();
-    soon(cluster.kv(2).await.put(put("old", "yes"))).await.unwrap();
+    cluster.put(0, "base", "yes").await;
+    let file = cluster.save(0).await;
+    cluster.put(2, "old", "yes").await;
     let serving = serving_member(&cluster.config(0), &TlsOptions::default()).await;
     assert!(serving.is_some(), "a forced start must learn that the others have a leader");
     for member in [0, 1] {
-        cluster.kill(member);
-        fs::remove_dir_all(cluster.directory(member)).unwrap();
+        cluster.wipe(member);
         restore(&cluster.config(member), file.path()).unwrap();
     }
     assert!(!force_new_cluster(&cluster.config(0)).unwrap(), "the flag was left in a unit file");
@@ -148,7 +124,7 @@ async fn a_restored_cluster_is_not_forced_and_not_ended_by_an_old_member_with_it
         assert_eq!(value(&mut kv, "old").await, None);
     }
     let read = pb::RangeRequest { serializable: true, ..get("new") };
-    assert_eq!(soon(cluster.kv(2).await.range(read)).await.unwrap().into_inner().count, 0);
+    assert_eq!(ok(cluster.kv(2).await.range(read)).await.count, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -161,12 +137,9 @@ async fn an_empty_disk_ends_though_its_flags_give_another_cluster_id_than_the_re
         let found = move || Member::start(config, Metrics::new().into(), &runtime).unwrap();
         tokio::task::spawn_blocking(found).await.unwrap().stop().await;
     }
-    for member in cluster.members() {
-        cluster.restart(member).await;
-    }
+    cluster.start_all().await;
     wait_for_all_names(&cluster, 0).await;
-    cluster.kill(2);
-    fs::remove_dir_all(cluster.directory(2)).unwrap();
+    cluster.wipe(2);
     cluster.restart(2).await;
-    assert_ends(&mut cluster, 2, "another data directory").await;
+    cluster.assert_ends(2, &["another data directory", "synod member remove"]).await;
 }

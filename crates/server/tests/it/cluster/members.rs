@@ -4,30 +4,19 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use pb::cluster_client::ClusterClient;
-use synod_server::api::errors::{self, ApiError};
+use synod_server::api::errors::{self};
 use synod_server::backend::Backend as _;
 use synod_server::engine::{JoinError, PeerMember, StartError, check_founder, force_new_cluster, join};
 use synod_server::proto::etcdserverpb as pb;
 use synod_transport::TlsOptions;
-use tonic::Status;
-use tonic::transport::Channel;
 
-use super::support::{Cluster, get, put, refused, soon, value, wait_for};
+use super::support::*;
 
-async fn client(cluster: &Cluster, member: usize) -> ClusterClient<Channel> {
-    ClusterClient::new(cluster.channel(member).await)
-}
-
-fn is(found: &Status, expected: ApiError) -> bool {
-    (found.code(), found.message()) == (expected.code, expected.text)
-}
-
-/// Adds a member, and returns its place and its id. Waits until the cluster is healthy.
+/// Adds a member, and returns its slot and its id. Waits until the cluster is healthy.
 async fn add(cluster: &mut Cluster, through: usize, is_learner: bool) -> (usize, u64) {
-    let place = cluster.place();
-    let request = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(place), is_learner };
-    let mut client = client(cluster, through).await;
+    let slot = cluster.add_slot();
+    let request = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(slot), is_learner };
+    let mut client = cluster.membership(through).await;
     let added = wait_for("a healthy cluster", async || match client.member_add(request.clone()).await {
         Ok(added) => Some(added.into_inner()),
         Err(status) => {
@@ -36,17 +25,17 @@ async fn add(cluster: &mut Cluster, through: usize, is_learner: bool) -> (usize,
         }
     })
     .await;
-    (place, added.member.expect("the member").id)
+    (slot, added.member.expect("the member").id)
 }
 
 async fn remove(cluster: &Cluster, through: usize, id: u64) {
-    let mut client = client(cluster, through).await;
+    let mut client = cluster.membership(through).await;
     wait_for("a removal", async || client.member_remove(pb::MemberRemoveRequest { id }).await.ok()).await;
 }
 
 async fn members(cluster: &Cluster, through: usize) -> Vec<pb::Member> {
     let request = pb::MemberListRequest { linearizable: true };
-    soon(client(cluster, through).await.member_list(request)).await.unwrap().into_inner().members
+    ok(cluster.membership(through).await.member_list(request)).await.members
 }
 
 fn id_of(cluster: &Cluster, member: usize) -> u64 {
@@ -56,31 +45,27 @@ fn id_of(cluster: &Cluster, member: usize) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_joins_is_promoted_and_the_leader_is_removed() {
     let mut cluster = Cluster::start(3).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     let follower = cluster.follower().await;
     let (learner, id) = add(&mut cluster, follower, true).await;
     let listed = members(&cluster, follower).await;
     let new = listed.iter().find(|member| member.id == id).unwrap();
     assert!(new.is_learner && new.name.is_empty(), "found {new:?}");
 
-    let mut client = client(&cluster, follower).await;
+    let mut client = cluster.membership(follower).await;
     let promote = pb::MemberPromoteRequest { id };
-    let early = soon(client.member_promote(promote)).await.unwrap_err();
-    assert!(is(&early, errors::LEARNER_NOT_READY), "{early}");
+    assert_refused(soon(client.member_promote(promote)).await, errors::LEARNER_NOT_READY);
     cluster.join(learner).await;
     wait_for("a learner that has caught up", async || client.member_promote(promote).await.ok()).await;
-    let again = soon(client.member_promote(promote)).await.unwrap_err();
-    assert!(is(&again, errors::MEMBER_NOT_LEARNER), "{again}");
-    assert_eq!(value(&mut cluster.kv(learner).await, "k").await.unwrap(), "v");
+    assert_refused(soon(client.member_promote(promote)).await, errors::MEMBER_NOT_LEARNER);
+    assert_eq!(cluster.value(learner, "k").await.unwrap(), "v");
 
     let leader = cluster.leader().await;
     let gone = id_of(&cluster, leader);
     let other = cluster.follower().await;
     remove(&cluster, other, gone).await;
-    let reason = soon(cluster.running(leader).failure()).await;
-    assert!(reason.contains("was removed from the cluster"), "{reason}");
     let config = cluster.config(leader);
-    cluster.kill(leader);
+    cluster.assert_ends(leader, &["was removed from the cluster"]).await;
     let error = refused(config).await;
     assert!(matches!(error, StartError::Removed { .. }), "found {error}");
     assert_ne!(cluster.leader().await, leader);
@@ -123,7 +108,7 @@ async fn a_lost_disk_is_replaced_under_writes_and_all_start_again_afterwards() {
     for round in 0..2 {
         for member in all {
             let last = format!("k{}", written - 1);
-            assert_eq!(value(&mut cluster.kv(member).await, &last).await.unwrap(), "v", "round {round}");
+            assert_eq!(cluster.value(member, &last).await.unwrap(), "v", "round {round}");
         }
         for member in all {
             cluster.stop(member).await;
@@ -137,17 +122,15 @@ async fn a_lost_disk_is_replaced_under_writes_and_all_start_again_afterwards() {
     // The disk turns up again.
     assert!(old.exists());
     cluster.restart(lost).await;
-    let reason = soon(cluster.running(lost).failure()).await;
-    assert!(reason.contains("was removed from the cluster"), "{reason}");
-    cluster.kill(lost);
+    cluster.assert_ends(lost, &["was removed from the cluster"]).await;
     assert!(matches!(refused(cluster.config(lost)).await, StartError::Removed { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_member_becomes_two_and_a_member_that_nobody_expects_is_told() {
     let mut cluster = Cluster::start(1).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
-    let stranger = cluster.place();
+    cluster.put(0, "k", "v").await;
+    let stranger = cluster.add_slot();
     let (directory, urls) = (cluster.directory(stranger), cluster.config(0).members[0].urls.clone());
     let unexpected = soon(join(&directory, &urls, None, |_| false)).await.unwrap_err();
     assert!(matches!(unexpected, JoinError::NotExpected(_)), "{unexpected}");
@@ -165,14 +148,12 @@ async fn one_member_becomes_two_and_a_member_that_nobody_expects_is_told() {
     let (second, _) = add(&mut cluster, 0, false).await;
     // The majority is two from now on, and the second is not there yet.
     cluster.join(second).await;
-    assert_eq!(value(&mut cluster.kv(second).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(second, "k").await.unwrap(), "v");
     let request = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(0), is_learner: false };
-    let mut client = client(&cluster, second).await;
-    let known = soon(client.member_add(request)).await.unwrap_err();
-    assert!(is(&known, errors::PEER_URL_EXISTS), "{known}");
+    let mut client = cluster.membership(second).await;
+    assert_refused(soon(client.member_add(request)).await, errors::PEER_URL_EXISTS);
     let nonsense = pb::MemberAddRequest { peer_ur_ls: vec!["10.0.0.1:2380".to_owned()], is_learner: false };
-    let refused = soon(client.member_add(nonsense)).await.unwrap_err();
-    assert!(is(&refused, errors::BAD_MEMBER_URLS), "{refused}");
+    assert_refused(soon(client.member_add(nonsense)).await, errors::BAD_MEMBER_URLS);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -190,12 +171,12 @@ async fn who_was_added_shortly_before_a_crash_is_known_after_it() {
     remove(&cluster, 0, lost).await;
     let (fresh, _) = add(&mut cluster, 0, false).await;
     cluster.join(fresh).await;
-    soon(cluster.kv(fresh).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(fresh, "k", "v").await;
     // The store of member 0 forgets the new member, without which it has no majority.
     cluster.kill(1);
     cluster.kill(0);
     cluster.restart(0).await;
-    assert_eq!(value(&mut cluster.kv(0).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(0, "k").await.unwrap(), "v");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -221,11 +202,11 @@ async fn a_member_moves_to_another_address() {
     cluster.stop(moved).await;
     cluster.relocate(moved);
     let request = pb::MemberUpdateRequest { id, peer_ur_ls: cluster.peer_urls(moved) };
-    let mut client = client(&cluster, through).await;
+    let mut client = cluster.membership(through).await;
     wait_for("the update", async || client.member_update(request.clone()).await.ok()).await;
-    soon(cluster.kv(through).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(through, "k", "v").await;
     cluster.restart(moved).await;
-    assert_eq!(value(&mut cluster.kv(moved).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(moved, "k").await.unwrap(), "v");
     for member in cluster.members() {
         cluster.stop(member).await;
         let known = cluster.config(member).members;
@@ -238,14 +219,14 @@ async fn a_member_moves_to_another_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_member_goes_on_alone_after_the_majority_was_lost_and_others_join_it() {
     let mut cluster = Cluster::start(3).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     let left = cluster.follower().await;
     // The store of the member that is left knows the others as members.
     let (_, learner) = add(&mut cluster, left, true).await;
     remove(&cluster, left, learner).await;
     cluster.stop(left).await;
     cluster.restart(left).await;
-    assert_eq!(value(&mut cluster.kv(left).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(left, "k").await.unwrap(), "v");
     let (id, config) = (id_of(&cluster, left), cluster.config(left));
     for member in 0..3 {
         cluster.kill(member);
@@ -255,13 +236,13 @@ async fn one_member_goes_on_alone_after_the_majority_was_lost_and_others_join_it
     });
     assert_eq!(forced.await.unwrap(), (true, false), "a flag that stays does no harm");
     cluster.restart(left).await;
-    assert_eq!(value(&mut cluster.kv(left).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(left, "k").await.unwrap(), "v");
     soon(cluster.kv(left).await.put(put("k", "w"))).await.expect("it needs nobody");
     let ids: Vec<u64> = members(&cluster, left).await.iter().map(|member| member.id).collect();
     assert_eq!(ids, [id]);
     let (second, _) = add(&mut cluster, left, false).await;
     cluster.join(second).await;
-    assert_eq!(value(&mut cluster.kv(second).await, "k").await.unwrap(), "w");
+    assert_eq!(cluster.value(second, "k").await.unwrap(), "w");
     // The others were given up, but are not told by one member that they are out.
     let other = (left + 1) % 3;
     cluster.restart(other).await;

@@ -1,27 +1,16 @@
 //! What members count, as `/metrics` shows it.
 
-use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request;
-use synod_server::backend::{Backend as _, WatchControl, WatchCreate, WatchOutput};
+use synod_server::backend::{Backend as _, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
-use synod_storage::mvcc::KeyRange;
 
-use super::support::{Cluster, get, put, soon, value, wait_for};
-use super::{fetch, scrape};
-
-/// The value of a series at a member.
-async fn figure(cluster: &Cluster, member: usize, series: &str) -> f64 {
-    let text = scrape(cluster, member).await;
-    let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
-    value.unwrap_or_else(|| panic!("{series} is missing")).parse().unwrap()
-}
+use super::support::*;
 
 /// The counts of ranges, puts, deletions and transactions.
 async fn accesses(cluster: &Cluster, member: usize) -> Vec<f64> {
     let mut counts = Vec::new();
     for kind in ["range", "put", "delete", "txn"] {
-        counts.push(figure(cluster, member, &format!("etcd_mvcc_{kind}_total")).await);
+        counts.push(cluster.figure(member, &format!("etcd_mvcc_{kind}_total")).await);
     }
     counts
 }
@@ -34,23 +23,23 @@ fn op(request: Request) -> pb::RequestOp {
 async fn every_member_counts_what_it_applies_also_in_transactions() {
     let cluster = Cluster::start(3).await;
     let mut kv = cluster.kv(0).await;
-    let mut leases = LeaseClient::new(cluster.channel(0).await);
+    let mut leases = cluster.leases(0).await;
     soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 7 })).await.unwrap();
     let leased = |key| op(Request::RequestPut(pb::PutRequest { lease: 7, ..put(key, "v") }));
     let compare = vec![pb::Compare { key: "missing".into(), ..Default::default() }];
     let nested = pb::TxnRequest { success: vec![leased("b")], ..Default::default() };
     let success = vec![leased("a"), op(Request::RequestTxn(nested))];
     let txn = pb::TxnRequest { compare: compare.clone(), success, failure: vec![leased("not taken")] };
-    assert!(soon(kv.txn(txn)).await.unwrap().into_inner().succeeded);
+    assert!(ok(kv.txn(txn)).await.succeeded);
     soon(kv.put(pb::PutRequest { lease: 8, ..put("refused", "v") })).await.unwrap_err();
     soon(leases.lease_revoke(pb::LeaseRevokeRequest { id: 7 })).await.unwrap();
     for member in cluster.members() {
-        value(&mut cluster.kv(member).await, "a").await;
+        cluster.value(member, "a").await;
         assert_eq!(accesses(&cluster, member).await, [2.0, 2.0, 2.0, 2.0], "member {member}");
         let refused = r#"etcd_server_apply_duration_seconds_count{op="Put",success="false",version="v3"}"#;
-        assert_eq!(figure(&cluster, member, refused).await, 1.0);
-        assert_eq!(figure(&cluster, member, "etcd_debugging_mvcc_total_put_size_in_bytes").await, 4.0);
-        assert_eq!(figure(&cluster, member, "etcd_debugging_lease_ttl_total_sum").await, 600.0);
+        assert_eq!(cluster.figure(member, refused).await, 1.0);
+        assert_eq!(cluster.figure(member, "etcd_debugging_mvcc_total_put_size_in_bytes").await, 4.0);
+        assert_eq!(cluster.figure(member, "etcd_debugging_lease_ttl_total_sum").await, 600.0);
     }
     let read =
         pb::TxnRequest { compare, success: vec![op(Request::RequestRange(get("a")))], failure: vec![] };
@@ -62,10 +51,8 @@ async fn every_member_counts_what_it_applies_also_in_transactions() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_are_pending_until_they_are_taken_or_their_stream_ends() {
     let cluster = Cluster::start(1).await;
-    let pending = async || figure(&cluster, 0, "etcd_debugging_mvcc_pending_events_total").await;
-    let mut stream = cluster.running(0).backend().watch_stream();
-    stream.controls.ask(WatchControl::Create(WatchCreate { range: KeyRange::all(), ..Default::default() }));
-    assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Created { .. })));
+    let pending = async || cluster.figure(0, "etcd_debugging_mvcc_pending_events_total").await;
+    let mut stream = cluster.watch_all(0, 0).await;
     let mut kv = cluster.kv(0).await;
     for key in ["a", "b", "c"] {
         soon(kv.put(put(key, "v"))).await.unwrap();
@@ -76,13 +63,13 @@ async fn events_are_pending_until_they_are_taken_or_their_stream_ends() {
     assert_eq!(pending().await, 2.0);
     drop(stream);
     assert_eq!(pending().await, 0.0);
-    assert_eq!(figure(&cluster, 0, "etcd_debugging_mvcc_events_total").await, 3.0);
+    assert_eq!(cluster.figure(0, "etcd_debugging_mvcc_events_total").await, 3.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn maintenance_probes_and_the_messages_of_streams_are_counted() {
     let cluster = Cluster::start(1).await;
-    let figure = async |series: &str| figure(&cluster, 0, series).await;
+    let figure = async |series: &str| cluster.figure(0, series).await;
     let mut kv = cluster.kv(0).await;
     for value in ["1", "2", "3"] {
         soon(kv.put(put("k", value))).await.unwrap();
@@ -100,20 +87,20 @@ async fn maintenance_probes_and_the_messages_of_streams_are_counted() {
     let calls = r#"etcd_server_client_requests_total{client_api_version="unknown",type="unary"}"#;
     assert_eq!(figure(calls).await, 6.0);
 
-    let mut maintenance = MaintenanceClient::new(cluster.channel(0).await);
+    let mut maintenance = cluster.maintenance(0).await;
     soon(maintenance.defragment(pb::DefragmentRequest {})).await.unwrap();
     assert_eq!(figure("etcd_disk_backend_defrag_duration_seconds_count").await, 1.0);
-    let mut snapshot = soon(maintenance.snapshot(pb::SnapshotRequest {})).await.unwrap().into_inner();
+    let mut snapshot = ok(maintenance.snapshot(pb::SnapshotRequest {})).await;
     while soon(snapshot.message()).await.unwrap().is_some() {}
     assert_eq!(figure("etcd_disk_backend_snapshot_duration_seconds_count").await, 1.0);
 
-    fetch(&cluster, 0, "/livez").await;
+    cluster.fetch(0, "/livez").await;
     let check = r#"etcd_server_healthchecks_total{name="serializable_read",status="success",type="livez"}"#;
     assert_eq!(figure(check).await, 1.0);
 
     let renewals = tokio_stream::iter([1, 2, 3].map(|id| pb::LeaseKeepAliveRequest { id }));
-    let mut leases = LeaseClient::new(cluster.channel(0).await);
-    let mut answers = soon(leases.lease_keep_alive(renewals)).await.unwrap().into_inner();
+    let mut leases = cluster.leases(0).await;
+    let mut answers = ok(leases.lease_keep_alive(renewals)).await;
     while soon(answers.message()).await.unwrap().is_some() {}
     let labels =
         r#"{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"}"#;
@@ -124,23 +111,23 @@ async fn maintenance_probes_and_the_messages_of_streams_are_counted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_counts_the_promotion_of_a_learner_that_was_ready_before() {
     let mut cluster = Cluster::start(1).await;
-    let learner = cluster.place();
-    let mut members = pb::cluster_client::ClusterClient::new(cluster.channel(0).await);
+    let learner = cluster.add_slot();
+    let mut members = cluster.membership(0).await;
     let add = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(learner), is_learner: true };
-    let id = soon(members.member_add(add)).await.unwrap().into_inner().member.unwrap().id;
+    let id = ok(members.member_add(add)).await.member.unwrap().id;
     soon(members.member_promote(pb::MemberPromoteRequest { id: 1 })).await.unwrap_err();
     let refused =
         r#"etcd_server_learner_promote_failures{Reason="etcdserver: can only promote a learner member"}"#;
-    assert_eq!(figure(&cluster, 0, refused).await, 1.0);
+    assert_eq!(cluster.figure(0, refused).await, 1.0);
     cluster.join(learner).await;
     wait_for("a learner that knows it, and is ready", async || {
         let is_learner = cluster.running(learner).backend().position().is_learner;
-        (is_learner && fetch(&cluster, learner, "/readyz").await.starts_with("HTTP/1.1 200")).then_some(())
+        (is_learner && cluster.fetch(learner, "/readyz").await.starts_with("HTTP/1.1 200")).then_some(())
     })
     .await;
-    assert!(fetch(&cluster, learner, "/readyz/non_learner").await.starts_with("HTTP/1.1 503"));
+    assert!(cluster.fetch(learner, "/readyz/non_learner").await.starts_with("HTTP/1.1 503"));
     wait_for("a promotion", async || members.member_promote(pb::MemberPromoteRequest { id }).await.ok())
         .await;
-    assert_eq!(figure(&cluster, 0, "etcd_server_learner_promote_successes").await, 1.0);
-    assert_eq!(figure(&cluster, learner, "etcd_server_learner_promote_successes").await, 0.0);
+    assert_eq!(cluster.figure(0, "etcd_server_learner_promote_successes").await, 1.0);
+    assert_eq!(cluster.figure(learner, "etcd_server_learner_promote_successes").await, 0.0);
 }

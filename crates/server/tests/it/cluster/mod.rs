@@ -12,16 +12,12 @@ mod stalls;
 pub mod support;
 
 use std::fs;
-use std::path::Path;
 
-use pb::lease_client::LeaseClient;
-use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use synod_server::engine::StartError;
 use synod_server::proto::etcdserverpb as pb;
 use tokio_stream::wrappers::ReceiverStream;
 
-use self::support::{Cluster, get, put, refused, soon, value, wait_for};
+use self::support::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_follower_took_is_read_and_watched_everywhere() {
@@ -29,26 +25,20 @@ async fn what_a_follower_took_is_read_and_watched_everywhere() {
     let follower = cluster.follower().await;
     let mut watches = Vec::new();
     for member in cluster.members() {
-        let (ask, asked) = tokio::sync::mpsc::channel(4);
-        let create = pb::WatchCreateRequest { key: "k".into(), ..Default::default() };
-        let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        ask.send(create).await.unwrap();
-        let mut client = WatchClient::new(cluster.channel(member).await);
-        let mut answers = soon(client.watch(ReceiverStream::new(asked))).await.unwrap().into_inner();
-        assert!(soon(answers.message()).await.unwrap().unwrap().created);
-        watches.push((ask, answers));
+        watches.push(
+            cluster.watch(member, pb::WatchCreateRequest { key: "k".into(), ..Default::default() }).await,
+        );
     }
-    let mut kv = cluster.kv(follower).await;
+
     let mut revisions = Vec::new();
     for number in 0..10 {
-        let answer = soon(kv.put(put("k", &number.to_string()))).await.unwrap().into_inner();
-        revisions.push(answer.header.unwrap().revision);
+        revisions.push(cluster.put(follower, "k", &number.to_string()).await);
     }
     assert!(revisions.windows(2).all(|pair| pair[0] + 1 == pair[1]), "revisions are dense: {revisions:?}");
     for member in cluster.members() {
-        assert_eq!(value(&mut cluster.kv(member).await, "k").await.unwrap(), "9");
+        assert_eq!(cluster.value(member, "k").await.unwrap(), "9");
     }
-    for (_ask, answers) in &mut watches {
+    for answers in &mut watches {
         let mut seen = Vec::new();
         while seen.len() < revisions.len() {
             let answer = soon(answers.message()).await.unwrap().unwrap();
@@ -62,50 +52,44 @@ async fn what_a_follower_took_is_read_and_watched_everywhere() {
 async fn a_lease_is_kept_alive_through_a_follower_and_its_keys_go_when_it_ends() {
     let cluster = Cluster::start(3).await;
     let follower = cluster.follower().await;
-    let mut leases = LeaseClient::new(cluster.channel(follower).await);
+    let mut leases = cluster.leases(follower).await;
     let mut kv = cluster.kv(follower).await;
     let grant = pb::LeaseGrantRequest { ttl: 60, id: 7 };
-    assert_eq!(soon(leases.lease_grant(grant)).await.unwrap().into_inner().ttl, 60);
+    assert_eq!(ok(leases.lease_grant(grant)).await.ttl, 60);
     soon(kv.put(pb::PutRequest { lease: 7, ..put("leased", "v") })).await.unwrap();
 
     let (ask, asked) = tokio::sync::mpsc::channel(4);
-    let mut kept = soon(leases.lease_keep_alive(ReceiverStream::new(asked))).await.unwrap().into_inner();
+    let mut kept = ok(leases.lease_keep_alive(ReceiverStream::new(asked))).await;
     for (id, ttl) in [(7, 60), (8, 0), (7, 60)] {
         ask.send(pb::LeaseKeepAliveRequest { id }).await.unwrap();
         let answer = soon(kept.message()).await.unwrap().unwrap();
         assert_eq!((answer.id, answer.ttl), (id, ttl), "a lease that does not exist has no time");
     }
     let ask_time = pb::LeaseTimeToLiveRequest { id: 7, keys: true };
-    let time = soon(leases.lease_time_to_live(ask_time)).await.unwrap().into_inner();
+    let time = ok(leases.lease_time_to_live(ask_time)).await;
     assert_eq!((time.granted_ttl, time.keys.len()), (60, 1));
     assert!((1..=60).contains(&time.ttl));
 
     soon(leases.lease_revoke(pb::LeaseRevokeRequest { id: 7 })).await.unwrap();
     for member in cluster.members() {
-        assert_eq!(value(&mut cluster.kv(member).await, "leased").await, None);
+        assert_eq!(cluster.value(member, "leased").await, None);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_expired_lease_takes_its_keys_along() {
     let cluster = Cluster::start(1).await;
-    let mut leases = LeaseClient::new(cluster.channel(0).await);
+    let mut leases = cluster.leases(0).await;
     let mut kv = cluster.kv(0).await;
     let granted = soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 1, id: 9 })).await;
     let ttl = granted.unwrap().into_inner().ttl;
     let began = std::time::Instant::now();
     soon(kv.put(pb::PutRequest { lease: 9, ..put("leased", "v") })).await.unwrap();
-    wait_for("the key to go with its lease", async || {
-        value(&mut cluster.kv(0).await, "leased").await.is_none().then_some(())
-    })
-    .await;
+    wait_until("the key to go with its lease", async || cluster.value(0, "leased").await.is_none()).await;
     // The put came after the grant, so the lease's time began before `began`: by less than a
     // second.
-    assert!(
-        began.elapsed().as_secs() + 1 >= u64::try_from(ttl).unwrap(),
-        "it ended early: {:?}",
-        began.elapsed()
-    );
+    let lasted = began.elapsed();
+    assert!(lasted.as_secs() + 1 >= u64::try_from(ttl).unwrap(), "it ended early: {lasted:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -137,17 +121,12 @@ async fn a_killed_member_comes_back_with_its_data_and_what_it_missed() {
 
 /// All members have the same keys at the same revision.
 async fn equal_everywhere(cluster: &Cluster) {
-    let revision = {
-        let answer = soon(cluster.kv(0).await.range(get("x"))).await.unwrap().into_inner();
-        answer.header.unwrap().revision
-    };
+    let revision = ok(cluster.kv(0).await.range(get("x"))).await.header.unwrap().revision;
     let mut hashes = Vec::new();
     for member in cluster.members() {
         // After a linearizable read the member has applied at least this revision.
-        value(&mut cluster.kv(member).await, "x").await;
-        let mut maintenance = pb::maintenance_client::MaintenanceClient::new(cluster.channel(member).await);
-        let hash = soon(maintenance.hash_kv(pb::HashKvRequest { revision })).await.unwrap().into_inner();
-        hashes.push(hash.hash);
+        cluster.value(member, "x").await;
+        hashes.push(cluster.hash_kv(member, revision).await.hash);
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "replicas differ: {hashes:?}");
 }
@@ -155,10 +134,10 @@ async fn equal_everywhere(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_stops_in_good_order_and_starts_again() {
     let mut cluster = Cluster::start(1).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     cluster.stop(0).await;
     cluster.restart(0).await;
-    assert_eq!(value(&mut cluster.kv(0).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(0, "k").await.unwrap(), "v");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -177,7 +156,7 @@ async fn a_members_directory_is_closed_to_other_users_whoever_made_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused() {
     let mut cluster = Cluster::start(1).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     // After a proper stop the store is durable, and shows what the log must have.
     cluster.stop(0).await;
     let config = cluster.config(0);
@@ -193,10 +172,8 @@ async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused
         flipped[at] ^= 1;
         fs::write(&identity, flipped).unwrap();
         let damaged = refused(config.clone()).await;
-        assert!(
-            matches!(&damaged, StartError::IdentityDamaged { path, .. } if *path == identity),
-            "found {damaged}"
-        );
+        let is_named = matches!(&damaged, StartError::IdentityDamaged { path, .. } if *path == identity);
+        assert!(is_named, "found {damaged}");
     }
     fs::write(&identity, whole).unwrap();
 
@@ -212,70 +189,44 @@ async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_comes_back_on_an_empty_directory_is_refused_by_the_others() {
     let mut cluster = Cluster::start(3).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     cluster.stop(2).await;
     let directory = cluster.config(2).data_dir;
     let aside = directory.with_extension("aside");
     fs::rename(&directory, &aside).unwrap();
     cluster.restart(2).await;
     // The member has its name and its port, but not its votes.
-    let reason = soon(cluster.running(2).failure()).await;
-    assert!(reason.contains("another data directory"), "{reason}");
-    cluster.kill(2);
+    cluster.assert_ends(2, &["another data directory"]).await;
     fs::remove_dir_all(&directory).unwrap();
     fs::rename(&aside, &directory).unwrap();
     cluster.restart(2).await;
-    assert_eq!(value(&mut cluster.kv(2).await, "k").await.unwrap(), "v");
+    assert_eq!(cluster.value(2, "k").await.unwrap(), "v");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_lost_its_end_is_refused_where_the_log_does_not_reach_back() {
     let mut cluster = Cluster::start(1).await;
-    soon(cluster.kv(0).await.put(put("k", "v"))).await.unwrap();
+    cluster.put(0, "k", "v").await;
     cluster.stop(0).await;
     let config = cluster.config(0);
     let store = config.data_dir.join("member").join("store");
     let old = config.data_dir.with_extension("old");
-    copy(&store, &old);
+    copy_directory(&store, &old);
     cluster.restart(0).await;
     // More entries than the log keeps after they are durable in the store.
     let kv = cluster.kv(0).await;
     for _ in 0..60 {
-        let puts = (0..200).map(|_| {
-            let mut kv = kv.clone();
-            async move { kv.put(put("k", "w")).await }
-        });
-        let puts: Vec<_> = puts.map(tokio::spawn).collect();
-        for put in puts {
-            soon(put).await.unwrap().unwrap();
-        }
+        let puts = (0..200).map(|_| async { ok(kv.clone().put(put("k", "w"))).await });
+        futures_util::future::join_all(puts).await;
     }
-    wait_for("a log that has let go of its beginning", async || {
-        let scraped = scrape(&cluster, 0).await;
-        let released =
-            scraped.lines().find(|line| line.starts_with("synod_raft_log_released_entries_total "));
-        released.is_some_and(|line| !line.ends_with(" 0")).then_some(())
-    })
-    .await;
+    let released = async || cluster.figure(0, "synod_raft_log_released_entries_total").await > 0.0;
+    wait_until("a log that has released its beginning", released).await;
     cluster.stop(0).await;
     fs::remove_dir_all(&store).unwrap();
-    copy(&old, &store);
+    copy_directory(&old, &store);
     let lost = refused(config).await;
     let StartError::StoreLost { applied, base } = lost else { panic!("found {lost}") };
     assert!(applied < base, "{applied} {base}");
-}
-
-/// Copies a directory with its content.
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &target),
-            false => drop(fs::copy(entry.path(), target).unwrap()),
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -286,15 +237,9 @@ async fn the_engine_figures_are_told_under_etcds_names() {
     for number in 0..20 {
         soon(kv.put(put(&number.to_string(), "v"))).await.unwrap();
     }
-    let mut leases = LeaseClient::new(cluster.channel(leader).await);
-    soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 60, id: 7 })).await.unwrap();
-    let scraped = scrape(&cluster, leader).await;
-    let figure = |name: &str| {
-        let line =
-            scraped.lines().find(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with(' ')));
-        let line = line.unwrap_or_else(|| panic!("{name} is missing in {scraped}"));
-        line.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()
-    };
+    cluster.grant(leader, 7, 60).await;
+    let scraped = cluster.fetch(leader, "/metrics").await;
+    let figure = |name: &str| figure_in(&scraped, name);
     assert_eq!(figure("etcd_server_has_leader"), 1.0);
     assert_eq!(figure("etcd_server_is_leader"), 1.0);
     assert!(figure("etcd_server_leader_changes_seen_total") >= 1.0);
@@ -325,32 +270,10 @@ async fn the_stores_size_is_fresh_though_nothing_happens_any_more() {
     const VALUE_BYTES: usize = 400_000;
     let cluster = Cluster::start(1).await;
     let mut kv = cluster.kv(0).await;
-    let size = async || {
-        let mut maintenance = pb::maintenance_client::MaintenanceClient::new(cluster.channel(0).await);
-        soon(maintenance.status(pb::StatusRequest {})).await.unwrap().into_inner().db_size
-    };
+    let size = async || ok(cluster.maintenance(0).await.status(pb::StatusRequest {})).await.db_size;
     let before = size().await;
     let value: String = (0..VALUE_BYTES).map(|i| char::from(b'a' + (i * 7 % 26) as u8)).collect();
     soon(kv.put(put("large", &value))).await.unwrap();
-    wait_for("the size to include the last put", async || {
-        (size().await >= before + VALUE_BYTES as i64 / 2).then_some(())
-    })
-    .await;
-}
-
-/// The exposition of the metrics.
-async fn scrape(cluster: &Cluster, member: usize) -> String {
-    fetch(cluster, member, "/metrics").await
-}
-
-/// The response to a GET, with its head.
-async fn fetch(cluster: &Cluster, member: usize, path: &str) -> String {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let address = cluster.running(member).addresses()[0];
-    let mut socket = soon(tokio::net::TcpStream::connect(address)).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    socket.write_all(request.as_bytes()).await.unwrap();
-    let mut text = String::new();
-    soon(socket.read_to_string(&mut text)).await.unwrap();
-    text
+    wait_until("the size to include the last put", async || size().await >= before + VALUE_BYTES as i64 / 2)
+        .await;
 }

@@ -5,10 +5,8 @@ use std::path::PathBuf;
 
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 use synod_server::backend::Backend as _;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
-use super::support::{Cluster, put, soon, value, wait_for};
+use super::support::*;
 
 /// A few dozen of these values fill the segments that are prepared.
 const VALUE_BYTES: usize = 1 << 20;
@@ -39,7 +37,7 @@ impl Drop for Hang {
 async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
     let cluster = Cluster::start(3).await;
     let hung = cluster.leader().await;
-    assert!(get(&cluster, hung, "/livez").await.contains("200 OK"));
+    assert!(cluster.fetch(hung, "/livez").await.contains("200 OK"));
     // Dropped first, since a member that hangs cannot be stopped.
     let hang = Hang::of(&cluster, hung).await;
     let large = "v".repeat(VALUE_BYTES);
@@ -50,33 +48,18 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
         let _ = soon(kv.put(put("large", &large))).await;
         let leader = cluster.running(other).backend().position().leader?;
         // A busy machine may have brought about another leader earlier.
-        let is_told = get(&cluster, hung, "/livez").await.contains("the disk has not taken");
+        let is_told = cluster.fetch(hung, "/livez").await.contains("the disk has not taken");
         (is_told && leader != hung as u64 + 1).then_some(())
     })
     .await;
     for path in ["/livez", "/readyz", "/health"] {
-        let answer = get(&cluster, hung, path).await;
+        let answer = cluster.fetch(hung, path).await;
         assert!(answer.contains("503 ") && answer.contains("the disk has not taken"), "{path}: {answer}");
     }
-    let metrics = get(&cluster, hung, "/metrics").await;
-    let stalled = metrics.lines().find(|line| line.contains(r#"part_stalled_seconds{part="log"}"#));
-    assert!(stalled.is_some_and(|line| !line.ends_with(" 0")), "{stalled:?}");
+    assert!(cluster.figure(hung, r#"synod_server_part_stalled_seconds{part="log"}"#).await > 0.0);
     soon(kv.put(put("k", "v"))).await.expect("the others go on");
     assert_eq!(value(&mut kv, "k").await.unwrap(), "v");
     drop(hang);
     // What was begun while the disk hung has failed, and is tried again.
-    wait_for("the member to go on", async || {
-        get(&cluster, hung, "/livez").await.contains("200 OK").then_some(())
-    })
-    .await;
-}
-
-/// Sends a request over HTTP/1.1.
-async fn get(cluster: &Cluster, member: usize, path: &str) -> String {
-    let mut socket = soon(TcpStream::connect(cluster.running(member).addresses()[0])).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    socket.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    soon(socket.read_to_string(&mut answer)).await.unwrap();
-    answer
+    wait_until("the member to go on", async || cluster.fetch(hung, "/livez").await.contains("200 OK")).await;
 }

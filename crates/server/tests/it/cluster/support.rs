@@ -1,12 +1,19 @@
 //! Three members in this process, with real sockets and directories, on free ports.
 
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_server::backend::Backend;
+use pb::cluster_client::ClusterClient;
+use pb::lease_client::LeaseClient;
+use pb::maintenance_client::MaintenanceClient;
+use pb::watch_client::WatchClient;
+use pb::watch_request::RequestUnion;
+use synod_server::api::errors::ApiError;
+use synod_server::backend::{Backend, WatchControl, WatchCreate, WatchOutput, WatchStream};
 use synod_server::engine::{
     AuthOptions, AutoCompaction, Member, MemberConfig, Membership, PeerMember, StartError, join,
 };
@@ -14,22 +21,29 @@ use synod_server::http::Options;
 use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::serve::{Running, ServeError, ServeOptions};
+use synod_storage::mvcc::KeyRange;
 use synod_testing::free_ports;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::Handle;
+use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Status, Streaming};
 
 /// The timeout of all waits.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// The interval of polling a condition.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
+/// The metadata that requests a snapshot in Synod's format.
+pub const OWN_FORMAT: &[(&str, &str)] = &[("snapshot-format", "synod")];
+
 pub type Kv = pb::kv_client::KvClient<Channel>;
 
 pub struct Cluster {
     directory: TempDir,
     peer_ports: Vec<SocketAddr>,
-    /// Of each member; 0 for none. Counts from its next start on.
+    /// The quota of each member from its next start on; 0 for none.
     pub quotas_bytes: Vec<u64>,
     running: Vec<Option<Running>>,
     /// How clients prove who they are. Counts from the next start on.
@@ -45,23 +59,27 @@ impl Cluster {
         cluster
     }
 
+    /// Starts all members, and waits for a leader.
+    pub async fn start_all(&mut self) {
+        for member in self.members() {
+            self.restart(member).await;
+        }
+        self.leader().await;
+    }
+
     /// A cluster whose members are not started.
     pub fn down(members: usize) -> Cluster {
         let directory = TempDir::new().expect("a directory for the members");
         let ports = free_ports(members).expect("ports for the members").into_iter();
         let peer_ports = ports.map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect();
         let running = (0..members).map(|_| None).collect();
-        Cluster {
-            directory,
-            peer_ports,
-            quotas_bytes: vec![0; members],
-            running,
-            auth: AuthOptions::default(),
-        }
+        // The cheapest hash: tests are not compiled to be quick.
+        let auth = AuthOptions { bcrypt_cost: 4, ..AuthOptions::default() };
+        Cluster { directory, peer_ports, quotas_bytes: vec![0; members], running, auth }
     }
 
-    /// A place for another member, with a port of its own.
-    pub fn place(&mut self) -> usize {
+    /// Adds a slot for another member, with a port of its own.
+    pub fn add_slot(&mut self) -> usize {
         let port = free_ports(1).expect("a port for the member")[0];
         self.peer_ports.push((Ipv4Addr::LOCALHOST, port).into());
         self.quotas_bytes.push(0);
@@ -76,7 +94,7 @@ impl Cluster {
 
     /// Gives a member that is down another port.
     pub fn relocate(&mut self, member: usize) {
-        let elsewhere = self.place();
+        let elsewhere = self.add_slot();
         self.running.pop();
         self.quotas_bytes.pop();
         self.peer_ports.swap_remove(member);
@@ -183,13 +201,113 @@ impl Cluster {
     }
 
     pub async fn channel(&self, member: usize) -> Channel {
-        let address = self.running(member).addresses()[0];
+        let address = self.address(member);
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("a URL");
         soon(endpoint.connect()).await.expect("it listens")
     }
 
     pub async fn kv(&self, member: usize) -> Kv {
         Kv::new(self.channel(member).await)
+    }
+
+    pub fn address(&self, member: usize) -> SocketAddr {
+        self.running(member).addresses()[0]
+    }
+
+    pub async fn leases(&self, member: usize) -> LeaseClient<Channel> {
+        LeaseClient::new(self.channel(member).await)
+    }
+
+    pub async fn maintenance(&self, member: usize) -> MaintenanceClient<Channel> {
+        MaintenanceClient::new(self.channel(member).await)
+    }
+
+    pub async fn membership(&self, member: usize) -> ClusterClient<Channel> {
+        ClusterClient::new(self.channel(member).await)
+    }
+
+    /// Puts a key through a member, and returns the revision.
+    pub async fn put(&self, member: usize, key: &str, value: &str) -> i64 {
+        ok(self.kv(member).await.put(put(key, value))).await.header.expect("a header").revision
+    }
+
+    pub async fn value(&self, member: usize, key: &str) -> Option<Bytes> {
+        value(&mut self.kv(member).await, key).await
+    }
+
+    pub async fn grant(&self, member: usize, id: i64, ttl: i64) {
+        ok(self.leases(member).await.lease_grant(pb::LeaseGrantRequest { ttl, id })).await;
+    }
+
+    pub async fn hash_kv(&self, member: usize, revision: i64) -> pb::HashKvResponse {
+        ok(self.maintenance(member).await.hash_kv(pb::HashKvRequest { revision })).await
+    }
+
+    /// Creates a watch with a client, and returns the responses that follow.
+    pub async fn watch(&self, member: usize, create: pb::WatchCreateRequest) -> Streaming<pb::WatchResponse> {
+        let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let requests = tokio_stream::once(create).chain(tokio_stream::pending());
+        let mut responses = ok(WatchClient::new(self.channel(member).await).watch(requests)).await;
+        assert!(soon(responses.message()).await.unwrap().unwrap().created);
+        responses
+    }
+
+    /// Creates a watch of all keys inside a member.
+    pub async fn watch_all(&self, member: usize, start_revision: i64) -> WatchStream {
+        let mut stream = self.running(member).backend().watch_stream();
+        let create = WatchCreate { range: KeyRange::all(), start_revision, ..Default::default() };
+        stream.controls.ask(WatchControl::Create(create));
+        assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Created { .. })));
+        stream
+    }
+
+    /// The snapshot that a request with this metadata gets.
+    pub async fn snapshot(&self, member: usize, metadata: &[(&'static str, &'static str)]) -> Vec<u8> {
+        let mut request = tonic::Request::new(pb::SnapshotRequest {});
+        for (name, value) in metadata {
+            request.metadata_mut().insert(*name, value.parse().unwrap());
+        }
+        let (mut pieces, mut copy) = (ok(self.maintenance(member).await.snapshot(request)).await, Vec::new());
+        while let Some(piece) = soon(pieces.message()).await.unwrap() {
+            copy.extend_from_slice(&piece.blob);
+        }
+        assert_eq!(copy.len() % 512, 32, "etcdctl requires room for a digest");
+        copy
+    }
+
+    /// Saves a snapshot in Synod's format.
+    pub async fn save(&self, member: usize) -> NamedTempFile {
+        let file = NamedTempFile::new().unwrap();
+        fs::write(file.path(), self.snapshot(member, OWN_FORMAT).await).unwrap();
+        file
+    }
+
+    /// The response to a GET, with its head.
+    pub async fn fetch(&self, member: usize, path: &str) -> String {
+        let mut socket = soon(tokio::net::TcpStream::connect(self.address(member))).await.unwrap();
+        let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+        socket.write_all(request.as_bytes()).await.unwrap();
+        let mut text = String::new();
+        soon(socket.read_to_string(&mut text)).await.unwrap();
+        text
+    }
+
+    /// The value of a series of metrics.
+    pub async fn figure(&self, member: usize, series: &str) -> f64 {
+        figure_in(&self.fetch(member, "/metrics").await, series)
+    }
+
+    /// Ends a member at once, and deletes its directory.
+    pub fn wipe(&mut self, member: usize) {
+        self.kill(member);
+        fs::remove_dir_all(self.directory(member)).unwrap();
+    }
+
+    /// Waits until a member fails with a reason that has all these parts.
+    pub async fn assert_ends(&mut self, member: usize, parts: &[&str]) {
+        let reason = soon(self.running(member).failure()).await;
+        assert!(parts.iter().all(|part| reason.contains(part)), "expected {parts:?} in: {reason}");
+        self.kill(member);
     }
 
     /// The leader, once all running members agree.
@@ -254,4 +372,40 @@ pub fn get(key: &str) -> pb::RangeRequest {
 pub async fn value(kv: &mut Kv, key: &str) -> Option<Bytes> {
     let answer = soon(kv.range(get(key))).await.expect("it is answered").into_inner();
     answer.kvs.into_iter().next().map(|kv| kv.value)
+}
+
+/// The response to a call that must succeed.
+pub async fn ok<T>(call: impl Future<Output = Result<tonic::Response<T>, Status>>) -> T {
+    soon(call).await.expect("the call succeeds").into_inner()
+}
+
+pub async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    wait_for(what, async || holds().await.then_some(())).await;
+}
+
+pub fn is(found: &Status, expected: ApiError) -> bool {
+    (found.code(), found.message()) == (expected.code, expected.text)
+}
+
+#[track_caller]
+pub fn assert_refused<T>(answer: Result<T, Status>, expected: ApiError) {
+    let status = answer.err().expect("it must be refused");
+    assert!(is(&status, expected), "found {status}");
+}
+
+pub fn figure_in(metrics: &str, series: &str) -> f64 {
+    let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("{series} is missing")).parse().unwrap()
+}
+
+pub fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let to = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy_directory(&entry.path(), &to);
+        } else {
+            fs::copy(entry.path(), to).unwrap();
+        }
+    }
 }
