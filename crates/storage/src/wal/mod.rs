@@ -114,7 +114,6 @@ mod error;
 #[cfg(feature = "disk")]
 mod log;
 #[cfg(feature = "disk")]
-#[cfg(feature = "disk")]
 mod recovery;
 #[cfg(feature = "disk")]
 mod segment_pool;
@@ -125,7 +124,6 @@ pub use format::{LogId, RecordNumber};
 pub use error::LogError;
 #[cfg(feature = "disk")]
 pub use log::{Log, LogOptions};
-#[cfg(feature = "disk")]
 #[cfg(feature = "disk")]
 pub use recovery::{Recovered, TornTail};
 
