@@ -1,8 +1,9 @@
 //! [`ClientHistory`]: the operations of a run's clients, as a history for `synod check`.
 //!
 //! A mechanism whose clients use an object that the checkers know (a register, a lock, an etcd)
-//! records each operation with its start and its end. Recording is off until [asked
-//! for](ClientHistory::keep), because a campaign makes a million runs and looks at few of them.
+//! records each operation with its start and its end. Recording is off until
+//! [`ClientHistory::keep`] is called, because a campaign makes a million runs and replays few of
+//! them.
 //!
 //! # When an operation ends
 //! Where the subject sees when a node gave an answer, the operation ends then, although the client

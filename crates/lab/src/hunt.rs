@@ -124,7 +124,7 @@ impl Outcome {
         let never: Vec<&str> =
             about.must_exercise.iter().copied().filter(|name| report.exercised.count(name) == 0).collect();
         if report.runs >= RUNS_MIN && !never.is_empty() {
-            let reason = format!("{} runs never came to: {}", report.runs, never.join(", "));
+            let reason = format!("{} runs never exercised: {}", report.runs, never.join(", "));
             return Verdict::Inconclusive(reason);
         }
         Verdict::Clean

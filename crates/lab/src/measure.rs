@@ -76,7 +76,7 @@ pub enum MeasureError {
     #[error("expected the figure `{0}` to be measured, found none of that name")]
     Missing(&'static str),
     /// `progress` ended it.
-    #[error("it was ended before it was done")]
+    #[error("the measurement was interrupted")]
     Ended,
 }
 

@@ -11,7 +11,7 @@ use synod_sim::{Diagram, Plan, PlanError, Run, Subject, Timeline, World};
 use crate::client_history::ClientHistory;
 use crate::scenario::{Comparison, Marks, Parting};
 
-/// What a replay records.
+/// The options of a replay.
 #[derive(Clone, Debug)]
 pub struct ReplayOptions {
     /// The number of events recorded, up to the end of the run.
@@ -61,7 +61,7 @@ pub struct Replayed {
     pub film: Timeline,
     /// Marks of the run, to be saved with it.
     pub marks: Marks,
-    /// Where the run differs from the marks of the saved one.
+    /// The point at which the run differs from the marks of the saved one.
     pub parting: Option<Parting>,
     /// The operations of clients, if they were recorded, or why there is no such history.
     pub history: Option<Result<ClientHistory, &'static str>>,

@@ -10,7 +10,7 @@ pub fn nearest<'n>(name: &str, known: impl IntoIterator<Item = &'n str>) -> Opti
     let near_enough = EDITS_MAX.min(name.chars().count().div_ceil(3));
     let by_edits = known
         .iter()
-        // Of equally similar names, prefer one that starts with `name`.
+        // Among equally similar names, prefer one that starts with `name`.
         .map(|candidate| (strsim::levenshtein(name, candidate), !candidate.starts_with(name), *candidate))
         .min()
         .filter(|(edits, ..)| *edits <= near_enough)

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where a project gets the crates from.
+/// The source of a project's crates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Crates {
     /// The folder `crates` of a checkout.
@@ -14,8 +14,8 @@ pub enum Crates {
 }
 
 impl Crates {
-    /// The checkout that the working directory is in, otherwise the registry. Where this program was
-    /// built does not matter: whoever runs it need not have that folder.
+    /// The checkout that the working directory is in, otherwise the registry. The folder in which
+    /// this program was built does not matter, because it may not exist here.
     pub fn found() -> Self {
         let working = std::env::current_dir().unwrap_or_default();
         Crates::around(&working)
@@ -56,7 +56,7 @@ pub fn create(folder: &Path, crates: &Crates) -> io::Result<Vec<PathBuf>> {
         ));
     }
     if fs::read_dir(folder).is_ok_and(|mut files| files.next().is_some()) {
-        return refuse(format!("{} is not empty; name a folder that is not there yet", folder.display()));
+        return refuse(format!("{} is not empty; name a new folder", folder.display()));
     }
     let manifest = format!(
         "[package]\nname = \"{name}\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n\n[dependencies]\n{}{}\n\

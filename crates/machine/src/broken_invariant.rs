@@ -8,7 +8,7 @@ use core::fmt;
 pub struct BrokenInvariant {
     /// The property, as the literature names it.
     pub property: &'static str,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual state.
     pub sentence: String,
 }
 

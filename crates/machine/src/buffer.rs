@@ -42,7 +42,7 @@ impl<M: Machine, C: Choices> Buffer<M, C> {
         Buffer { effects: Vec::new(), choices, next }
     }
 
-    /// What a machine's step writes to.
+    /// The handle through which a step adds its effects.
     pub fn effects(&mut self) -> Effects<'_, M> {
         Effects::new(self)
     }

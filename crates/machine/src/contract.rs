@@ -118,7 +118,7 @@ impl<M: Machine + ?Sized> Hash for Input<M> {
     }
 }
 
-/// What a machine knows at a step besides its own state and input.
+/// The circumstances of a step: the node's id, its clocks and the room on its links.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     /// This node.
@@ -159,8 +159,8 @@ impl Credit for Unlimited {
     }
 }
 
-/// The assumptions of a mechanism. The simulator refuses a world that breaks one, unless it is told
-/// to run it anyway.
+/// The assumptions of a mechanism. The simulator refuses a world that breaks one, unless the plan
+/// allows that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
     /// Messages on a link arrive in the order of their sends.

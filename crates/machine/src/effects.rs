@@ -123,7 +123,7 @@ pub trait Sink<M: Machine + ?Sized> {
     fn entropy(&mut self) -> u64;
 }
 
-/// What a machine uses to act on the world.
+/// The handle through which a machine acts on the world.
 pub struct Effects<'a, M: Machine + ?Sized> {
     sink: &'a mut (dyn Sink<M> + 'a),
     after: Option<Ticket>,
@@ -229,7 +229,7 @@ pub trait Scope<Child: Machine + ?Sized, Parent: Machine + ?Sized> {
     fn written(&mut self, _ticket: Ticket) {}
     /// Handles a job.
     fn work(&mut self, job: Child::Job, fx: &mut Effects<'_, Parent>);
-    /// Handles a reply. What is sent through `fx` is held back as the reply was.
+    /// Handles a reply. Messages sent through `fx` are held back as long as the reply.
     fn reply(&mut self, id: RequestId, reply: Child::Reply, fx: &mut Effects<'_, Parent>);
     /// Handles an event.
     fn event(&mut self, event: Child::Event, fx: &mut Effects<'_, Parent>);

@@ -64,7 +64,7 @@ impl Observer {
         cause: Option<SendId>,
         sends: impl IntoIterator<Item = SendId>,
     ) -> Stamp {
-        let place = *self.nodes.get(&node).expect("the observer was told of every node");
+        let place = *self.nodes.get(&node).expect("the observer knows every node");
         let clock = &mut self.clocks[place];
         if let Some(sent) = cause.and_then(|id| self.in_flight.get(&id)) {
             clock.lamport = clock.lamport.max(sent.lamport);

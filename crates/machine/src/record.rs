@@ -1,4 +1,4 @@
-//! [`Record`]: one step of a machine. [`Fate`]: what happened to a message.
+//! [`Record`]: one step of a machine. [`Fate`]: the outcome of a send.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -60,7 +60,7 @@ pub enum Loss {
     ByHand,
 }
 
-/// What happened to a sent message. Each has exactly one fate by the end of its trace.
+/// The outcome of a send. Each has exactly one fate by the end of its trace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     /// Received once, by the record of this number.

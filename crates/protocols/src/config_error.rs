@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-/// What is wrong with a configuration: the option, and what was expected.
+/// An invalid configuration: the option, and the expected value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigError(pub &'static str);
 

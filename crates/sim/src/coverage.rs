@@ -1,5 +1,5 @@
-//! Counts of what a run exercised, and the properties that it could not judge. That a campaign
-//! finds nothing means little if it never elected a leader or tore a record.
+//! The counts of the events that a run exercised, and the properties that it could not judge. That
+//! a campaign finds nothing means little if it never elected a leader or tore a record.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +28,8 @@ impl Coverage {
         self.counts.iter().map(|(name, count)| (name.as_str(), *count))
     }
 
-    /// Why a single run did not judge a property, if so. Only what the subject and the world report
-    /// is known: see [`Subject::unjudged`](crate::Subject::unjudged).
+    /// Why a single run did not judge a property, if so. The list has only the properties that the
+    /// subject and the world report: see [`Subject::unjudged`](crate::Subject::unjudged).
     pub fn unjudged(&self, property: &str) -> Option<&str> {
         self.unjudged.get(property).map(String::as_str)
     }

@@ -27,7 +27,7 @@ pub enum Delay {
         least: Duration,
         /// Mean of the exponential part.
         mean: Duration,
-        /// Where the tail is cut.
+        /// The longest delay; longer draws are cut to it.
         most: Duration,
     },
     /// A heavy tail: most are near `least`, a few are very long.
@@ -36,7 +36,7 @@ pub enum Delay {
         least: Duration,
         /// The tail's weight: the smaller the heavier; 1 to 3 is usual.
         shape: f64,
-        /// Where the tail is cut.
+        /// The longest delay; longer draws are cut to it.
         most: Duration,
     },
     /// Like round trips on real networks.
@@ -45,7 +45,7 @@ pub enum Delay {
         median: Duration,
         /// The spread of the logarithm; 0.1 is narrow, 1 is wide.
         sigma: f64,
-        /// Where the tail is cut.
+        /// The longest delay; longer draws are cut to it.
         most: Duration,
     },
 }

@@ -51,8 +51,8 @@ pub trait Ensemble: Sized + 'static {
         Ok(())
     }
 
-    /// Called after every step, before the invariants: records what they need, and checks what only
-    /// the effects of the step show.
+    /// Called after every step, before the invariants: records the facts that they need, and checks
+    /// the effects of the step.
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Self::Machine>) -> Result<(), Violation> {
         Ok(())
     }
@@ -79,7 +79,7 @@ pub trait Ensemble: Sized + 'static {
     /// A node's process has ended.
     fn crashed(&mut self, node: NodeId) {}
 
-    /// All faults have ended. Records what progress is measured against.
+    /// All faults have ended. Records the state against which progress is measured.
     fn heal(
         &mut self,
         nodes: &Nodes<'_, Self>,
@@ -100,7 +100,7 @@ pub trait Ensemble: Sized + 'static {
         Ok(())
     }
 
-    /// Counts of what clients did and what was checked, by name.
+    /// The counts of client operations and checks, by name.
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         Vec::new()
     }

@@ -1,4 +1,4 @@
-//! Hunts, shrinks what is found, and explains it, for those who test a state machine of their own.
+//! Hunts for a violation, shrinks its run and explains it, for tests of your own state machine.
 
 use std::fmt::Write as _;
 

@@ -17,7 +17,7 @@ pub struct Finding {
     pub subject: String,
     /// The violated property.
     pub property: String,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual state.
     pub sentence: String,
     /// The version that found it.
     pub build: String,

@@ -44,7 +44,7 @@ pub struct Report {
     pub records: u64,
     /// Simulated time of all runs.
     pub simulated: Duration,
-    /// What all runs exercised.
+    /// The events that all runs exercised.
     pub exercised: Coverage,
     /// The number of runs that proved nothing.
     pub vacuous: u64,

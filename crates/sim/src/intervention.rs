@@ -28,7 +28,7 @@ pub enum Intervention {
 pub enum LogSource {
     /// Its own.
     Own,
-    /// An empty one. What remains of the worker is lost too.
+    /// An empty one. The worker's storage is lost too.
     Empty,
     /// Its last [copy](Intervention::CopyLog).
     Copy,

@@ -1,4 +1,4 @@
-//! Machines of a few nodes, stepped by hand: for tests that say themselves what happens, and when.
+//! Machines of a few nodes, stepped by hand: for tests that choose the order of events.
 //!
 //! A [`Cluster`] drives each of its machines with a [`Runner`], as the server does.
 //! It has the messages in flight, a disk, timers and clocks for each node, and choices that are
@@ -197,7 +197,7 @@ pub struct Node<M: Machine> {
     entropy: u64,
 }
 
-/// What is due next in a [`Cluster`].
+/// The next event of a [`Cluster`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Due<T> {
     /// The message at this index of [`Cluster::network`] arrives.
@@ -206,7 +206,7 @@ pub enum Due<T> {
     Timer(NodeId, T),
 }
 
-/// Nodes, the network between them, and what came of it.
+/// Nodes, the network between them, and the replies and events so far.
 #[derive(Clone, Debug)]
 pub struct Cluster<M: Machine, E = ()> {
     /// The nodes, up or down.
@@ -214,7 +214,7 @@ pub struct Cluster<M: Machine, E = ()> {
     /// The messages in flight, in the order in which they left. To drop one, remove it; to
     /// duplicate one, add a copy.
     pub network: Vec<InFlight<M::Message>>,
-    /// Links that lose what arrives over them, each as sender and receiver.
+    /// Links that lose their messages, each as sender and receiver.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// How long messages take in [`Cluster::advance`]. Without a seed, the shortest time.
     pub delay: Delay,
@@ -320,7 +320,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         self.nodes.iter().filter_map(|(id, node)| Some((*id, node.machine.as_ref()?)))
     }
 
-    /// Starts a node with what its disk has. If it is up, it crashes first.
+    /// Starts a node with the writes on its disk. If it is up, it crashes first.
     pub fn start(&mut self, id: NodeId, machine: M) {
         if self.machine(id).is_some() {
             self.crash(id, 0);
@@ -393,7 +393,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         arrives
     }
 
-    /// The indices of the oldest message of each link: what can arrive next on FIFO links.
+    /// The indices of the oldest message of each link. On FIFO links only these can arrive next.
     pub fn oldest_of_links(&self) -> Vec<usize> {
         let mut oldest = BTreeMap::new();
         for (index, message) in self.network.iter().enumerate() {
@@ -402,8 +402,8 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         oldest.into_values().collect()
     }
 
-    /// Makes all writes of a node durable, and releases what waited for them. Returns whether there
-    /// was a write.
+    /// Makes all writes of a node durable, and releases the effects that waited for them. Returns
+    /// whether there was a write.
     pub fn sync(&mut self, id: NodeId) -> bool {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.machine.is_some()) else { return false };
         let last = node.runner.written();
@@ -454,7 +454,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         of_nodes.min().map(|(at, id, timer)| (at, id, timer.clone()))
     }
 
-    /// What is due next, message or timer, and when.
+    /// The next message or timer, and its time.
     pub fn next_due(&self) -> Option<(Mono, Due<M::Timer>)> {
         let messages = self.network.iter().enumerate();
         let message = messages.map(|(index, message)| (message.arrives, index)).min();
@@ -466,7 +466,7 @@ impl<M: Machine, E: Environment<M>> Cluster<M, E> {
         }
     }
 
-    /// Does what is due next. Returns whether there was something.
+    /// Delivers the next message, or fires the next timer. Returns whether there was something.
     pub fn advance(&mut self) -> bool {
         let Some((at, due)) = self.next_due() else { return false };
         self.happen(at, due);

@@ -41,7 +41,7 @@ struct Link {
     busy_until: SimTime,
     down_until: SimTime,
     queued_bytes: usize,
-    /// Counts resets: what was sent over an earlier connection does not arrive.
+    /// Counts resets: a message that was sent over an earlier connection does not arrive.
     connection: u32,
     /// Whether the link is up, as last reported to the sending node.
     reported_up: bool,
@@ -227,7 +227,8 @@ impl Network {
         self.links[from * self.nodes + to].drops.push((kind.to_owned(), count));
     }
 
-    /// Breaks the connection: what is in flight is lost, and nothing can be sent before `until`.
+    /// Breaks the connection: its messages in flight are lost, and nothing can be sent before
+    /// `until`.
     pub(crate) fn reset(&mut self, from: usize, to: usize, until: SimTime) {
         let link = &mut self.links[from * self.nodes + to];
         link.connection += 1;
@@ -239,7 +240,8 @@ impl Network {
         link.blocked_by().is_none() && now >= link.down_until
     }
 
-    /// Notes what the sending node is told about its link. Returns whether that is a change.
+    /// Records the state of a link as it is reported to the sender. Returns whether that is a
+    /// change.
     pub(crate) fn report(&mut self, from: usize, to: usize, up: bool) -> bool {
         let link = &mut self.links[from * self.nodes + to];
         std::mem::replace(&mut link.reported_up, up) != up

@@ -42,7 +42,7 @@ pub struct Plan {
     pub heal: Duration,
     /// How many nodes stay down in the second phase; always less than half of the cluster.
     pub leave_dead: u64,
-    /// What the mechanism claims to survive.
+    /// The faults that the mechanism claims to survive.
     pub tolerance: Tolerance,
     /// A run with more records violates `bounded work`.
     pub records_max: u64,
@@ -262,7 +262,7 @@ impl Default for ClockShape {
     }
 }
 
-/// What a mechanism claims to survive beyond crashes. Faults stay within it.
+/// The faults that a mechanism claims to survive beyond crashes. Faults stay within it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tolerance {
     /// Nodes that may return with an empty disk after a wipe. 0: a wiped node never returns.

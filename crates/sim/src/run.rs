@@ -16,7 +16,7 @@ pub struct Run {
     pub found: Option<Found>,
     /// Why the run proves nothing, if so.
     pub vacuous: Option<String>,
-    /// What it exercised.
+    /// The events that it exercised.
     pub exercised: Coverage,
     /// The number of records.
     pub records: u64,
@@ -94,13 +94,13 @@ pub fn run_twice<S: Subject>(plan: Plan, make: impl Fn(&Plan) -> S) -> Result<Ru
         let last = world.trace_events().last().map(|event| format!("{event:?}"));
         last.unwrap_or_else(|| "nothing".to_owned())
     };
-    let sentence = format!("one run came to {}\nthe other to {}", shown(&first), shown(&second));
+    let sentence = format!("one run reached {}\nthe other {}", shown(&first), shown(&second));
     Ok(diverged(&first, &sentence))
 }
 
 fn diverged<S: Subject>(world: &World<S>, sentence: &str) -> Run {
     let mut run = world.report();
-    let sentence = format!("two runs of seed {} part at record {}: {sentence}", run.seed, run.records);
+    let sentence = format!("two runs of seed {} differ at record {}: {sentence}", run.seed, run.records);
     let violation = Violation::new("determinism", [], sentence);
     let time = Mono::from_start(run.simulated);
     run.found = Some(Found { violation, time, record: run.records, phase: Phase::Safety });

@@ -35,7 +35,7 @@ impl Stream {
     /// A number below `end`, which is at least 1. Its bias, less than `end` in 2^64, does not
     /// matter to a simulation.
     pub fn below(&mut self, end: u64) -> u64 {
-        assert!(end > 0, "a draw needs something to draw from");
+        assert!(end > 0, "expected at least one item to draw from");
         scaled(self.bits(), end)
     }
 

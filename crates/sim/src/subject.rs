@@ -17,7 +17,7 @@ pub trait Subject: Sized {
     type Machine: Machine;
     /// The worker beside it; [`synod_machine::NoWorker`] if there is none.
     type Worker: Worker<Self::Machine>;
-    /// What remains of the worker after a crash.
+    /// The worker's storage, which survives a crash.
     type Persisted;
 
     /// The names of the letters of [`Subject::role`], for diagrams.
@@ -43,7 +43,7 @@ pub trait Subject: Sized {
         Ok(self.boot(boot))
     }
 
-    /// Whether the drivers of two nodes have a connection, which is asked when a message leaves and
+    /// Whether the drivers of two nodes have a connection. It is called when a message leaves and
     /// before a link is reported up. They can make a new one only if `is_reachable`: both are up,
     /// and the network is open in both directions.
     fn connects(
@@ -68,7 +68,7 @@ pub trait Subject: Sized {
         false
     }
 
-    /// The next action of drivers or operators. It is asked for after every event, until there is
+    /// The next action of drivers or operators. It is called after every event, until it returns
     /// none.
     fn intervene(
         &mut self,
@@ -78,8 +78,8 @@ pub trait Subject: Sized {
         Ok(None)
     }
 
-    /// A node's process has ended. Returns what remains of the worker's storage; what a crash may
-    /// leave either way is drawn from `draw`.
+    /// A node's process has ended. Returns the worker's storage after the crash; `draw` decides
+    /// which unsynced data survives.
     fn crash_worker(
         &mut self,
         node: NodeId,
@@ -125,8 +125,8 @@ pub trait Subject: Sized {
         Ok(())
     }
 
-    /// All faults have ended, and `survivors` are being restarted. Records what progress is
-    /// measured against.
+    /// All faults have ended, and `survivors` are being restarted. Records the state against which
+    /// progress is measured.
     fn heal(
         &mut self,
         view: &ClusterView<'_, Self>,
@@ -147,14 +147,15 @@ pub trait Subject: Sized {
         Ok(())
     }
 
-    /// Counts of what clients did and what was checked, by name; they are added to
+    /// The counts of client operations and checks, by name; they are added to
     /// [`Run::exercised`](crate::Run).
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         Vec::new()
     }
 
-    /// Properties that the run could not violate, because what they are about did not happen or is
-    /// not claimed. Each comes with the reason, as a clause without a full stop. The world adds
+    /// Properties that the run could not violate, because their case did not occur or the mechanism
+    /// does not claim them. Each comes with the reason, as a clause without a full stop. The world
+    /// adds
     /// `liveness` if the run ends with its faults.
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
         Vec::new()
@@ -199,7 +200,7 @@ pub struct Boot<P> {
     pub version: u32,
     /// The number of earlier starts of this node.
     pub life: u64,
-    /// What remains of the worker; none on an empty disk.
+    /// The worker's storage; none on an empty disk.
     pub persisted: Option<P>,
 }
 
@@ -222,7 +223,7 @@ pub struct Violation {
     pub property: String,
     /// The nodes concerned.
     pub nodes: Vec<NodeId>,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual state.
     pub sentence: String,
 }
 
@@ -265,7 +266,7 @@ impl<'a, S: Subject> ClusterView<'a, S> {
         Some(&self.software(node)?.process.as_ref()?.worker)
     }
 
-    /// What remains of the worker of a node that is down.
+    /// The worker's storage of a node that is down.
     pub fn persisted(&self, node: NodeId) -> Option<&'a S::Persisted> {
         self.software(node)?.persisted.as_ref()
     }

@@ -25,7 +25,7 @@ pub struct Swarm {
     pub safety: (Duration, Duration),
     /// Length of the second phase; see [`Plan::heal`].
     pub heal: Duration,
-    /// What the mechanism claims to survive beyond crashes.
+    /// The faults that the mechanism claims to survive beyond crashes.
     pub tolerance: Tolerance,
     /// Names ([`FaultKind::name`]) of fault kinds that are never drawn. Without `crash`, no node
     /// stays down after the heal either.

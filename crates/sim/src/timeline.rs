@@ -22,11 +22,11 @@ pub struct Timeline {
 pub struct TimelineEvent {
     /// True time.
     pub time: Mono,
-    /// What happened.
+    /// The event.
     pub shown: Shown,
 }
 
-/// What happened in a [`TimelineEvent`].
+/// The content of a [`TimelineEvent`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shown {
     /// A machine took a step.

@@ -3,10 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
-use synod_sim::{
-    Boot, Clients, Ensemble, EnsembleSubject, Hunt, Invariant, Swarm, Violation, hunt_and_explain,
-};
+use synod_machine::*;
+use synod_sim::{Clients, Ensemble, EnsembleSubject, Hunt, Swarm, Violation, hunt_and_explain};
 
 /// A durable counter. Each command adds to it, and each reply is the sum.
 #[derive(Debug, Default)]
@@ -45,29 +43,39 @@ impl Machine for Counter {
     }
 }
 
-/// A client that adds one every five milliseconds, and keeps the largest sum that it received.
-#[derive(Debug, Default)]
+/// The description, which the simulator, the explorer and scripts read.
+impl Describe for Counter {
+    type Config = ();
+    type History = u64; // the largest sum that a client has received
+
+    fn default_config(_: &[NodeId]) {}
+
+    fn boot((): &(), _: NodeId) -> Counter {
+        Counter::default()
+    }
+
+    fn observe(received: &mut u64, node: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {
+        match seen {
+            Observed::Reply(&sum) => *received = sum.max(*received),
+            Observed::Step(&Counter { sum }) if sum < *received => {
+                let sentence = format!("{node} has the sum {sum}, but a client received {received}");
+                return Err(BrokenInvariant::new("durability", sentence));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// A client that adds one every five milliseconds.
+#[derive(Debug)]
 struct Client {
-    received: u64,
+    group: Group<Counter>,
 }
 
 impl Ensemble for Client {
     type Machine = Counter;
-    const INVARIANTS: &'static [Invariant<Self>] = &[Invariant {
-        property: "durability",
-        holds: |client, nodes| match nodes.machines().find(|(_, counter)| counter.sum < client.received) {
-            None => Ok(()),
-            Some((node, counter)) => Err(Violation::new(
-                "durability",
-                [node],
-                format!("{node} has the sum {}, but a client received {}", counter.sum, client.received),
-            )),
-        },
-    }];
-
-    fn boot(&mut self, _: &Boot<()>) -> Counter {
-        Counter::default()
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Counter>) {
         clients.after(Duration::from_millis(15), 0);
@@ -76,17 +84,6 @@ impl Ensemble for Client {
     fn on_timer(&mut self, token: u64, clients: &mut Clients<Counter>) -> Result<(), Violation> {
         clients.send(0, NodeId(1), 1);
         clients.after(Duration::from_millis(5), token);
-        Ok(())
-    }
-
-    fn on_reply(
-        &mut self,
-        _: NodeId,
-        _: RequestId,
-        sum: u64,
-        _: &mut Clients<Counter>,
-    ) -> Result<(), Violation> {
-        self.received = self.received.max(sum);
         Ok(())
     }
 }
@@ -100,7 +97,7 @@ fn main() -> ExitCode {
     let result = hunt_and_explain(
         &Hunt::default(),
         |seed| worlds.plan(seed),
-        |_| EnsembleSubject::new(Client::default()),
+        |_| EnsembleSubject::new(Client { group: Group::new(()) }),
     );
     let result = result.expect("drawn worlds can be run");
     println!("{}", result.told);

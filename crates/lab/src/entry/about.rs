@@ -10,7 +10,7 @@ pub struct About {
     pub name: &'static str,
     /// The family.
     pub family: Family,
-    /// The chapter or section of the survey, such as `5.3`.
+    /// The number of its topic, such as `5.3`.
     pub chapter: &'static str,
     /// The question that it answers, with its question mark.
     pub question: &'static str,
@@ -26,9 +26,9 @@ pub struct About {
     pub costs: &'static [Cost],
     /// The papers, one line each.
     pub papers: &'static [&'static str],
-    /// The survey's figures, as scripts.
+    /// The figures that explain it, as scripts.
     pub figures: &'static [Figure],
-    /// What breaks it, and known bugs that can be put back.
+    /// The faults that break it, and known bugs that can be switched on.
     pub weaknesses: &'static [Weakness],
     /// Small worlds for the model checker.
     pub explorations: &'static [Exploration],
@@ -102,7 +102,7 @@ impl Property {
 /// A cost of a mechanism.
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
-    /// What is counted, such as `messages an entry`.
+    /// The counted quantity, such as `messages an entry`.
     pub name: &'static str,
     /// The formula as in the literature, such as `3 (N - 1)`.
     pub formula: &'static str,
@@ -124,22 +124,22 @@ impl Cost {
     }
 }
 
-/// A figure of the survey, as a script with the resulting messages and states.
+/// A figure, as a script with the resulting messages and states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figure {
-    /// The section of the survey, and what it shows: `4.3 One entry of the log`.
+    /// The number of its topic, and its title: `4.3 One entry of the log`.
     pub name: &'static str,
     /// The golden script.
     pub script: &'static str,
 }
 
 impl Figure {
-    /// The section of the survey.
+    /// The number of its topic.
     pub fn section(&self) -> &'static str {
         self.name.split_once(' ').map_or("", |(section, _)| section)
     }
 
-    /// What it shows.
+    /// Its title.
     pub fn title(&self) -> &'static str {
         self.name.split_once(' ').map_or(self.name, |(_, title)| title)
     }

@@ -57,7 +57,7 @@ pub trait Mechanism: Sync + 'static {
     #[doc(hidden)]
     #[deprecated(note = "renamed to client_history")]
     fn chronicle(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
-        Err("its clients use no object that synod check knows")
+        Err("synod check has no model for the operations of its clients")
     }
 }
 
@@ -234,7 +234,7 @@ const STORY: std::time::Duration = std::time::Duration::from_millis(500);
 fn apply_weakness(plan: &mut Plan, settings: &Settings) {
     if let Some(weakness) = settings.weakness() {
         (weakness.plan)(plan);
-        // The simulator refuses a world that breaks a need, unless it is told to run it.
+        // The simulator refuses a world that breaks a need, unless the plan allows that.
         plan.break_assumptions |= matches!(weakness.origin, Origin::Need(_));
     }
 }

@@ -7,7 +7,7 @@ use super::{Measured, Parameter, Settings, Trial};
 pub struct Experiment {
     /// The name, unique in the catalogue, in lower case with hyphens.
     pub name: &'static str,
-    /// What is measured, and what drives the machines if not the full simulator.
+    /// The measured quantity, and the driver if it is not the full simulator.
     pub sentence: &'static str,
     /// The parameters.
     pub parameters: &'static [Parameter],

@@ -12,7 +12,7 @@ use super::{Parameter, Settings};
 pub struct Exploration {
     /// The name, in lower case with hyphens.
     pub name: &'static str,
-    /// What the world contains, and what is checked.
+    /// A sentence about the world and its properties.
     pub sentence: &'static str,
     /// The parameters. With the defaults, an exploration takes seconds.
     pub parameters: &'static [Parameter],

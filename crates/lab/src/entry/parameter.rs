@@ -11,7 +11,7 @@ use synod_sim::{Seconds, parse_duration};
 pub struct Parameter {
     /// The name, in lower case with hyphens.
     pub name: &'static str,
-    /// What it means.
+    /// Its meaning.
     pub sentence: &'static str,
     /// The default and the range.
     pub domain: Domain,

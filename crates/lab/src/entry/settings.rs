@@ -35,9 +35,9 @@ pub enum SettingError {
     Value {
         /// The parameter.
         name: &'static str,
-        /// What was expected.
+        /// The expected form.
         expected: String,
-        /// What was found.
+        /// The text that was found.
         found: String,
     },
 }

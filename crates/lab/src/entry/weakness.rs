@@ -6,13 +6,12 @@ use synod_sim::{Plan, Run, Swarm};
 const NODES: u64 = 7;
 
 /// A way to break a mechanism, or a bug that can be put back into it. It adapts the settings and
-/// plans of a hunt so that the violation is found, as somebody would who tests that part of the
-/// mechanism. It does not give the exact run.
+/// plans of a hunt so that the violation is found quickly. It does not give the exact run.
 #[derive(Clone, Copy, Debug)]
 pub struct Weakness {
     /// The name, in lower case with hyphens.
     pub name: &'static str,
-    /// What happens.
+    /// A sentence that describes it.
     pub sentence: &'static str,
     /// Why it breaks.
     pub origin: Origin,
@@ -68,7 +67,7 @@ impl Weakness {
     };
 
     /// Whether a run violates one of the weakness's properties. It shows the weakness only if the
-    /// same run is clean without it: `shows_weakness` of an [`Entry`](super::Entry) tells.
+    /// same run is clean without it, which `shows_weakness` of an [`Entry`](super::Entry) checks.
     pub fn explains(&self, run: &Run) -> bool {
         run.found.as_ref().is_some_and(|found| self.violates.contains(&found.violation.property.as_str()))
     }

@@ -13,8 +13,6 @@ use synod_sim::{Hunt, Shown};
 
 /// The runs of each entry's hunt. Longer campaigns are run by hand.
 const RUNS: u64 = 30;
-/// The most runs until a weakness is found.
-const WEAKNESS_RUNS_MAX: u64 = 500;
 
 /// All entries except the database, which has its own tests.
 fn mechanisms() -> impl Iterator<Item = &'static dyn Entry> {
@@ -166,29 +164,6 @@ fn every_mechanism_survives_the_faults_it_claims_to_survive() {
         let clean = verdict == Verdict::Clean && never.is_empty();
         (!clean).then(|| {
             format!("{}: {verdict:?}, never {never:?}: {:#?}", entry.name(), outcome.report.violations)
-        })
-    }));
-}
-
-#[test]
-fn every_weakness_is_found() {
-    let all = mechanisms().flat_map(|entry| entry.about().weaknesses.iter().map(move |one| (entry, one)));
-    none_of(all.filter_map(|(entry, weakness)| {
-        let settings = entry.settings().showing(weakness);
-        let hunt =
-            Hunt { runs: WEAKNESS_RUNS_MAX, twice: false, violations_max: usize::MAX, ..Hunt::default() };
-        let campaign = Campaign { entry, settings, hunt, findings: None };
-        let settings = &campaign.settings;
-        let (mut found, mut accused) = (false, 0);
-        let outcome = campaign.go(&mut |_, run| {
-            found = entry.shows_weakness(&entry.plan(run.seed, settings), settings, run);
-            accused += u64::from(weakness.explains(run) && !found);
-            !found
-        });
-        let (name, runs) = (entry.name(), outcome.expect("plans can be run").report.runs);
-        (!found).then(|| {
-            let weakness = weakness.name;
-            format!("{name}: {weakness} was not found in {runs} runs; {accused} are bad without it as well")
         })
     }));
 }

@@ -22,7 +22,8 @@ fn found(entry: &'static dyn Entry, name: &str) -> Scenario {
         found.is_none()
     });
     hunted.expect("plans can be run");
-    let plan = found.expect("the weakness is found");
+    let plan =
+        found.unwrap_or_else(|| panic!("{}: {name} was not found in {} runs", entry.name(), hunt.runs));
     Scenario::new(entry, settings, plan)
 }
 
@@ -46,7 +47,7 @@ fn weaknesses() -> impl Iterator<Item = (&'static dyn Entry, &'static Weakness)>
 }
 
 #[test]
-fn every_weakness_shrinks_to_a_run_that_still_shows_it_and_is_explained() {
+fn every_weakness_is_found_and_shrinks_to_a_run_that_is_explained() {
     // Each thread takes the next weakness.
     let queue = Mutex::new(weaknesses());
     let next = || queue.lock().expect("no thread panics while it takes one").next();

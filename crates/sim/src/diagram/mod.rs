@@ -82,7 +82,7 @@ impl Diagram {
         roles: RoleNames,
     ) -> String {
         let mut rows = Rows::of(&events.collect::<Vec<_>>(), roles);
-        // An explored path leads to what it shows.
+        // The point of an explored path is at its end.
         let is_end_telling = violation.is_some() || self.steps;
         let routine = hide_routine(&mut rows, is_end_telling);
         let shown = self.select(&rows, is_end_telling);
@@ -132,11 +132,11 @@ impl Diagram {
         let mut others: Vec<usize> = (0..rows.len())
             .filter(|index| !in_full.contains(index) && rows[*index].weight > Weight::Plain)
             .collect();
-        // Of equally important rows, those that are nearest to the part in full.
+        // Among equally important rows, prefer those near the part that is shown in full.
         others.sort_by_key(|index| (std::cmp::Reverse(rows[*index].weight), index.abs_diff(begin)));
         let room = self.lines_max - count;
         let faults = others.iter().filter(|index| rows[**index].weight == Weight::Fault).count();
-        // What is folded before each of them takes a line as well.
+        // The fold before each of them takes a line as well.
         others.truncate(if is_end_telling { room } else { faults.clamp(room / 2, room) });
         others.extend(in_full);
         others.sort_unstable();
@@ -198,7 +198,7 @@ impl Diagram {
         lines.join("\n")
     }
 
-    /// Cuts lines at the width, and replaces characters that are not ASCII if asked to.
+    /// Cuts lines at the width, and replaces characters that are not ASCII if `ascii` is set.
     fn fit(&self, text: &str) -> String {
         let lines = text.lines().map(|line| {
             let cut: String = line.chars().take(self.columns_max).map(|c| self.ascii_char(c)).collect();

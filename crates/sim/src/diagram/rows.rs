@@ -64,7 +64,7 @@ impl Mark {
     }
 }
 
-/// What a node's column shows.
+/// The state that a node's column shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct NodeState {
     role: Option<char>,
@@ -143,7 +143,7 @@ impl Rows {
         let before = self.nodes.get(node).and_then(|state| state.role);
         self.change(*node, |state| *state = NodeState { role: Some(role), ..*state });
         match input {
-            // The world's event says so already.
+            // The world has an event of its own for the start.
             Input::Start { .. } => return,
             Input::Receive { from, message } => {
                 // A message's fate comes first, but for the first of several copies.

@@ -58,9 +58,9 @@ pub struct Scan {
 pub struct Corruption {
     /// The segment.
     pub sequence: u64,
-    /// Where the damage was found.
+    /// The position of the damage.
     pub offset: usize,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual state.
     pub reason: String,
 }
 

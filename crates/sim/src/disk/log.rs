@@ -1,14 +1,13 @@
 //! The log of one node, byte by byte.
 //!
 //! Writes wait in the process's memory while a sync is running. Then all of them are written, and
-//! one sync covers them (group commit). If the process is killed, what waited in memory is lost,
-//! and the operating system keeps the rest. If power is lost, any subset of the 512-byte sectors
-//! written since the last sync is lost as well. Recovery scans the log, cuts off a torn tail, syncs
-//! what it read, and only then returns it.
+//! one sync covers them (group commit). If the process is killed, the writes in its memory are
+//! lost, and the operating system keeps the rest. If power is lost, any subset of the 512-byte
+//! sectors written since the last sync is lost as well. Recovery scans the log, cuts off a torn
+//! tail, syncs what it read, and only then returns it.
 //!
-//! A hash of every record is kept beside the bytes. It proves, for any format, what the format
-//! cannot check by itself: that no durable record is missing, and that none comes back with other
-//! bytes.
+//! A hash of every record is kept beside the bytes. For any format it also checks that no durable
+//! record is missing, and that none comes back with other bytes.
 
 use std::collections::VecDeque;
 use std::hash::Hasher;
@@ -132,7 +131,7 @@ impl Disk {
         self.hashes.push_back(fingerprint(&self.waiting[start..]));
     }
 
-    /// Writes what waits in memory and starts a sync, unless one is running.
+    /// Writes the buffered records and starts a sync, unless one is running.
     pub(crate) fn start_sync(
         &mut self,
         shape: &DiskShape,
@@ -168,12 +167,12 @@ impl Disk {
     /// Ends the running sync. Returns the last durable record.
     pub(crate) fn end_sync(&mut self) -> u64 {
         self.durable = self.syncing.take().expect("a sync was under way");
-        let segment = self.segments.last_mut().expect("what was synced lies in a segment");
+        let segment = self.segments.last_mut().expect("synced records lie in a segment");
         segment.synced = segment.bytes.len();
         self.durable
     }
 
-    /// Makes what waits in memory durable, for a process that has not started yet.
+    /// Makes the buffered records durable, for a process that has not started yet.
     pub(crate) fn sync_at_once(&mut self, shape: &DiskShape, format: &dyn LogFormat) {
         // At that time every fault of the disk is over.
         if self.start_sync(shape, format, SimTime(u64::MAX)) != SyncStart::Idle {
@@ -202,7 +201,7 @@ impl Disk {
         }
     }
 
-    /// The process has ended: what waited in its memory is lost.
+    /// The process has ended: its buffered records are lost.
     pub(crate) fn kill(&mut self) {
         self.waiting.clear();
         self.waiting_ends.clear();

@@ -16,7 +16,7 @@
 //! final before its state is expanded. It depends only on the level before, which is complete by
 //! then.
 //!
-//! This saves transitions, not states, and saves more with more nodes. Of Lamport's mutual
+//! This saves transitions, not states, and saves more with more nodes. For Lamport's mutual
 //! exclusion with two processes that enter twice, 19 % of 2,213 transitions are left out; with
 //! three that enter once, 46 % of 1,572,737. Ample and persistent sets leave out states as well.
 //! But they require that no other node can send to a node before it acts, which cannot be known of
@@ -87,7 +87,7 @@ impl EarlierActions {
     }
 }
 
-/// Adds to an action's footprint what it turned out to touch.
+/// Adds the parts that an action really changed to its footprint.
 pub(super) fn complete<M: Model>(
     model: &M,
     mut footprint: Footprint,

@@ -10,13 +10,14 @@
 //! flight, timers and disks, and budgets for faults. The author of a mechanism adds how nodes
 //! start, what clients ask, and what must hold.
 //!
-//! Two reductions save work. Of independent actions only one order is tried ([`Footprint`]); this
-//! leaves out no state and lengthens no path. Of states that differ only in the names of
-//! interchangeable nodes, one is explored ([`Orbit`]). The set of visited states stores 64 bits of
+//! Two reductions save work. Independent actions are tried in only one order ([`Footprint`]); this
+//! leaves out no state and lengthens no path. States that differ only in the names of
+//! interchangeable nodes are explored once ([`Orbit`]). The set of visited states stores 64 bits of
 //! each (Holzmann 1998, "hash compaction"), so two states may be taken for one. With n states, the
 //! probability of that is below n²/2⁶⁵, and the report states it. Verdicts, counts and paths do not
 //! depend on the number of threads.
 
+mod boxed;
 mod footprint;
 mod frontier;
 mod hashing;
@@ -30,6 +31,7 @@ mod seen;
 mod sleep_sets;
 mod small_world;
 
+pub use boxed::BoxedWorld;
 pub use footprint::Footprint;
 pub use hashing::FastHasher;
 pub use model::{End, Model, Orbit, Property, fingerprint};

@@ -48,7 +48,8 @@ pub trait Model: Sync + Sized {
         Footprint { identity: 0, touches: Footprint::EVERYTHING }
     }
 
-    /// What an action touched beyond its footprint, judged by the states before and after it.
+    /// The parts that an action changed beyond its footprint, judged by the states before and after
+    /// it.
     fn touched(&self, before: &Self::State, after: &Self::State) -> u32 {
         0
     }

@@ -24,7 +24,10 @@ impl PathStep {
     pub(super) fn ordinal(self) -> usize {
         let PathStep { action, outcome } = self;
         let fits = action.max(outcome) < 1 << OUTCOME_BITS;
-        assert!(fits, "a state with more than {action} actions, or one with {outcome} outcomes, is too much");
+        assert!(
+            fits,
+            "expected fewer than 4096 actions and outcomes of a state, found {action} and {outcome}"
+        );
         (action << OUTCOME_BITS) | outcome
     }
 

@@ -75,7 +75,7 @@ pub enum Verdict {
 pub struct Counterexample {
     /// The property's name.
     pub property: String,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual state.
     pub sentence: String,
     /// The path.
     pub path: Path,

@@ -145,7 +145,7 @@ impl<'m, M: Model> Search<'m, M> {
                 return None;
             }
             if self.counts.depth >= self.explore.depth_max.min(DEPTH_MAX) {
-                return Some(format!("looked at all states up to depth {}", self.counts.depth));
+                return Some(format!("explored all states up to depth {}", self.counts.depth));
             }
             self.counts.depth += 1;
             self.sleep_sets.begin_level();
@@ -224,7 +224,7 @@ impl<'m, M: Model> Search<'m, M> {
     fn bound(&mut self) -> Option<String> {
         let most = self.explore.states_max;
         if self.counts.states > most {
-            return Some(format!("there are more than the {} states that it may look at", grouped(most)));
+            return Some(format!("the world has more than {} states, which is the limit", grouped(most)));
         }
         self.exceeds_memory(0)
     }
@@ -303,7 +303,8 @@ impl<'m, M: Model> Search<'m, M> {
         }
         let eventually = |property: &&super::Property<M>| matches!(property.demand, Demand::Eventually(_));
         let owed = self.model.properties().iter().find(eventually)?;
-        (self.counts.over == 0).then(|| format!("no run comes to its end, where {} is judged", owed.name))
+        (self.counts.over == 0)
+            .then(|| format!("no run reaches an end, and {} is checked only there", owed.name))
     }
 }
 

@@ -8,7 +8,7 @@ use super::seen::{self, Known, Link, Seen};
 use super::sleep_sets::SleepSets;
 use super::{End, Footprint, Model};
 
-/// What all threads share.
+/// The data that all threads share.
 pub(super) struct Shared<'s, M: Model> {
     pub(super) model: &'s M,
     pub(super) seen: &'s Seen,

@@ -52,7 +52,7 @@ impl Link {
     }
 }
 
-/// What was known of a state when a thread reached it.
+/// Whether a state was known when a thread reached it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Known {
     /// It was new, and is in the set now.

@@ -18,9 +18,9 @@ const SHARDS: u64 = 64;
 
 #[derive(Debug)]
 pub(super) struct SleepSets {
-    /// Of the level that is being expanded.
+    /// The sleep sets of the level that is being expanded.
     current: Vec<ByFingerprint>,
-    /// Of the level that is being found.
+    /// The sleep sets of the next level.
     next: Vec<Mutex<ByFingerprint>>,
 }
 

@@ -20,13 +20,13 @@ use crate::Odds;
 pub struct Fault {
     /// Time since the start of the run.
     pub at: Duration,
-    /// What happens.
+    /// The event.
     pub what: FaultKind,
     /// How long it lasts. Without it, until the heal phase, a `heal` fault or a `restart`.
     pub lasts: Option<Duration>,
 }
 
-/// What goes wrong.
+/// The kind of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FaultKind {
     /// `crash n1`: power is lost, with all memory and any subset of the unsynced sectors.

@@ -16,9 +16,9 @@ use crate::Odds;
 pub struct FaultError {
     /// The number of the line, from 1.
     pub line: usize,
-    /// What was expected.
+    /// The expected form.
     pub expected: &'static str,
-    /// What was found.
+    /// The text that was found.
     pub found: String,
 }
 

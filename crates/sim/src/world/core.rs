@@ -113,7 +113,10 @@ impl Core {
             exercised.add(name, count);
         }
         if self.survivors.is_empty() {
-            exercised.leave_unjudged("liveness", "the run ends with its faults, and no progress is awaited");
+            exercised.leave_unjudged(
+                "liveness",
+                "the run ends while faults are still active, so no progress is expected",
+            );
         }
         for (property, reason) in unjudged {
             exercised.leave_unjudged(property, reason);

@@ -195,7 +195,7 @@ impl Core {
                     self.network.add_drop(from.0 as usize - 1, to.0 as usize - 1, kind, *count);
                 }
             }
-            _ => unreachable!("faults of nodes name one: {what}"),
+            _ => unreachable!("expected a fault of the network, found {what}"),
         }
         if let Some(ends) = ends {
             self.events.push(ends, Event::FaultEnd(number));
@@ -213,7 +213,7 @@ impl Core {
     pub(super) fn flap(&mut self, number: u32, cut: bool) {
         let Fault { at, what, lasts } = self.faults[number as usize].clone();
         let FaultKind::Flap { period, groups } = what else {
-            unreachable!("only a flap flaps, found {what}");
+            unreachable!("expected a flap, found {what}");
         };
         let ended = lasts.is_some_and(|lasts| self.now.duration() >= at + lasts);
         if ended || self.phase != Phase::Safety {

@@ -62,7 +62,7 @@ pub(crate) enum Event {
     Command(u32),
     Reply(u32),
     ClientTimer(u64),
-    /// `from` may have to be told that its link to `to` came up or went down.
+    /// The link from `from` to `to` may have come up or gone down.
     Link {
         from: u32,
         to: u32,

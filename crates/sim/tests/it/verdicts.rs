@@ -59,7 +59,7 @@ fn an_impure_subject_is_found_out() {
     });
     let found = run.expect("a plan").found.expect("the two differ");
     assert_eq!(found.violation.property, "determinism");
-    assert!(found.violation.sentence.contains("one run came to"), "{}", found.violation.sentence);
+    assert!(found.violation.sentence.contains("one run reached"), "{}", found.violation.sentence);
 }
 
 #[test]

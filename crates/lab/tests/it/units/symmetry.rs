@@ -39,7 +39,7 @@ fn proposers_are_not_interchangeable() {
     // They get different commands, and a ballot contains its proposer's name.
     let world = roles(&set(&ROLES, &["acceptors=1"])).interchangeable([NodeId(1), NodeId(2)]);
     let why = world.check_symmetry(100).expect_err("they are told apart");
-    assert!(why.contains("n1 is asked something"), "{why}");
+    assert!(why.contains("n1 gets a command"), "{why}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::{Budgets, Explorable, History, SmallWorld, State};
 pub struct Action {
     /// The index of the node.
     pub node: usize,
-    /// What happens.
+    /// The event.
     pub what: ActionKind,
 }
 
@@ -25,7 +25,7 @@ pub enum ActionKind {
     Fire(usize),
     /// This many of the oldest writes become durable.
     Sync(usize),
-    /// The node crashes. Of the writes that were not durable, this many of the oldest survive.
+    /// The node crashes. This many of the oldest unsynced writes survive.
     Crash(usize),
     /// The node crashes and loses its disk.
     Wipe,
@@ -90,13 +90,13 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         for (index, envelope) in state.network.iter().enumerate() {
             if let Some(before) = index.checked_sub(1).map(|before| &state.network[before]) {
                 let same_link = (before.from, before.to) == (envelope.from, envelope.to);
-                // On a FIFO link only the first message can arrive. Of equal messages, one is
-                // enough.
+                // On a FIFO link only the first message can arrive. Equal messages lead to equal
+                // states, so one is enough.
                 if same_link && (self.fifo || before.hash == envelope.hash) {
                     continue;
                 }
             }
-            let node = self.index(envelope.to).expect("what goes to no node is not put under way");
+            let node = self.index(envelope.to).expect("a message to an unknown node is never sent");
             actions.push(Action { node, what: ActionKind::Deliver(index) });
             let up = state.nodes[node].up();
             if up && state.left.duplicates > 0 {

@@ -31,6 +31,6 @@ impl Budgets {
 /// Takes one from a budget.
 pub(super) fn spend(budget: &mut u32) {
     if *budget != Budgets::UNLIMITED {
-        *budget = budget.checked_sub(1).expect("only what the budget has left is listed as possible");
+        *budget = budget.checked_sub(1).expect("a fault is listed only while its budget lasts");
     }
 }

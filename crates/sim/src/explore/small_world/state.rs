@@ -164,7 +164,7 @@ impl<M: Explorable> Node<M> {
         self.hash = hasher.finish();
     }
 
-    /// Ends the process. Of the writes that were not durable, the oldest `kept` survive.
+    /// Ends the process. The oldest `kept` of the unsynced writes survive.
     pub(super) fn crash(&mut self, kept: usize) {
         self.unsynced.truncate(kept);
         self.durable.append(&mut self.unsynced);

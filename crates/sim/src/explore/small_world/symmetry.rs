@@ -172,7 +172,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     fn check_start(&self, symmetry: &Symmetry<M, H>) -> Result<(), String> {
         for (node, commands) in self.nodes.iter().zip(&self.commands) {
             if symmetry.renames(*node) && !commands.is_empty() {
-                return Err(format!("{node} is asked something, so that it is not interchangeable"));
+                return Err(format!("{node} gets a command, so it is not interchangeable"));
             }
             for asked in commands {
                 let plain = fingerprint(&asked.command);
@@ -182,7 +182,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
                 if changed {
                     let command = &asked.command;
                     return Err(format!(
-                        "{node} is asked {command:?}, which tells nodes apart that are interchangeable"
+                        "{node} gets the command {command:?}, which distinguishes interchangeable nodes"
                     ));
                 }
             }

@@ -156,7 +156,7 @@ fn a_property_that_distinguishes_nodes_is_detected() {
 }
 
 #[test]
-#[should_panic(expected = "n2 is asked something")]
+#[should_panic(expected = "n2 gets a command")]
 fn who_is_asked_something_is_not_interchangeable() {
     world(2, None, Budgets::NONE).command(NodeId(2), ()).explore();
 }
