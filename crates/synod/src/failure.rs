@@ -20,7 +20,7 @@ pub enum Exit {
     Unreachable,
     /// 70: an internal error, or an error of the system.
     Internal,
-    /// That of a command which was run, or of the tool of etcd that this program replaces.
+    /// The exit code of a command that was run, or of the etcd tool that this program replaces.
     OfCommand(u8),
 }
 
@@ -86,7 +86,7 @@ impl From<io::Error> for Failure {
         if error.kind() == io::ErrorKind::BrokenPipe {
             Self { exit: Exit::Fine, message: None }
         } else {
-            Self::internal(format!("writing the answer failed: {error}"))
+            Self::internal(format!("cannot write the output: {error}"))
         }
     }
 }

@@ -1,17 +1,24 @@
 //! The program `synod`.
 //!
-//! Each command has a module in [`commands`]. The others are shared: [`cli`] parses the command
-//! line, [`client`] connects to a cluster, [`format`] prints answers, [`failure`] has the exit
+//! Each command has a module in [`commands`]. The others are shared: [`command_line`] parses the
+//! arguments, [`client`] connects to a cluster, [`format`] prints answers, [`failure`] has the exit
 //! codes, and [`serving`] runs members. Data goes to standard output; notes, prompts and errors go
 //! to standard error.
 
+/// Formats a line and writes it to standard error with [`note()`].
+macro_rules! note {
+($($message:tt)*) => { $crate::note(format_args!($($message)*)) };
+}
+
 mod cli;
 mod client;
+mod command_line;
 mod commands;
 mod config;
 mod failure;
 mod format;
 mod go_syntax;
+mod key_range;
 mod serving;
 
 use std::io::Write;
@@ -23,7 +30,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let command_line = match cli::parse(std::env::args_os(), |name| std::env::var_os(name)) {
+    let command_line = match command_line::parse(std::env::args_os(), |name| std::env::var_os(name)) {
         Ok(command_line) => command_line,
         Err(refusal) => return refusal.print().into(),
     };
@@ -31,15 +38,15 @@ fn main() -> ExitCode {
         Ok(exit) => exit.into(),
         Err(failure) => {
             if let Some(message) = failure.message {
-                note(format_args!("Error: {message}"));
+                note!("Error: {message}");
             }
             failure.exit.into()
         }
     }
 }
 
-/// Writes a line to standard error, whole, so that a reader never sees half of it. Errors are
-/// ignored, since nobody can be told.
+/// Writes a line to standard error in one piece, so that a reader never sees half of it. Errors are
+/// ignored, because there is no other place to report them.
 pub(crate) fn note(message: std::fmt::Arguments<'_>) {
     let message = message.to_string();
     if !serving::log::note(&message) {

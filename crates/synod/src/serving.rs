@@ -1,4 +1,4 @@
-//! Runs members in this process until it is told to stop.
+//! Runs members in this process until it receives a signal to stop.
 
 mod file_limit;
 pub mod log;
@@ -11,17 +11,15 @@ mod sockets;
 mod take_over;
 mod wal_dir;
 
-use std::future::poll_fn;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::task::Poll;
 
 use futures_util::FutureExt as _;
+use futures_util::future::select_all;
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_server::engine::{
-    AuthOptions, AutoCompaction, JoinError, Jwt, KnownMember, MemberConfig, MemberOptions, PeerMember,
-    StartError,
+    AuthOptions, JoinError, Jwt, KnownMember, MemberConfig, MemberOptions, PeerMember, StartError,
 };
 use synod_server::metrics::Metrics;
 use synod_server::serve::{Running, ServeOptions};
@@ -30,12 +28,13 @@ use synod_transport::{Address, Reloadable, TlsFiles as PeerTlsFiles, TlsOptions}
 use tokio::runtime::Runtime;
 
 use crate::config::certificates::TlsFiles;
-use crate::config::serve::{self, ClusterState, ServeConfig};
-use crate::config::urls::{self, Url};
+use crate::config::cluster::ClusterState;
+use crate::config::serve::ServeConfig;
+use crate::config::urls::Url;
 use crate::failure::{Exit, Failure};
 pub use file_limit::raise_limit as raise_file_limit;
 pub use restore::restore;
-pub use shutdown::Shutdown;
+pub use shutdown::{Shutdown, Signals};
 pub use take_over::take_over_etcd;
 
 /// Size of a member's block cache.
@@ -71,18 +70,11 @@ impl Threads {
     /// For `here` members in this process, of a cluster with `members`.
     pub fn new(here: usize, members: usize) -> Result<Threads, Failure> {
         let cores = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
-        let wanted = match std::env::var_os(THREADS_VARIABLE) {
-            None => None,
-            Some(wanted) => {
-                Some(wanted.to_str().and_then(|wanted| wanted.parse().ok()).ok_or_else(|| {
-                    Failure::usage(format!(
-                        "{THREADS_VARIABLE}={} is not a number from 1 on",
-                        wanted.display()
-                    ))
-                })?)
-            }
-        };
-        Ok(Threads::of(here, members, cores, wanted))
+        let wanted = std::env::var_os(THREADS_VARIABLE).map(|text| {
+            let invalid = format!("{THREADS_VARIABLE}={} is not a positive number", text.display());
+            text.to_string_lossy().parse().map_err(|_| Failure::usage(invalid))
+        });
+        Ok(Threads::of(here, members, cores, wanted.transpose()?))
     }
 
     fn of(here: usize, members: usize, cores: NonZeroUsize, wanted: Option<NonZeroUsize>) -> Threads {
@@ -98,7 +90,7 @@ impl Threads {
     fn runtime(self) -> Result<Runtime, Failure> {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(self.runtime.get()).enable_all().thread_name("synod-io").build();
-        runtime.map_err(|error| Failure::internal(format!("no threads to serve with: {error}")))
+        runtime.map_err(|error| Failure::internal(format!("cannot start the server's threads: {error}")))
     }
 }
 
@@ -126,7 +118,7 @@ pub async fn start(config: &ServeConfig, threads: Threads) -> Result<Running, Fa
     options.edge.limits.connections_max =
         file_limit::connections_max(connections_max, file_limit::raise_limit(), threads.here)?;
     let metrics = Metrics::new();
-    if config.metrics == serve::Metrics::Extensive {
+    if config.has_extensive_metrics {
         metrics.measure_rpcs();
     }
     let mut member = MemberOptions::default();
@@ -143,13 +135,9 @@ pub async fn start_all(configs: &[ServeConfig], threads: Threads) -> Result<Vec<
     for config in configs.iter().cloned() {
         starting.spawn(async move { start(&config, threads).await.map(|running| (config.name, running)) });
     }
-    let mut members = Vec::new();
-    let mut failure = None;
-    while let Some(started) = starting.join_next().await {
-        match started.unwrap_or_else(|error| Err(Failure::internal(error.to_string()))) {
-            Ok(member) => members.push(member),
-            Err(error) => failure = failure.or(Some(error)),
-        }
+    let (mut members, mut failure) = (Vec::new(), None);
+    for started in starting.join_all().await {
+        members.extend(started.map_err(|error| failure.get_or_insert(error)).ok());
     }
     if let Some(failure) = failure {
         stop(members).await;
@@ -169,26 +157,17 @@ pub async fn until_ready(members: &[(String, Running)]) {
     }
 }
 
-/// Waits until the process is told to stop or a member fails.
+/// Waits until the process receives a signal to stop, or a member fails.
 pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -> Stop {
-    let mut failures = Vec::new();
-    for (name, running) in members {
+    let failures = members.iter().map(|(name, running)| {
         shutdown.add_member(name, running);
-        failures.push((name, Box::pin(running.failure())));
-    }
-    // Polled here, not by tasks of the runtime, since that may be what has failed.
-    let failed = poll_fn(|context| {
-        let mut failed = failures.iter_mut().map(|(name, failure)| (name, failure.as_mut().poll(context)));
-        failed
-            .find_map(|(name, poll)| match poll {
-                Poll::Ready(reason) => Some(Poll::Ready((name.to_string(), reason))),
-                Poll::Pending => None,
-            })
-            .unwrap_or(Poll::Pending)
+        Box::pin(async move { (name.clone(), running.failure().await) })
     });
+    // They are polled here, and not by tasks, because the runtime may be the part that has failed.
+    let failed = select_all(failures);
     tokio::select! {
         () = shutdown.requested() => Stop::Signal,
-        (name, reason) = failed => {
+        ((name, reason), ..) = failed => {
             // Logged now, because stopping may take a while.
             tracing::error!(name, reason, "a member has failed");
             shutdown.fail(&name, &reason);
@@ -207,7 +186,9 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     }
     if !config.has_identity() {
         return Ok(Some(
-            "--force-new-cluster: the data directory is empty, so this member founds a cluster WITHOUT DATA, as etcd does. If it had data, stop it, and check --data-dir and its disk",
+            "--force-new-cluster: the data directory is empty, so this member creates a cluster WITHOUT \
+             DATA, as etcd does. If you expected data, stop the member and check --data-dir and its \
+             disk",
         ));
     }
     let member = member(config)?;
@@ -215,17 +196,17 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
         && let Some(url) = runtime_to_ask()?.block_on(serving_member(&member, &peer_options(config)?))
     {
         return Err(Failure::usage(format!(
-            "--force-new-cluster: the member at {url} has a leader, so there would be two clusters. Remove the flag; or, to go \
-             on with this member's data alone, stop all other members first"
+            "--force-new-cluster: the member at {url} still has a leader, so this would create a second \
+             cluster. Remove the flag, or stop all other members first if you want to keep only this \
+             member's data"
         )));
     }
-    Ok(Some(match force_new_cluster(&member).map_err(failed)? {
-        true => {
-            "--force-new-cluster: this member is the only one of its cluster now. Remove the flag, delete the directories of the others, and add them again"
-        }
-        false => {
-            "--force-new-cluster was carried out at an earlier start, or the directory was just restored: it does nothing until the member has started once without it"
-        }
+    Ok(Some(if force_new_cluster(&member).map_err(failed)? {
+        "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, \
+             delete the data directories of the other members, and add them again"
+    } else {
+        "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
+             restored. It works again after one start without it"
     }))
 }
 
@@ -237,7 +218,8 @@ pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage(format!(
-        "--force-new-cluster: {} has no data to go on with. Is its disk mounted? To start without data, remove the flag",
+        "--force-new-cluster: {} contains no data. Is its disk mounted? To start without data, remove \
+         the flag",
         config.data_dir.display()
     )))
 }
@@ -258,11 +240,13 @@ pub fn check_founder(config: &ServeConfig) -> Result<(), Failure> {
 
 fn runtime_to_ask() -> Result<Runtime, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Failure::internal(format!("no thread to ask other members with: {error}")))
+    runtime.map_err(|error| {
+        Failure::internal(format!("cannot start a runtime to contact the other members: {error}"))
+    })
 }
 
-/// Has a member whose directory is empty join a running cluster. Its configuration is to be loaded
-/// again then.
+/// Joins a running cluster with an empty directory. The configuration must be loaded again
+/// afterwards.
 pub fn join(config: &ServeConfig) -> Result<(), Failure> {
     let member = member(config)?;
     let others = member.members.iter().filter(|other| other.id != member.member_id);
@@ -275,7 +259,7 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
             urls.len() == own.len() && urls.iter().all(|url| own.iter().any(|own| own.may_equal(url)))
         })
     };
-    tracing::info!(name = config.name, "joins a running cluster: asks its members who they are");
+    tracing::info!(name = config.name, "joining a running cluster: requesting its member list");
     let joining = synod_server::engine::join(
         &config.data_dir,
         &others,
@@ -287,7 +271,8 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
         let is_transient = matches!(error, JoinError::Unreachable(_)) && !others.is_empty();
         let failure: fn(String) -> Failure = if is_transient { Failure::unreachable } else { Failure::usage };
         failure(format!(
-            "{}: {error}. If this member had data in {}: is its disk mounted? To found a cluster say --initial-cluster-state=new",
+            "{}: {error}. If this member had data in {}, check that its disk is mounted. To create a \
+             cluster, use --initial-cluster-state=new",
             config.name,
             config.data_dir.display()
         ))
@@ -315,11 +300,7 @@ fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {
         member: member(config)?,
         clients: Vec::new(),
         edge,
-        auto_compaction: match config.auto_compaction {
-            serve::AutoCompaction::Off => AutoCompaction::Off,
-            serve::AutoCompaction::Periodic(age) => AutoCompaction::Periodic(age),
-            serve::AutoCompaction::Revisions(kept) => AutoCompaction::Revisions(kept),
-        },
+        auto_compaction: config.auto_compaction,
     })
 }
 
@@ -361,10 +342,9 @@ fn peer_tls(config: &ServeConfig) -> Result<Option<PeerTlsFiles>, Failure> {
     let Some(files) = &config.peer_tls else {
         // While members change to TLS one by one, each has a URL without it too.
         let mut others = members.iter().filter(|member| member.id != config.member_id);
-        return match others.any(|member| member.peer_urls.iter().all(|url| url.is_tls)) {
-            true => Err(Failure::usage("https peer URLs need --peer-cert-file and --peer-key-file")),
-            false => Ok(None),
-        };
+        let needs_tls = others.any(|member| member.peer_urls.iter().all(|url| url.is_tls));
+        let missing = "https peer URLs need --peer-cert-file and --peer-key-file";
+        return if needs_tls { Err(Failure::usage(missing)) } else { Ok(None) };
     };
     let mut urls = members.iter().flat_map(|member| &member.peer_urls).chain(&config.listen_peer_urls);
     // Another member may come that demands TLS.
@@ -392,7 +372,7 @@ fn server_tls(files: &TlsFiles) -> Result<Arc<Reloadable<ServerConfig>>, Failure
     server_files.load_with(&restrictions).map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// What [`PeerTlsFiles`] has no place for.
+/// The TLS settings that are not part of [`PeerTlsFiles`].
 fn peer_options(config: &ServeConfig) -> Result<TlsOptions, Failure> {
     let mut options = TlsOptions::default();
     if let Some(files) = &config.peer_tls {
@@ -410,11 +390,12 @@ fn peer_files(files: &TlsFiles, is_alone: bool) -> Result<PeerTlsFiles, Failure>
     let trusted_ca_file = match (&files.trusted_authorities, files.self_signed_years) {
         (Some(authority), _) => authority.clone(),
         (None, Some(_)) => return Ok(PeerTlsFiles::self_signed(cert_file, key_file)),
-        // Nobody else has to be admitted.
+        // There is no other member to admit.
         (None, None) if is_alone => cert_file.clone(),
         (None, None) => {
             return Err(Failure::usage(
-                "https peer URLs need --peer-trusted-ca-file: who signs the members' certificates",
+                "https peer URLs need --peer-trusted-ca-file, the CA certificates for verifying other \
+                 members",
             ));
         }
     };
@@ -426,13 +407,6 @@ fn peer_files(files: &TlsFiles, is_alone: bool) -> Result<PeerTlsFiles, Failure>
         allowed_common_names: files.allowed_common_names.clone(),
         allowed_host_names: files.allowed_host_names.clone(),
     })
-}
-
-/// The advertised client URLs of all members, with commas.
-pub fn client_urls<'a>(members: impl IntoIterator<Item = &'a ServeConfig>) -> String {
-    let urls: Vec<String> =
-        members.into_iter().map(|member| urls::join(&member.advertise_client_urls)).collect();
-    urls.join(",")
 }
 
 /// Stops all members concurrently.

@@ -4,9 +4,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{Program, parse_switch};
+use super::go_flags::parse_switch;
+use super::password;
+use super::program::Program;
 use crate::client::{self, Discovery};
-use crate::commands::password;
 use crate::failure::Failure;
 use crate::format::{Format, Style};
 use crate::go_syntax::duration;
@@ -23,98 +24,84 @@ const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct GlobalOptions {
-    /// Endpoints, tried in turn [127.0.0.1:2379]
+    /// Addresses of the members, which are tried in turn
     #[arg(long, global = true, value_name = "HOST:PORT")]
-    #[arg(value_delimiter = ',', default_value = "127.0.0.1:2379", hide_default_value = true)]
+    #[arg(value_delimiter = ',', default_value = "127.0.0.1:2379")]
     endpoints: Vec<String>,
-    /// Take the endpoints from the SRV records of this domain
-    #[arg(
-        id = "discovery-srv",
-        short = 'd',
-        long,
-        global = true,
-        value_name = "DOMAIN",
-        hide_short_help = true
-    )]
+    /// Look up the endpoints in the DNS SRV records of this domain
+    #[arg(id = "discovery-srv", short = 'd', long, global = true, value_name = "DOMAIN")]
+    #[arg(hide_short_help = true)]
     discovery_srv: Option<String>,
-    /// Suffix of the service in these records
+    /// Suffix of the service name in the SRV records
     #[arg(id = "discovery-srv-name", long, global = true, value_name = "NAME", hide_short_help = true)]
     discovery_srv_name: Option<String>,
-    /// =false: accept only endpoints with a certificate for that domain [true;
-    /// false for the gateway]
+    /// If false, a discovered endpoint must have a certificate for the domain [default: true, but
+    /// false for the proxies]
     #[arg(long, global = true, value_parser = parse_switch, num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", value_name = "BOOL", hide_short_help = true)]
     insecure_discovery: Option<bool>,
-    /// Authorities of the servers' certificates (PEM)
-    #[arg(id = "client-cacert", long = "cacert", global = true)]
-    #[arg(value_name = "FILE", hide_short_help = true)]
+    /// CA certificates for verifying the servers (PEM)
+    #[arg(id = "client-cacert", long = "cacert", global = true, value_name = "FILE", hide_short_help = true)]
     cacert: Option<PathBuf>,
-    /// Certificate to show to servers (PEM)
-    #[arg(id = "client-cert", long = "cert", global = true)]
-    #[arg(value_name = "FILE", hide_short_help = true)]
+    /// Client certificate that is sent to the servers (PEM)
+    #[arg(id = "client-cert", long = "cert", global = true, value_name = "FILE", hide_short_help = true)]
     cert: Option<PathBuf>,
     /// Private key of --cert (PEM)
-    #[arg(id = "client-key", long = "key", global = true)]
-    #[arg(value_name = "FILE", hide_short_help = true)]
+    #[arg(id = "client-key", long = "key", global = true, value_name = "FILE", hide_short_help = true)]
     key: Option<PathBuf>,
-    /// User, as NAME or NAME:PASSWORD; without a password it is asked for
-    #[arg(long, global = true, value_name = "NAME[:PASSWORD]")]
-    #[arg(hide_short_help = true)]
+    /// Log in as this user. If no password is given, the command prompts for it
+    #[arg(long, global = true, value_name = "NAME[:PASSWORD]", hide_short_help = true)]
     user: Option<String>,
-    /// Password of --user, which is then the name alone
-    #[arg(long, global = true, value_name = "PASSWORD")]
-    #[arg(hide_short_help = true)]
+    /// Password of the user. With this flag, all of --user is the name
+    #[arg(long, global = true, value_name = "PASSWORD", hide_short_help = true)]
     password: Option<String>,
-    /// Accept every certificate of a server: for tests only
+    /// Do not verify the servers' certificates. Use this only for tests
     #[arg(long, global = true, hide_short_help = true)]
     insecure_skip_tls_verify: bool,
-    /// =false: use TLS also without certificates [true]
+    /// If false, use TLS even when no certificate is given
     #[arg(long, global = true, value_parser = parse_switch)]
     #[arg(action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true)]
-    #[arg(default_value = "true", default_missing_value = "true", hide_default_value = true)]
+    #[arg(default_value = "true", default_missing_value = "true")]
     #[arg(value_name = "BOOL", hide_short_help = true)]
     insecure_transport: bool,
-    /// Longest wait for a connection; 0 for as long as --command-timeout [2s]
-    #[arg(long, global = true, value_parser = duration::parse)]
-    #[arg(default_value = "2s", hide_default_value = true)]
+    /// Timeout for connecting. 0 means the same as --command-timeout
+    #[arg(long, global = true, value_parser = duration::parse, default_value = "2s")]
     #[arg(value_name = "TIME", hide_short_help = true)]
     dial_timeout: Duration,
-    /// Longest wait for an answer [5s]
+    /// Timeout for a response [default: 5s]
     #[arg(long, global = true, value_parser = duration::parse)]
     #[arg(value_name = "TIME", hide_short_help = true)]
     command_timeout: Option<Duration>,
-    /// Time between two questions whether the server lives, at least 10s [10s]
-    #[arg(long, global = true, value_parser = duration::parse)]
-    #[arg(default_value = "10s", hide_default_value = true)]
+    /// Interval between pings that check whether the server is alive; at least 10s
+    #[arg(long, global = true, value_parser = duration::parse, default_value = "10s")]
     #[arg(value_name = "TIME", hide_short_help = true)]
     keepalive_time: Duration,
-    /// Longest wait for the answer to that [6s]
-    #[arg(long, global = true, value_parser = duration::parse)]
-    #[arg(default_value = "6s", hide_default_value = true)]
+    /// Timeout for the response to a ping
+    #[arg(long, global = true, value_parser = duration::parse, default_value = "6s")]
     #[arg(value_name = "TIME", hide_short_help = true)]
     keepalive_timeout: Duration,
-    /// Say on standard error what the connection does
+    /// Log details of the connection to standard error
     #[arg(long, global = true, help_heading = "Output", hide_short_help = true)]
-    debug: bool,
-    /// Form of the answer: simple, json, fields, table or protobuf [simple]
+    pub debug: bool,
+    /// Output format: simple, json, fields, table or protobuf
     #[arg(short = 'w', long, global = true, value_name = "FORM")]
-    #[arg(value_enum, default_value = "simple", hide_default_value = true, hide_possible_values = true)]
+    #[arg(value_enum, default_value = "simple", hide_possible_values = true)]
     #[arg(help_heading = "Output")]
-    write_out: Format,
-    /// Show keys and values byte by byte, as \x6b\x65\x79
-    #[arg(long, global = true)]
-    #[arg(help_heading = "Output", hide_short_help = true)]
+    pub write_out: Format,
+    /// Print keys and values in hexadecimal, such as \x6b\x65\x79
+    #[arg(long, global = true, help_heading = "Output", hide_short_help = true)]
     hex: bool,
 }
 
 impl GlobalOptions {
-    /// The options, with the user's password if it has to be asked for, and before
-    /// [`Self::discovery`].
+    /// The options for the client, before [`Self::discovery`] is applied. Prompts for the user's
+    /// password if it is missing.
     pub fn client_options(&self, program: Program) -> Result<client::Options, Failure> {
         let user = password::user(self.user.as_deref(), self.password.as_deref(), "Password: ")?;
         let is_etcdctl = program.is_etcds_tool();
         // etcdctl connects in the background, unless it has to log in first.
         let has_dial_timeout = !self.dial_timeout.is_zero() && (user.is_some() || !is_etcdctl);
+        let command_timeout = self.command_timeout.unwrap_or(client::COMMAND_TIMEOUT);
         Ok(client::Options {
             user,
             endpoints: self.endpoints.clone(),
@@ -125,10 +112,7 @@ impl GlobalOptions {
             insecure_transport: self.insecure_transport,
             skip_verification: self.insecure_skip_tls_verify,
             waits_for_server: is_etcdctl,
-            dial_timeout: match has_dial_timeout {
-                true => self.dial_timeout,
-                false => self.command_timeout.unwrap_or(client::COMMAND_TIMEOUT),
-            },
+            dial_timeout: if has_dial_timeout { self.dial_timeout } else { command_timeout },
             command_timeout: self.command_timeout,
             keepalive_time: self.keepalive_time.max(KEEPALIVE_TIME_MIN),
             keepalive_timeout: match self.keepalive_timeout {
@@ -150,14 +134,6 @@ impl GlobalOptions {
 
     pub fn has_user(&self) -> bool {
         self.user.as_ref().is_some_and(|user| !user.is_empty())
-    }
-
-    pub fn debug(&self) -> bool {
-        self.debug
-    }
-
-    pub fn format(&self) -> Format {
-        self.write_out
     }
 
     pub fn style(&self) -> Style {

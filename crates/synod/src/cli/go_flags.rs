@@ -9,11 +9,12 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use clap::{Arg, ArgAction, Command};
 
-use super::SERVE;
 use crate::go_syntax::parse_bool;
 
 /// The word after which nothing is a flag.
 const END_OF_FLAGS: &str = "--";
+/// The command whose arguments are etcd's.
+pub const SERVE: &str = "serve";
 pub const HELP: &str = "help";
 const HELP_FLAG: &str = "--help";
 
@@ -88,8 +89,8 @@ impl<'c> Line<'c> {
         if self.rest[..end.unwrap_or(self.rest.len())].iter().any(|word| is_flag(word)) {
             return Vec::new();
         }
-        let places = self.command().get_positionals().count();
-        let kept = places + usize::from(end.is_some_and(|end| end <= places));
+        let positions = self.command().get_positionals().count();
+        let kept = positions + usize::from(end.is_some_and(|end| end <= positions));
         self.rest.split_off(kept.min(self.rest.len()))
     }
 
@@ -160,14 +161,14 @@ impl<'c> Line<'c> {
     }
 
     fn take_flags(&mut self, words: Vec<OsString>, rules: Rules<'_>) {
-        // The place of the command that `lock` runs.
+        // The position of the command that `lock` runs.
         let foreign = self.command().get_positionals().position(|argument| {
             argument.is_trailing_var_arg_set() && !argument.is_allow_hyphen_values_set()
         });
         let mut arguments = 0;
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
-            let is_foreign = foreign.is_some_and(|place| arguments > place);
+            let is_foreign = foreign.is_some_and(|index| arguments > index);
             if word == END_OF_FLAGS && is_foreign && rules.finds_flags_everywhere {
                 self.rest.insert(0, word);
                 break;

@@ -8,13 +8,13 @@ use synod_server::proto::etcdserverpb::alarm_request::AlarmAction;
 use synod_server::proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse};
 
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat};
+use crate::cli::example;
+use crate::client::Client;
 use crate::failure::{Exit, Failure};
 
-const LIST_EXAMPLE: &str = "Example:\n  synod alarm list\n";
 const DISARM_EXAMPLE: &str = "\
 Example:
-  When compaction and defragmentation have made room:
+  After compaction and defragmentation have freed enough space:
       synod alarm disarm
 ";
 
@@ -26,17 +26,16 @@ pub struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List the alarms that are raised
-    #[command(help_template = crate::cli::TEMPLATE, before_help = LIST_EXAMPLE)]
+    /// List the active alarms
+    #[command(before_help = example("alarm list"))]
     List,
-    /// End all alarms, and list them
-    #[command(help_template = crate::cli::TEMPLATE, before_help = DISARM_EXAMPLE)]
+    /// Clear all alarms, and list the cleared ones
+    #[command(before_help = DISARM_EXAMPLE)]
     Disarm,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let mut printer = context.printer_without_table()?;
     let client = context.client()?;
     let answer = block_on(async {
         let raised = ask(&client, AlarmAction::Get, AlarmMember::default()).await?;
@@ -58,6 +57,5 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 /// Disarming an alarm twice does no harm, so every request may be repeated.
 async fn ask(client: &Client, action: AlarmAction, about: AlarmMember) -> Result<AlarmResponse, Failure> {
     let request = AlarmRequest { action: action.into(), member_id: about.member_id, alarm: about.alarm };
-    let send = async |channel| client::maintenance(channel).alarm(request).await;
-    client.call(Repeat::Allowed, send).await
+    call!(client, Allowed, maintenance.alarm(request)).await
 }

@@ -1,4 +1,4 @@
-//! `synod auth`: says whether requests need a user.
+//! `synod auth`: turns authentication on and off.
 
 use clap::Subcommand;
 use synod_server::api::errors;
@@ -7,31 +7,30 @@ use synod_server::proto::etcdserverpb::{
 };
 
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat};
+use crate::cli::example;
+use crate::client::Client;
 use crate::failure::{Exit, Failure};
 
 const ENABLE_EXAMPLE: &str = "\
 Example:
-  There must be a user root first:
+  Create the user root first:
       synod user add root
       synod auth enable
 ";
-const DISABLE_EXAMPLE: &str = "Example:\n  synod --user root auth disable\n";
-const STATUS_EXAMPLE: &str = "Example:\n  synod --user root auth status\n";
 
 /// The user and the role that may do everything.
 const ROOT: &str = "root";
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// From now on, let in only users
-    #[command(help_template = crate::cli::TEMPLATE, before_help = ENABLE_EXAMPLE)]
+    /// Require clients to log in
+    #[command(before_help = ENABLE_EXAMPLE)]
     Enable,
-    /// Let everybody in again
-    #[command(help_template = crate::cli::TEMPLATE, before_help = DISABLE_EXAMPLE)]
+    /// Allow all requests without a login
+    #[command(before_help = example("--user root auth disable"))]
     Disable,
-    /// Say whether requests need a user
-    #[command(help_template = crate::cli::TEMPLATE, before_help = STATUS_EXAMPLE)]
+    /// Show whether authentication is enabled
+    #[command(before_help = example("--user root auth status"))]
     Status,
 }
 
@@ -41,38 +40,32 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     match command {
         Command::Enable => {
             block_on(enable(&client))?;
-            printer.line(format_args!("Authentication Enabled"))?;
+            printer.line("Authentication Enabled")?;
         }
         Command::Disable => {
-            let send = async |channel| client::auth(channel).auth_disable(AuthDisableRequest {}).await;
-            block_on(client.call(Repeat::Allowed, send))?;
-            printer.line(format_args!("Authentication Disabled"))?;
+            block_on(call!(client, Allowed, auth.auth_disable(AuthDisableRequest {})))?;
+            printer.line("Authentication Disabled")?;
         }
         Command::Status => {
-            printer.require_no_table()?;
-            let send = async |channel| client::auth(channel).auth_status(AuthStatusRequest {}).await;
-            printer.print(&block_on(client.call(Repeat::Allowed, send))?)?;
+            context.printer_without_table()?;
+            printer.print(&block_on(call!(client, Allowed, auth.auth_status(AuthStatusRequest {})))?)?;
         }
     }
     Ok(Exit::Fine)
 }
 
-/// As etcdctl, gives the user root the role root if he lacks it.
+/// Like etcdctl, this grants the role root to the user root if necessary.
 async fn enable(client: &Client) -> Result<(), Failure> {
-    let enable = async |channel| client::auth(channel).auth_enable(AuthEnableRequest {}).await;
-    let Err(failure) = client.call(Repeat::Allowed, enable).await else { return Ok(()) };
+    let enable = || call!(client, Allowed, auth.auth_enable(AuthEnableRequest {}));
+    let Err(failure) = enable().await else { return Ok(()) };
     if failure.message.as_deref() != Some(errors::ROOT_ROLE_NOT_FOUND.text) {
         return Err(failure);
     }
-    let add = async |channel| client::auth(channel).role_add(AuthRoleAddRequest { name: ROOT.into() }).await;
-    match client.call(Repeat::Forbidden, add).await {
+    match call!(client, Forbidden, auth.role_add(AuthRoleAddRequest { name: ROOT.into() })).await {
         Err(failure) if failure.message.as_deref() != Some(errors::ROLE_EXISTS.text) => return Err(failure),
         _ => {}
     }
-    let grant = async |channel| {
-        let request = AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
-        client::auth(channel).user_grant_role(request).await
-    };
-    client.call(Repeat::Allowed, grant).await?;
-    client.call(Repeat::Allowed, enable).await.map(drop)
+    let grant = AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
+    call!(client, Allowed, auth.user_grant_role(grant)).await?;
+    enable().await.map(drop)
 }

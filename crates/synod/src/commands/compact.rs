@@ -12,15 +12,15 @@ use crate::failure::{Exit, Failure};
 const EXAMPLES: &str = "\
 Examples:
   synod compact 1000
-  synod compact 1000 --physical          answer when the space is free
+  synod compact 1000 --physical          wait until the old data is removed
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The oldest revision that stays readable
+    /// The oldest revision to keep
     revision: i64,
-    /// Wait until the space has been given back
+    /// Wait until the old versions are removed from the store
     #[arg(long)]
     physical: bool,
 }

@@ -1,9 +1,9 @@
 //! `synod completions`: prints the completion script of a shell, with the flags of `serve`.
 
-use clap::CommandFactory as _;
 use clap_complete::Shell;
 
-use crate::cli::{CommandLine, Program};
+use super::CommandLine;
+use crate::cli::Program;
 use crate::config::catalogue::{self, Kind};
 use crate::config::help;
 use crate::failure::{Exit, Failure};
@@ -16,9 +16,9 @@ Examples:
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The shell
+    /// The shell that the script is for
     shell: Shell,
     /// Leave out the descriptions of commands and flags
     #[arg(long)]
@@ -32,7 +32,7 @@ pub fn run(program: Program, arguments: &Arguments) -> Result<Exit, Failure> {
 }
 
 fn script(program: Program, arguments: &Arguments) -> Vec<u8> {
-    let mut command = if program.is_etcds_tool() { program.command() } else { with_flags_of_serve() };
+    let mut command = if program.is_etcds_tool() { CommandLine::of(program) } else { with_flags_of_serve() };
     if arguments.no_descriptions {
         command = without_descriptions(command);
     }
@@ -45,8 +45,8 @@ fn without_descriptions(command: clap::Command) -> clap::Command {
     command.about(None).mut_args(|argument| argument.help(None)).mut_subcommands(without_descriptions)
 }
 
-/// The command line for those who only read about it. `serve` parses its own arguments, so its flags
-/// are added here.
+/// The command line for completions and manual pages. `serve` parses its own arguments, so its
+/// flags are added here.
 pub fn with_flags_of_serve() -> clap::Command {
     let argument = |topic: &'static str, flag: &catalogue::Flag| {
         let argument = clap::Arg::new(flag.name).long(flag.name).help(flag.help).help_heading(topic);
@@ -60,11 +60,11 @@ pub fn with_flags_of_serve() -> clap::Command {
     let arguments =
         flags.filter(|(_, flag)| flag.name != "version").map(|(topic, flag)| argument(topic, flag));
     let serve = clap::Command::new("serve")
-        .about("Serve one member of a cluster, with etcd's own flags")
+        .about("Run one member of a cluster, with the same flags as etcd")
         .long_about(help::ABOUT)
         .before_help(help::EXAMPLES)
         .args(arguments);
-    CommandLine::command().mut_subcommand("serve", |_| serve)
+    CommandLine::of(Program::Synod).mut_subcommand("serve", |_| serve)
 }
 
 #[cfg(test)]

@@ -22,12 +22,12 @@ Examples:
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// All members, as the first endpoint lists them
+    /// Defragment all members of the cluster, and not only the given endpoints
     #[arg(long)]
     cluster: bool,
-    /// The directory of a member that is stopped, in place of endpoints
+    /// Defragment the data directory of a stopped member, without connecting to a cluster
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 }

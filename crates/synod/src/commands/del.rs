@@ -2,40 +2,36 @@
 
 use synod_server::proto::etcdserverpb::DeleteRangeRequest;
 
-use super::key_range::RangeArguments;
 use super::{Context, block_on};
-use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
+use crate::key_range::RangeArguments;
 
 const EXAMPLES: &str = "\
 Examples:
   synod del greeting
-  synod del a f                          keys from a to before f
-  synod del --prefix app/ --prev-kv      and show what was deleted
+  synod del a f                          keys from a up to, but excluding, f
+  synod del --prefix app/ --prev-kv      also print the deleted keys
 ";
 
 /// The arguments, also of a request in a transaction's script.
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     keys: RangeArguments,
-    /// Show what is deleted
+    /// Print the deleted keys and their values
     #[arg(long)]
     prev_kv: bool,
-    /// Confirm that a range is meant, as etcdctl asks for; it changes nothing
+    /// Has no effect; it is accepted for compatibility with etcdctl
     #[arg(long = "range", hide_short_help = true)]
     _range: bool,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let request = arguments.request()?;
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let printer = context.printer_without_table()?;
     let client = context.client()?;
-    let send = async |channel| client::kv(channel).delete_range(request.clone()).await;
-    printer.print(&block_on(client.call(Repeat::Forbidden, send))?)?;
-    Ok(Exit::Fine)
+    printer.finish(&block_on(call!(client, Forbidden, kv.delete_range(request)))?)
 }
 
 impl Arguments {

@@ -5,22 +5,20 @@
 //! where P is the port of `--listen`.
 
 use std::ffi::OsString;
-use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::config::serve::{LogLevel, ServeConfig};
+use crate::config::serve::ServeConfig;
 use crate::config::settings::{ConfigError, Origin, Setting, Settings};
 use crate::config::urls;
 use crate::failure::{Exit, Failure};
-use crate::note;
 use crate::serving::{self, Stop};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod dev                              three members, from port 2379 on
+  synod dev                              three members, on ports 2379 to 2384
   synod dev --nodes 1
   synod dev --data ./data --listen 127.0.0.1:12379
 ";
@@ -29,16 +27,16 @@ Examples:
 const NODES_MAX: i64 = 9;
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// How many members
+    /// Number of members
     #[arg(long, value_name = "N", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=NODES_MAX))]
     nodes: u16,
-    /// Where the data lies; by default in a directory of your own, which is printed
+    /// Directory for the data [default: below ~/.local/share/synod]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Address of the first member; the others follow in steps of two ports
+    /// Client address of the first member. Each member uses two consecutive ports
     #[arg(long, default_value = "127.0.0.1:2379", value_name = "ADDRESS")]
     listen: SocketAddr,
 }
@@ -56,18 +54,19 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     check_ports(&config)?;
     if arguments.nodes.is_multiple_of(2) {
         let tolerated = (arguments.nodes - 1) / 2;
-        note(format_args!(
-            "Note: {} members can lose {tolerated}, no more than one fewer could",
+        note!(
+            "Note: a cluster of {} survives the loss of {tolerated}, just like a cluster with one \
+             member fewer",
             arguments.nodes
-        ));
+        );
     }
     start(config)
 }
 
-/// Runs the cluster until the process is told to stop.
+/// Runs the cluster until the process receives a signal to stop.
 fn start(config: DevConfig) -> Result<Exit, Failure> {
     // The members' log lines about starting are not useful here.
-    serving::log::start_simply(LogLevel::Error);
+    serving::log::start_simply(tracing::Level::ERROR);
     let began = Instant::now();
     let threads = serving::Threads::new(config.members.len(), config.members.len())?;
     serving::run(threads, async |shutdown| {
@@ -86,7 +85,7 @@ fn start(config: DevConfig) -> Result<Exit, Failure> {
             stop = serving::until_stopped(&members, shutdown) => stop,
             failed = welcomed => return failed,
         };
-        note(format_args!("Stopping {} members", members.len()));
+        note!("Stopping {} members", members.len());
         serving::stop(members).await;
         match stop {
             Stop::Signal => Ok(Exit::Fine),
@@ -99,33 +98,22 @@ fn start(config: DevConfig) -> Result<Exit, Failure> {
 
 /// The text that is printed when the cluster is ready.
 fn welcome(config: &DevConfig, took: Duration) -> String {
-    let mut text = String::new();
     let count = config.members.len();
-    let members = if count == 1 { "A member is" } else { "members are" };
-    let number = if count == 1 { String::new() } else { format!("{count} ") };
-    let _ =
-        writeln!(text, "{number}{members} ready to serve client requests, after {} ms.\n", took.as_millis());
+    let members = if count == 1 { "A member is".to_owned() } else { format!("{count} members are") };
+    let mut text = format!("{members} ready to serve client requests, after {} ms.\n\n", took.as_millis());
+    let mut hosts = Vec::new();
     for member in &config.members {
-        let _ = writeln!(
-            text,
-            "  {:<4} clients {}   peers {}   data {}",
-            member.name,
-            urls::join(&member.advertise_client_urls),
-            urls::join(&member.initial_advertise_peer_urls),
-            member.data_dir.display()
-        );
+        let (name, data) = (&member.name, member.data_dir.display());
+        let [clients, peers] =
+            [&member.advertise_client_urls, &member.initial_advertise_peer_urls].map(|list| urls::join(list));
+        text += &format!("  {name:<4} clients {clients}   peers {peers}   data {data}\n");
+        hosts.push(clients.replace("http://", ""));
     }
-    let hosts: Vec<String> = config
-        .members
-        .iter()
-        .flat_map(|member| &member.advertise_client_urls)
-        .map(|url| format!("{}:{}", url.host, url.port))
-        .collect();
-    let _ = writeln!(text, "\nTry it:\n\n  export ETCDCTL_API=3 ETCDCTL_ENDPOINTS={}", hosts.join(","));
-    let _ = writeln!(text, "  etcdctl put greeting hello");
-    let _ = writeln!(text, "  etcdctl get greeting\n");
-    let _ = writeln!(text, "Ctrl-C stops it; the data stays.");
-    text
+    text + &format!(
+        "\nTry it:\n\n  export ETCDCTL_API=3 ETCDCTL_ENDPOINTS={}\n  etcdctl put greeting hello\n  \
+         etcdctl get greeting\n\nCtrl-C stops the cluster and keeps its data.\n",
+        hosts.join(",")
+    )
 }
 
 /// The configuration for these arguments.
@@ -133,7 +121,7 @@ fn plan(arguments: &Arguments, variable: impl Fn(&str) -> Option<OsString>) -> R
     let port_max = arguments.listen.port().checked_add(2 * arguments.nodes - 1);
     if arguments.listen.port() == 0 || port_max.is_none() {
         return Err(Failure::usage(format!(
-            "--listen {}: expected a port with {} free ports from it on",
+            "--listen {}: expected the first of {} consecutive ports",
             arguments.listen,
             2 * arguments.nodes
         )));
@@ -155,8 +143,8 @@ fn default_data(
 ) -> Result<PathBuf, Failure> {
     let absolute = |name: &str| variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let base = absolute("XDG_DATA_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/share")));
-    let base = base
-        .ok_or_else(|| Failure::usage("there is no home directory: say where the data lies with --data"))?;
+    let base =
+        base.ok_or_else(|| Failure::usage("there is no home directory: choose a directory with --data"))?;
     Ok(base.join("synod").join(format!("dev-{}-{}", arguments.nodes, arguments.listen.port())))
 }
 

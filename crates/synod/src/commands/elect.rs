@@ -1,4 +1,4 @@
-//! `synod elect`: takes part in an election, or shows who leads.
+//! `synod elect`: takes part in an election, or shows its leader.
 
 use std::time::Duration;
 
@@ -7,43 +7,44 @@ use synod_server::proto::etcdserverpb::{RangeRequest, RangeResponse};
 use synod_server::proto::v3electionpb::election_client::ElectionClient;
 use synod_server::proto::v3electionpb::{CampaignRequest, LeaderRequest, LeaderResponse};
 
-use super::session::{DEFAULT_TTL_SECONDS, Interruption, Session, interrupted};
+use super::session::{DEFAULT_TTL_SECONDS, Session, interrupted};
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat, failure_of, is_lost_connection};
+use crate::client::{Client, Repeat, failure_of, is_lost_connection};
 use crate::failure::{Exit, Failure};
+use crate::serving::Signals;
 
 const EXAMPLES: &str = "\
 Examples:
-  synod elect primary 10.0.0.1:5432      lead as soon as nobody else does
-  synod elect primary --listen           show each leader
+  synod elect primary 10.0.0.1:5432      wait to become the leader
+  synod elect primary --listen           print each new leader
 ";
 
 /// Pause before a broken observation goes on at another endpoint.
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The election's name
+    /// The name of the election
     name: String,
-    /// What others see of this candidate when it leads
+    /// The value that this candidate publishes when it is the leader
     proposal: Option<String>,
-    /// Show who leads, and take no part
+    /// Print each new leader, without being a candidate
     #[arg(short, long)]
     listen: bool,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    context.printer().require_no_table()?;
+    context.printer_without_table()?;
     let client = context.client()?;
     match &arguments.proposal {
         Some(_) if arguments.listen => Err(Failure::usage("proposal given but -l is set")),
         Some(proposal) => block_on(campaign(context, &client, &arguments.name, proposal)),
         None if arguments.listen => block_on(async {
-            let mut interruption = Interruption::new()?;
+            let mut signals = Signals::listen()?;
             tokio::select! {
                 result = observe(context, &client, &arguments.name) => result,
-                () = interruption.requested() => Ok(Exit::Fine),
+                () = signals.next() => Ok(Exit::Fine),
             }
         }),
         None => Err(Failure::usage("no proposal argument but -l not set")),
@@ -51,17 +52,17 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 }
 
 async fn campaign(context: &Context, client: &Client, name: &str, proposal: &str) -> Result<Exit, Failure> {
-    let mut interruption = Interruption::new()?;
+    let mut signals = Signals::listen()?;
     let mut session = Session::open(client, DEFAULT_TTL_SECONDS).await?;
     let lease = session.lease;
     let result = tokio::select! {
         result = lead(context, client, name, proposal, lease) => result,
         () = session.lost() => Err(Failure::refused("elect: session expired")),
-        () = interruption.requested() => Err(interrupted()),
+        () = signals.next() => Err(interrupted()),
     };
     let result = match result {
         Ok(()) => tokio::select! {
-            () = interruption.requested() => Ok(Exit::Fine),
+            () = signals.next() => Ok(Exit::Fine),
             () = session.lost() => Err(Failure::refused("elect: session expired")),
         },
         Err(failure) => Err(failure),
@@ -84,11 +85,10 @@ async fn lead(
     let won = client.call_endlessly(Repeat::Allowed, send).await?;
     let key = won.leader.map(|leader| leader.key).unwrap_or_default();
     let request = RangeRequest { key, ..RangeRequest::default() };
-    let send = async |channel| client::kv(channel).range(request.clone()).await;
-    context.printer().print(&client.call(Repeat::Allowed, send).await?)
+    context.printer().print(&call!(client, Allowed, kv.range(request)).await?)
 }
 
-/// Shows each leader, and each change of what it says of itself.
+/// Prints each leader, and each change of its value.
 async fn observe(context: &Context, client: &Client, name: &str) -> Result<Exit, Failure> {
     let request = LeaderRequest { name: name.to_owned().into() };
     let mut endpoint = 0;

@@ -10,51 +10,43 @@ use clap::Subcommand;
 use futures_util::future::join_all;
 use synod_server::api::errors;
 use synod_server::proto::etcdserverpb::{
-    AlarmRequest, HashKvRequest, HashKvResponse, MemberListRequest, RangeRequest, StatusRequest,
+    AlarmRequest, HashKvRequest, MemberListRequest, RangeRequest, StatusRequest,
 };
 
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat};
+use crate::cli::example;
+use crate::client::Client;
 use crate::failure::{Exit, Failure};
 use crate::format::Format;
 use crate::format::cluster::{EndpointHashes, EndpointHealth, EndpointHealths, EndpointStatuses};
-use crate::note;
 
 const STATUS_EXAMPLES: &str = "\
 Examples:
   synod endpoint status -w table
   synod endpoint status --cluster -w table
 ";
-const HEALTH_EXAMPLES: &str = "\
-Example:
-  synod endpoint health --cluster
-";
-const HASH_EXAMPLES: &str = "\
-Example:
-  synod endpoint hashkv --cluster --rev 100
-";
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
     action: Action,
-    /// All members' endpoints, as the first endpoint lists them
+    /// Use all members of the cluster, and not only the given endpoints
     #[arg(long, global = true)]
     cluster: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Version, size, leadership and log position
-    #[command(help_template = crate::cli::TEMPLATE, before_help = STATUS_EXAMPLES)]
+    /// Show the version, database size, role and log position of each endpoint
+    #[command(before_help = STATUS_EXAMPLES)]
     Status,
-    /// Whether the endpoint serves a linearizable read and has no alarm
-    #[command(help_template = crate::cli::TEMPLATE, before_help = HEALTH_EXAMPLES)]
+    /// Check that each endpoint answers a linearizable read and has no alarm
+    #[command(before_help = example("endpoint health --cluster"))]
     Health,
-    /// The hash of all keys up to a revision
-    #[command(help_template = crate::cli::TEMPLATE, before_help = HASH_EXAMPLES)]
+    /// Show each endpoint's hash of all keys up to a revision
+    #[command(before_help = example("endpoint hashkv --cluster --rev 100"))]
     Hashkv {
-        /// The revision; 0 for the newest
+        /// The revision to hash. 0 means the newest
         #[arg(long, default_value_t = 0, value_name = "REVISION", hide_default_value = true)]
         rev: i64,
     },
@@ -75,45 +67,28 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 /// A client of the endpoints of all members.
 pub async fn all_members(context: &Context, client: &Client) -> Result<Client, Failure> {
     let request = MemberListRequest { linearizable: false };
-    let send = async |channel| client::cluster(channel).member_list(request).await;
-    let answer = client.call(Repeat::Allowed, send).await?;
+    let answer = call!(client, Allowed, cluster.member_list(request)).await?;
     let urls: Vec<String> = answer.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
     Client::with_endpoints(&context.client_options()?, &urls)
 }
 
 async fn status(context: &Context, client: &Client) -> Result<Exit, Failure> {
-    let mut answers = Vec::new();
+    let answers =
+        ask_all(client, async |one| call!(one, Allowed, maintenance.status(StatusRequest {})).await);
     let mut missing = Missing::default();
-    let ask = async |alone: Client| {
-        let send = async |channel| client::maintenance(channel).status(StatusRequest {}).await;
-        alone.call(Repeat::Allowed, send).await
-    };
-    for (endpoint, answer) in ask_all(client, ask).await {
-        match answer {
-            Ok(status) => answers.push((endpoint, status)),
-            Err(failure) => missing.note("get the status of endpoint", &endpoint, failure),
-        }
-    }
+    let answers = missing.keep_answers("get the status of endpoint", answers.await);
     context.printer().print(&EndpointStatuses(answers))?;
     Ok(missing.exit(client))
 }
 
 async fn hash(context: &Context, client: &Client, revision: i64) -> Result<Exit, Failure> {
-    let mut answers = Vec::new();
+    let request = HashKvRequest { revision };
+    let answers = ask_all(client, async |one| call!(one, Allowed, maintenance.hash_kv(request)).await);
     let mut missing = Missing::default();
-    let ask = async |alone: Client| {
-        let send = async |channel| client::maintenance(channel).hash_kv(HashKvRequest { revision }).await;
-        alone.call(Repeat::Allowed, send).await
-    };
-    for (endpoint, answer) in ask_all(client, ask).await {
-        match answer {
-            // etcdctl 3.5 does not know this field.
-            Ok(hash) if context.is_etcds_tool() => {
-                answers.push((endpoint, HashKvResponse { hash_revision: 0, ..hash }));
-            }
-            Ok(hash) => answers.push((endpoint, hash)),
-            Err(failure) => missing.note("get the hash of endpoint", &endpoint, failure),
-        }
+    let mut answers = missing.keep_answers("get the hash of endpoint", answers.await);
+    if context.is_etcds_tool() {
+        // etcdctl 3.5 does not know this field.
+        answers.iter_mut().for_each(|(_, hash)| hash.hash_revision = 0);
     }
     context.printer().print(&EndpointHashes(answers))?;
     Ok(missing.exit(client))
@@ -129,7 +104,7 @@ async fn health(context: &Context, client: &Client) -> Result<Exit, Failure> {
     let mut result = Ok(Exit::Fine);
     for EndpointHealth { endpoint, error, .. } in answers.0.iter().filter(|answer| !answer.error.is_empty()) {
         if printer.format == Format::Simple {
-            note(format_args!("{endpoint} is unhealthy: failed to commit proposal: {error}"));
+            note!("{endpoint} is unhealthy: failed to commit proposal: {error}");
         }
         result = Err(Failure::refused("unhealthy cluster"));
     }
@@ -140,8 +115,7 @@ async fn health(context: &Context, client: &Client) -> Result<Exit, Failure> {
 async fn check_health(endpoint: &Client) -> (Duration, String) {
     let begun = Instant::now();
     let request = RangeRequest { key: Bytes::from_static(b"health"), ..RangeRequest::default() };
-    let send = async |channel| client::kv(channel).range(request.clone()).await;
-    let read = endpoint.call(Repeat::Allowed, send).await;
+    let read = call!(endpoint, Allowed, kv.range(request)).await;
     let took = begun.elapsed();
     // A server checks the user's rights after it has reached a quorum.
     if let Err(Failure { message, .. }) = read
@@ -149,8 +123,7 @@ async fn check_health(endpoint: &Client) -> (Duration, String) {
     {
         return (took, message.unwrap_or_default());
     }
-    let send = async |channel| client::maintenance(channel).alarm(AlarmRequest::default()).await;
-    let error = match endpoint.call(Repeat::Allowed, send).await {
+    let error = match call!(endpoint, Allowed, maintenance.alarm(AlarmRequest::default())).await {
         Ok(answer) if answer.alarms.is_empty() => String::new(),
         Ok(answer) => {
             let names = answer.alarms.iter().flat_map(|alarm| [alarm.alarm().as_str_name(), " "]);
@@ -176,7 +149,16 @@ impl Missing {
     /// Reports a failure.
     pub fn note(&mut self, action: &str, endpoint: &str, failure: Failure) {
         self.0 += 1;
-        note(format_args!("Failed to {action} {endpoint} ({})", failure.message.unwrap_or_default()));
+        note!("Failed to {action} {endpoint} ({})", failure.message.unwrap_or_default());
+    }
+
+    /// Reports the failures among the results, and returns the rest.
+    fn keep_answers<T>(&mut self, action: &str, all: Vec<(String, Result<T, Failure>)>) -> Vec<(String, T)> {
+        let keep = |(endpoint, result): (String, Result<T, Failure>)| {
+            let answer = result.map_err(|failure| self.note(action, &endpoint, failure)).ok()?;
+            Some((endpoint, answer))
+        };
+        all.into_iter().filter_map(keep).collect()
     }
 
     /// The exit code of the command.

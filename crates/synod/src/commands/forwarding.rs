@@ -13,12 +13,11 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::client::{self, Discovery, Endpoint};
 use crate::failure::Failure;
-use crate::note;
 
 /// How long to wait after a connection could not be accepted. Most often there are too many.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// How often a silent program is asked whether it lives, as by etcd. Otherwise the connection of a
-/// machine that lost its power would stay for ever.
+/// The interval of TCP keep-alive probes, as in etcd. Without them the connection of a machine that
+/// lost its power would stay open for ever.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// The members that SRV records list. Unless the records are trusted, each member must show a
@@ -37,7 +36,7 @@ pub async fn discover(
         let opened = tokio::time::timeout(found.dial_timeout, endpoint.open()).await;
         match opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(_) => proven.push(endpoint.name().to_owned()),
-            Err(error) => note(format_args!("ignoring discovered endpoint {}: {error}", endpoint.name())),
+            Err(error) => note!("ignoring discovered endpoint {}: {error}", endpoint.name()),
         }
     }
     Ok(if proven.is_empty() { given.endpoints.clone() } else { proven })
@@ -62,7 +61,7 @@ where
             }
             Err(error) => {
                 if !std::mem::replace(&mut is_refusing, true) {
-                    note(format_args!("Error: a connection cannot be accepted: {error}"));
+                    note!("Error: cannot accept a connection: {error}");
                 }
                 tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
             }
@@ -131,7 +130,7 @@ impl Members {
         let port = format!(":{}", own.port());
         let leads_here = |authority: &str| authority.ends_with(&port) && resolve(authority).any(is_own);
         if self.members().iter().any(|member| leads_here(member.endpoint.authority())) {
-            return Err(refused("it is also an endpoint, so connections would go in circles"));
+            return Err(refused("this address is also an endpoint, so the proxy would connect to itself"));
         }
         bind_tcp(own, SocketOptions::default()).map_err(|error| refused(&format!("cannot listen: {error}")))
     }
@@ -187,13 +186,13 @@ impl Member {
 
     fn reached(&self) {
         if self.failed_at().take().is_some() {
-            note(format_args!("{} is reached again", self.endpoint.name()));
+            note!("{} is reachable again", self.endpoint.name());
         }
     }
 
     fn failed(&self, error: &io::Error) {
         if self.failed_at().replace(Instant::now()).is_none() {
-            note(format_args!("{} cannot be reached: {}", self.endpoint.name(), explain_tls(error)));
+            note!("{} is unreachable: {}", self.endpoint.name(), explain_tls(error));
         }
     }
 

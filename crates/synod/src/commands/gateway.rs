@@ -1,7 +1,7 @@
 //! `synod gateway`: passes connections on to the members, as `etcd gateway` does.
 //!
-//! For programs that know one address. What a connection carries is not looked at, so TLS is
-//! between the program and the member.
+//! It gives clients one address for all members. It does not read the traffic, so TLS is between
+//! the client and the member.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,7 +14,6 @@ use super::{Context, block_on};
 use crate::config::dns;
 use crate::failure::{Exit, Failure};
 use crate::go_syntax::duration;
-use crate::note;
 use crate::serving::{notify, raise_file_limit};
 
 const EXAMPLES: &str = "\
@@ -25,20 +24,20 @@ Example:
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Pass connections on to the members, for programs that know one address
-    #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+    /// Forward TCP connections to the members, so that clients need only one address
+    #[command(before_help = EXAMPLES)]
     Start(Arguments),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Where programs connect
+    /// The address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:23790")]
     listen_addr: String,
-    /// How long a member that could not be reached is tried after all others
+    /// How long to prefer other members after one was unreachable
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "1m")]
     retry_delay: Duration,
-    /// Authorities of the certificates of members that --discovery-srv finds (PEM)
+    /// CA certificates for verifying the members that --discovery-srv finds (PEM)
     #[arg(long, value_name = "FILE")]
     trusted_ca_file: Option<String>,
 }
@@ -56,7 +55,7 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         let members = Arc::new(Members::new(&options, arguments.retry_delay)?);
         let address = &arguments.listen_addr;
         let listener = members.listen("--listen-addr", address)?;
-        note(format_args!("ready to proxy client requests at {address} to {}", members.names().join(", ")));
+        note!("ready to proxy client requests at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);
         accept_each(listener, |program| Arc::clone(&members).pass_on(program)).await
     })

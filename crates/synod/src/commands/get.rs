@@ -3,75 +3,88 @@
 use synod_server::proto::etcdserverpb::RangeRequest;
 use synod_server::proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
-use super::key_range::RangeArguments;
 use super::{Context, block_on};
-use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::format::Format;
+use crate::key_range::RangeArguments;
 
 const EXAMPLES: &str = "\
 Examples:
   synod get greeting
   synod get --prefix app/ --limit 10
-  synod get a f                          keys from a to before f
+  synod get a f                          keys from a up to, but excluding, f
   synod get --prefix app/ --sort-by MODIFY --order DESCEND
-  synod get greeting --rev 7             as it was at revision 7
+  synod get greeting --rev 7             the value at revision 7
   synod get greeting --print-value-only
 ";
 
 /// The arguments, also of a request in a transaction's script.
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     keys: RangeArguments,
-    /// Most keys to show; 0 for all
+    /// Maximum number of keys to return. 0 means no limit
+    #[arg(long, default_value_t = 0, allow_negative_numbers = true, value_name = "N")]
+    limit: i64,
+    /// The sort order: ASCEND or DESCEND
+    #[arg(long, ignore_case = true, value_name = "ORDER", hide_possible_values = true)]
+    order: Option<Order>,
+    /// The field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION
+    #[arg(long, ignore_case = true, value_name = "TARGET", hide_possible_values = true)]
+    sort_by: Option<Target>,
+    /// Read the keys as they were at this revision. 0 means the newest
+    #[arg(long, default_value_t = 0, allow_negative_numbers = true, value_name = "REVISION")]
+    rev: i64,
+    /// Return the keys without their values
+    #[arg(long)]
+    keys_only: bool,
+    /// Return only the number of keys (needs -w fields or -w json)
+    #[arg(long, conflicts_with = "keys_only")]
+    count_only: bool,
+    /// Print the values without their keys (needs -w simple)
+    #[arg(long)]
+    print_value_only: bool,
+    /// "l" (linearizable) reads the newest data. "s" (serializable) reads the member's own copy,
+    /// which may be stale
+    #[arg(long, default_value = "l", value_parser = ["l", "s"])]
+    #[arg(hide_possible_values = true, value_name = "l|s")]
+    consistency: String,
+    /// Return only keys that were created at or after this revision
     #[arg(
         long,
         default_value_t = 0,
-        allow_negative_numbers = true,
-        value_name = "N",
-        hide_default_value = true
+        hide_default_value = true,
+        hide_short_help = true,
+        value_name = "REVISION"
     )]
-    limit: i64,
-    /// Direction of --sort-by: ASCEND or DESCEND
-    #[arg(long, ignore_case = true, value_name = "ORDER", hide_possible_values = true)]
-    order: Option<Order>,
-    /// CREATE, KEY, MODIFY, VALUE or VERSION
-    #[arg(long, ignore_case = true, value_name = "TARGET", hide_possible_values = true)]
-    sort_by: Option<Target>,
-    /// The revision to read at; 0 for the newest
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    #[arg(allow_negative_numbers = true, value_name = "REVISION")]
-    rev: i64,
-    /// Leave the values out
-    #[arg(long)]
-    keys_only: bool,
-    /// Show the count alone (with -w fields or json)
-    #[arg(long, conflicts_with = "keys_only")]
-    count_only: bool,
-    /// Values alone, without their keys (with -w simple)
-    #[arg(long)]
-    print_value_only: bool,
-    /// l: linearizable, the newest. s: serializable, what the member has [l]
-    #[arg(long, default_value = "l", hide_default_value = true, value_parser = ["l", "s"])]
-    #[arg(hide_possible_values = true, value_name = "l|s")]
-    consistency: String,
-    /// Smallest create revision to show
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    #[arg(hide_short_help = true, value_name = "REVISION")]
     min_create_rev: i64,
-    /// Largest create revision to show
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    #[arg(hide_short_help = true, value_name = "REVISION")]
+    /// Return only keys that were created at or before this revision
+    #[arg(
+        long,
+        default_value_t = 0,
+        hide_default_value = true,
+        hide_short_help = true,
+        value_name = "REVISION"
+    )]
     max_create_rev: i64,
-    /// Smallest modification revision to show
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    #[arg(hide_short_help = true, value_name = "REVISION")]
+    /// Return only keys that were last changed at or after this revision
+    #[arg(
+        long,
+        default_value_t = 0,
+        hide_default_value = true,
+        hide_short_help = true,
+        value_name = "REVISION"
+    )]
     min_mod_rev: i64,
-    /// Largest modification revision to show
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    #[arg(hide_short_help = true, value_name = "REVISION")]
+    /// Return only keys that were last changed at or before this revision
+    #[arg(
+        long,
+        default_value_t = 0,
+        hide_default_value = true,
+        hide_short_help = true,
+        value_name = "REVISION"
+    )]
     max_mod_rev: i64,
 }
 
@@ -94,8 +107,7 @@ enum Target {
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let request = arguments.request()?;
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let mut printer = context.printer_without_table()?;
     if arguments.count_only && printer.format == Format::Simple {
         return Err(Failure::usage("--count-only is only for `--write-out=fields` and `--write-out=json`"));
     }
@@ -104,9 +116,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
     printer.style.values_only = arguments.print_value_only;
     let client = context.client()?;
-    let send = async |channel| client::kv(channel).range(request.clone()).await;
-    printer.print(&block_on(client.call(Repeat::Allowed, send))?)?;
-    Ok(Exit::Fine)
+    printer.finish(&block_on(call!(client, Allowed, kv.range(request)))?)
 }
 
 impl Arguments {

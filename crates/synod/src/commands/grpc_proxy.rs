@@ -19,12 +19,11 @@ use synod_transport::{CipherSuites, Reloadable, common_name};
 
 use super::forwarding::{self, Members, accept_each};
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat};
+use crate::client::{self, Client};
 use crate::config::certificates::TlsFiles;
 use crate::config::dns;
 use crate::config::urls::Url;
 use crate::failure::{Exit, Failure};
-use crate::note;
 use crate::serving::{notify, raise_file_limit, self_signed};
 use arguments::Arguments;
 pub use arguments::Command;
@@ -62,7 +61,7 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             let relay = Relay { members: Arc::clone(&members), tls, passes_grpc: false };
             tokio::spawn(accept_each::<(), _>(listener, move |client| relay.clone().serve(client)));
         }
-        note(format_args!("started gRPC proxy at {address} to {}", members.names().join(", ")));
+        note!("started gRPC proxy at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);
         let relay = Relay { members: Arc::clone(&members), tls, passes_grpc: true };
         tokio::select! {
@@ -80,7 +79,7 @@ fn refuse_common_name(path: &Path) -> Result<(), Failure> {
         None => Ok(()),
         Some(name) => Err(Failure::usage(format!(
             "cert has non empty Common Name ({name}): {}; all clients of the proxy would act as that \
-             user, so give --cert a certificate without one",
+             user, so pass a certificate without a common name to --cert",
             path.display()
         ))),
     }
@@ -114,12 +113,7 @@ fn make_certificate(arguments: &Arguments) -> Result<TlsFiles, Failure> {
         certificate: folder.join("cert.pem"),
         private_key: folder.join("key.pem"),
         self_signed_years: Some(arguments.self_signed_cert_validity.get()),
-        trusted_authorities: None,
-        require_certificate: false,
-        client_pair: None,
-        revocation_list: None,
-        allowed_common_names: Vec::new(),
-        allowed_host_names: Vec::new(),
+        ..TlsFiles::default()
     };
     let url = Url::parse(&format!("https://{}", arguments.listen_addr));
     let url = url.map_err(|problem| Failure::usage(format!("--listen-addr: {problem}")))?;
@@ -140,7 +134,7 @@ async fn follow<T>(members: &Members, options: &client::Options, interval: Durat
         if let Err(Failure { message: Some(message), .. }) = &synchronized
             && !is_failing
         {
-            note(format_args!("the member list cannot be read, so the endpoints stay: {message}"));
+            note!("cannot read the member list, so the endpoints stay the same: {message}");
         }
         is_failing = synchronized.is_err();
     }
@@ -149,14 +143,14 @@ async fn follow<T>(members: &Members, options: &client::Options, interval: Durat
 async fn synchronize(members: &Members, options: &client::Options) -> Result<(), Failure> {
     let known = members.names();
     let request = MemberListRequest { linearizable: true };
-    let send = async |channel| client::cluster(channel).member_list(request).await;
-    let listed = Client::with_endpoints(options, &known)?.call(Repeat::Allowed, send).await?.members;
+    let listed =
+        call!(Client::with_endpoints(options, &known)?, Allowed, cluster.member_list(request)).await?.members;
     // A learner refuses most requests.
     let voters = listed.into_iter().filter(|member| !member.is_learner);
     let endpoints: Vec<String> = voters.flat_map(|member| member.client_ur_ls).collect();
     if endpoints != known {
         members.replace(&client::Options { endpoints, ..options.clone() })?;
-        note(format_args!("the endpoints are {}", members.names().join(", ")));
+        note!("the endpoints are {}", members.names().join(", "));
     }
     Ok(())
 }

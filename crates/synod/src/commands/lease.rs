@@ -13,10 +13,11 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::put::parse_lease;
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat};
+use crate::cli::example;
+use crate::client::{self, Client};
 use crate::failure::{Exit, Failure};
-use crate::format::Format;
-use crate::format::lease::{Revoked, TimeToLive};
+use crate::format::lease::TimeToLive;
+use crate::format::{Changed, Format};
 
 /// Renewals within a lease's time to live.
 const RENEWALS_PER_LIFE: u32 = 3;
@@ -24,14 +25,8 @@ const RENEWALS_PER_LIFE: u32 = 3;
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// Pause before the next endpoint is tried.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(200);
-/// While nobody answers, a lease is assumed to live at most this long.
+/// While no endpoint responds, a lease is assumed to live at most this long.
 const LIFE_MAX: Duration = Duration::from_secs(60 * 60);
-
-const GRANT_EXAMPLE: &str = "Example:\n  synod lease grant 60\n";
-const REVOKE_EXAMPLE: &str = "Example:\n  synod lease revoke 694d81417acd4754\n";
-const KEEPALIVE_EXAMPLE: &str = "Example:\n  synod lease keep-alive 694d81417acd4754\n";
-const TIMETOLIVE_EXAMPLE: &str = "Example:\n  synod lease timetolive 694d81417acd4754 --keys\n";
-const LIST_EXAMPLE: &str = "Example:\n  synod lease list\n";
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -49,60 +44,57 @@ impl Arguments {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Create a lease
-    #[command(help_template = crate::cli::TEMPLATE, before_help = GRANT_EXAMPLE)]
+    #[command(before_help = example("lease grant 60"))]
     Grant {
-        /// Seconds to live unless renewed
+        /// Number of seconds after which the lease expires unless it is renewed
         #[arg(allow_negative_numbers = true)]
         ttl: i64,
     },
     /// End a lease and delete its keys
-    #[command(help_template = crate::cli::TEMPLATE, before_help = REVOKE_EXAMPLE)]
+    #[command(before_help = example("lease revoke 694d81417acd4754"))]
     Revoke {
-        /// The lease (hexadecimal)
+        /// The ID of the lease, in hexadecimal
         #[arg(value_parser = parse_lease, value_name = "LEASE")]
         id: i64,
     },
-    /// Renew a lease until it is gone
-    #[command(help_template = crate::cli::TEMPLATE, before_help = KEEPALIVE_EXAMPLE)]
+    /// Renew a lease again and again, until Ctrl-C or until it is revoked
+    #[command(before_help = example("lease keep-alive 694d81417acd4754"))]
     KeepAlive {
-        /// The lease (hexadecimal)
+        /// The ID of the lease, in hexadecimal
         #[arg(value_parser = parse_lease, value_name = "LEASE")]
         id: i64,
-        /// Renew it once
+        /// Renew the lease once and exit
         #[arg(long)]
         once: bool,
     },
-    /// Show what remains of a lease
-    #[command(help_template = crate::cli::TEMPLATE, before_help = TIMETOLIVE_EXAMPLE)]
+    /// Show how long a lease has left
+    #[command(before_help = example("lease timetolive 694d81417acd4754 --keys"))]
     Timetolive {
-        /// The lease (hexadecimal)
+        /// The ID of the lease, in hexadecimal
         #[arg(value_parser = parse_lease, value_name = "LEASE")]
         id: i64,
-        /// List the attached keys too
+        /// Also list the keys that are attached to the lease
         #[arg(long)]
         keys: bool,
     },
     /// List all leases
-    #[command(help_template = crate::cli::TEMPLATE, before_help = LIST_EXAMPLE)]
+    #[command(before_help = example("lease list"))]
     List,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let mut printer = context.printer_without_table()?;
     let client = context.client()?;
     match arguments.action {
         Action::Grant { ttl } => {
-            let send =
-                async |channel| client::lease(channel).lease_grant(LeaseGrantRequest { ttl, id: 0 }).await;
-            let answer = block_on(client.call(Repeat::Forbidden, send));
+            let answer =
+                block_on(call!(client, Forbidden, lease.lease_grant(LeaseGrantRequest { ttl, id: 0 })));
             printer.print(&answer.map_err(|failure| failure.within("failed to grant lease"))?)?;
         }
         Action::Revoke { id } => {
-            let send = async |channel| client::lease(channel).lease_revoke(LeaseRevokeRequest { id }).await;
-            let answer = block_on(client.call(Repeat::Forbidden, send));
+            let answer = block_on(call!(client, Forbidden, lease.lease_revoke(LeaseRevokeRequest { id })));
             let answer = answer.map_err(|failure| failure.within("failed to revoke lease"))?;
-            printer.print(&Revoked { id, answer })?;
+            printer.print(&Changed { header: answer.header, text: format!("lease {id:016x} revoked") })?;
         }
         Action::KeepAlive { id, once } => {
             block_on(keep_alive(&client, id, once, |answer| printer.print(answer)))?;
@@ -112,13 +104,11 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         }
         Action::Timetolive { id, keys: with_keys } => {
             let request = LeaseTimeToLiveRequest { id, keys: with_keys };
-            let send = async |channel| client::lease(channel).lease_time_to_live(request).await;
-            let answer = block_on(client.call(Repeat::Allowed, send))?;
+            let answer = block_on(call!(client, Allowed, lease.lease_time_to_live(request)))?;
             printer.print(&TimeToLive { answer, with_keys })?;
         }
         Action::List => {
-            let send = async |channel| client::lease(channel).lease_leases(LeaseLeasesRequest {}).await;
-            printer.print(&block_on(client.call(Repeat::Allowed, send))?)?;
+            printer.print(&block_on(call!(client, Allowed, lease.lease_leases(LeaseLeasesRequest {})))?)?;
         }
     }
     Ok(Exit::Fine)

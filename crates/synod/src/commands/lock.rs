@@ -11,46 +11,46 @@ use synod_server::proto::v3lockpb::lock_client::LockClient;
 use synod_server::proto::v3lockpb::{LockRequest, LockResponse};
 use tokio::process::Command;
 
-use super::session::{Interruption, Session, interrupted};
+use super::session::{Session, interrupted};
 use super::{Context, block_on};
-use crate::client::{self, Client, Repeat};
+use crate::client::{Client, Repeat};
 use crate::failure::{Exit, Failure};
-use crate::note;
+use crate::serving::Signals;
 
 const EXAMPLES: &str = "\
 Examples:
-  synod lock backup                      hold it until Ctrl-C
+  synod lock backup                      hold the lock until Ctrl-C
   synod lock backup ./backup.sh --full   hold it while the command runs
 ";
 
-/// What a server says when the key of a waiting request is gone.
+/// The server's error when the key of a waiting request is gone.
 const LOST_PLACE: &str = "mutex: session is expired";
 /// Pause before another attempt to get a place in line.
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The lock's name
+    /// The name of the lock
     name: String,
-    /// The command, with its arguments. It finds the lock's key and revision in ETCD_LOCK_KEY and
-    /// ETCD_LOCK_REV, and its exit code is that of this command
+    /// A command to run under the lock. It gets the lock's key and revision in ETCD_LOCK_KEY and
+    /// ETCD_LOCK_REV. Synod exits with the exit code of the command
     #[arg(trailing_var_arg = true)]
     command: Vec<String>,
-    /// Seconds after which the lock is free if this process dies; 0 for 60
+    /// If this process dies, the lock is released after this many seconds. 0 means 60
     #[arg(long, default_value_t = 10, value_name = "SECONDS")]
     ttl: i64,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     if arguments.command.is_empty() {
-        context.printer().require_no_table()?;
+        context.printer_without_table()?;
     }
     let client = context.client()?;
     block_on(async {
-        let mut interruption = Interruption::new()?;
+        let mut signals = Signals::listen()?;
         let mut session = Session::open(&client, arguments.ttl).await?;
-        let result = hold(context, &client, arguments, &mut session, &mut interruption).await;
+        let result = hold(context, &client, arguments, &mut session, &mut signals).await;
         session.close().await;
         result
     })
@@ -61,31 +61,30 @@ async fn hold(
     client: &Client,
     arguments: &Arguments,
     session: &mut Session<'_>,
-    interruption: &mut Interruption,
+    signals: &mut Signals,
 ) -> Result<Exit, Failure> {
     let locked = tokio::select! {
         locked = lock(client, &arguments.name, session.lease) => locked?,
         () = session.lost() => return Err(Failure::refused("session expired")),
-        () = interruption.requested() => return Err(interrupted()),
+        () = signals.next() => return Err(interrupted()),
     };
     if let Some((program, words)) = arguments.command.split_first() {
         return run_command(program, words, &locked, session).await;
     }
     let request = RangeRequest { key: locked.key, ..RangeRequest::default() };
-    let send = async |channel| client::kv(channel).range(request.clone()).await;
-    let found = client.call(Repeat::Allowed, send).await?;
+    let found = call!(client, Allowed, kv.range(request)).await?;
     if found.kvs.is_empty() {
         return Err(Failure::refused("lock lost on init"));
     }
     context.printer().print(&found)?;
     tokio::select! {
-        () = interruption.requested() => Ok(Exit::Fine),
+        () = signals.next() => Ok(Exit::Fine),
         () = session.lost() => Err(Failure::refused("session expired")),
     }
 }
 
-/// Waits for the lock. If the member that waits for it is lost, another one is asked. The lost one
-/// may then delete the key of both requests, and a third one is needed.
+/// Waits for the lock. If the connection breaks, the request goes to another member. The first
+/// member may then delete the key that both requests share, so a third request is needed.
 async fn lock(client: &Client, name: &str, lease: i64) -> Result<LockResponse, Failure> {
     let request = LockRequest { name: name.to_owned().into(), lease };
     let send = async |channel| LockClient::new(channel).lock(request.clone()).await;
@@ -116,7 +115,7 @@ async fn run_command(
     let status = tokio::select! {
         status = running.wait() => status,
         () = session.lost() => {
-            note(format_args!("The lock is lost while the command still runs: its session has expired"));
+            note!("The session has expired, so the lock is lost, but the command is still running");
             running.wait().await
         }
     };

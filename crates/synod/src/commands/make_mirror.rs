@@ -14,13 +14,12 @@ use synod_server::proto::etcdserverpb::{
 };
 use synod_server::proto::mvccpb::event::EventType;
 
-use super::key_range::KeyRange;
 use super::watch::Session;
-use super::{Context, block_on, password};
-use crate::cli::parse_switch;
-use crate::client::{self, Client, Repeat};
+use super::{Context, block_on};
+use crate::cli::{parse_switch, password};
+use crate::client::{self, Client};
 use crate::failure::{Exit, Failure};
-use crate::note;
+use crate::key_range::KeyRange;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,38 +37,37 @@ const OPERATIONS_MAX: usize = 128;
 const TXN_BYTES_MAX: usize = 512 * 1024;
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// An endpoint of the other cluster
+    /// An endpoint of the destination cluster
     destination: String,
-    /// Copy only keys that begin with this
+    /// Copy only the keys that begin with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
-    /// What --prefix becomes there [the same]
+    /// Replace the prefix with this one at the destination
     #[arg(long, default_value = "", hide_default_value = true)]
     dest_prefix: String,
-    /// Leave --prefix out there
+    /// Remove the prefix from the keys at the destination
     #[arg(long)]
     no_dest_prefix: bool,
-    /// Authorities of the destination's certificates (PEM)
+    /// CA certificates for verifying the destination (PEM)
     #[arg(long, value_name = "FILE")]
     dest_cacert: Option<PathBuf>,
-    /// Certificate to show to the destination (PEM)
+    /// Client certificate that is sent to the destination (PEM)
     #[arg(long, value_name = "FILE")]
     dest_cert: Option<PathBuf>,
     /// Private key of --dest-cert (PEM)
     #[arg(long, value_name = "FILE")]
     dest_key: Option<PathBuf>,
-    /// User at the destination; without a password it is asked for
+    /// Log in at the destination as this user. If no password is given, the command prompts for it
     #[arg(long, value_name = "NAME[:PASSWORD]")]
     dest_user: Option<String>,
-    /// Password of --dest-user, which is then the name alone
+    /// Password at the destination. With this flag, all of --dest-user is the name
     #[arg(long, value_name = "PASSWORD")]
     dest_password: Option<String>,
-    /// =false: use TLS also without a certificate
+    /// If false, use TLS to the destination even when no certificate is given
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1)]
-    #[arg(require_equals = true, action = clap::ArgAction::Set, value_name = "BOOL", hide_default_value = true)]
-    #[arg(value_parser = parse_switch)]
+    #[arg(require_equals = true, action = clap::ArgAction::Set, value_name = "BOOL",value_parser = parse_switch)]
     dest_insecure_transport: bool,
 }
 
@@ -111,7 +109,7 @@ async fn report(context: &Context, written: &AtomicU64) -> Failure {
     }
 }
 
-/// What keys are called at the destination.
+/// Maps keys to their names at the destination.
 struct Names {
     prefix: String,
     replacement: String,
@@ -146,7 +144,7 @@ impl Mirror {
         let range = KeyRange::from_arguments(&self.names.prefix, None, true, false)?;
         let revision = self.copy(&range).await?;
         let written = self.written.load(Ordering::Relaxed);
-        note(format_args!("Copied {written} keys as of revision {revision}; following what changes"));
+        note!("Copied {written} keys as of revision {revision}; copying later changes");
         let mut changes = Session::new(WatchCreateRequest {
             key: range.start,
             range_end: range.end,
@@ -189,8 +187,7 @@ impl Mirror {
                 revision,
                 ..RangeRequest::default()
             };
-            let send = async |channel| client::kv(channel).range(request.clone()).await;
-            let page = self.source.call(Repeat::Allowed, send).await?;
+            let page = call!(self.source, Allowed, kv.range(request)).await?;
             if revision == 0 {
                 revision = page.header.map_or(0, |header| header.revision);
             }
@@ -225,8 +222,7 @@ impl Mirror {
         }
         let count = success.len() as u64;
         let request = TxnRequest { success, ..TxnRequest::default() };
-        let send = async |channel| client::kv(channel).txn(request.clone()).await;
-        self.destination.call(Repeat::Forbidden, send).await?;
+        call!(self.destination, Forbidden, kv.txn(request)).await?;
         self.written.fetch_add(count, Ordering::Relaxed);
         Ok(())
     }
@@ -236,7 +232,7 @@ impl Mirror {
 #[derive(Default)]
 struct Batch {
     operations: Vec<RequestOp>,
-    /// Of keys and values.
+    /// The size of their keys and values.
     bytes: usize,
 }
 

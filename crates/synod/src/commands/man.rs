@@ -7,17 +7,14 @@ use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
 use super::completions::with_flags_of_serve;
+use crate::cli::example;
+use crate::cli::go_flags::HELP;
 use crate::failure::{Exit, Failure};
 
-const EXAMPLES: &str = "\
-Example:
-  synod man ~/.local/share/man/man1 && man synod-serve
-";
-
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = example("man ~/.local/share/man/man1 && man synod-serve"))]
 pub struct Arguments {
-    /// Folder for the pages; made if it is missing
+    /// Directory for the pages. It is created if it does not exist
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
@@ -37,13 +34,13 @@ fn pages() -> io::Result<Vec<(String, Vec<u8>)>> {
     unread[0].build();
     let mut pages = Vec::new();
     while let Some(command) = unread.pop() {
-        unread.extend(command.get_subcommands().cloned());
+        unread.extend(command.get_subcommands().filter(|command| command.get_name() != HELP).cloned());
         pages.push(page(command)?);
     }
     Ok(pages)
 }
 
-/// Pages leave out what the short help does.
+/// Shows all options. Otherwise the pages would hide the same ones as the short help.
 fn with_all_options(command: clap::Command) -> clap::Command {
     command.mut_args(|argument| argument.hide_short_help(false)).mut_subcommands(with_all_options)
 }

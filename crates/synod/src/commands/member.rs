@@ -9,10 +9,11 @@ use synod_server::proto::etcdserverpb::{
 use tonic::Status;
 
 use super::{Context, block_on};
+use crate::cli::example;
 use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::format::Format;
-use crate::format::cluster::{MembersChanged, hexadecimal_members_json};
+use crate::format::cluster::MembersChanged;
 use crate::go_syntax::string_literal::quote;
 
 const LIST_EXAMPLES: &str = "\
@@ -25,10 +26,6 @@ Examples:
   synod member add n4 --peer-urls=http://10.0.0.4:2380
   synod member add n4 --peer-urls=http://10.0.0.4:2380 --learner
 ";
-const REMOVE_EXAMPLE: &str = "Example:\n  synod member remove ac7c97ef0ec193b0\n";
-const UPDATE_EXAMPLE: &str =
-    "Example:\n  synod member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.9:2380\n";
-const PROMOTE_EXAMPLE: &str = "Example:\n  synod member promote ac7c97ef0ec193b0\n";
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -39,56 +36,56 @@ pub struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// List the members
-    #[command(help_template = crate::cli::TEMPLATE, before_help = LIST_EXAMPLES)]
+    #[command(before_help = LIST_EXAMPLES)]
     List,
-    /// Add a member, and print what its start needs
-    #[command(help_template = crate::cli::TEMPLATE, before_help = ADD_EXAMPLES)]
+    /// Add a member, and print the variables to start it with
+    #[command(before_help = ADD_EXAMPLES)]
     Add {
-        /// Its name
+        /// The name of the new member
         name: String,
-        /// Where the other members will reach it
+        /// The URLs at which the other members will reach the new member
         #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
         peer_urls: Vec<String>,
-        /// Let it receive the log without a vote, until it is promoted
+        /// Add the member as a learner, which receives the data but does not vote
         #[arg(long)]
         learner: bool,
     },
-    /// Remove a member for good
-    #[command(help_template = crate::cli::TEMPLATE, before_help = REMOVE_EXAMPLE)]
+    /// Remove a member permanently
+    #[command(before_help = example("member remove ac7c97ef0ec193b0"))]
     Remove {
-        /// The member (hexadecimal)
+        /// The ID of the member, in hexadecimal
         #[arg(value_parser = parse_member, value_name = "MEMBER")]
         id: u64,
     },
-    /// Tell the cluster that a member has other peer URLs
-    #[command(help_template = crate::cli::TEMPLATE, before_help = UPDATE_EXAMPLE)]
+    /// Change the peer URLs of a member
+    #[command(before_help = example("member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.9:2380"))]
     Update {
-        /// The member (hexadecimal)
+        /// The ID of the member, in hexadecimal
         #[arg(value_parser = parse_member, value_name = "MEMBER")]
         id: u64,
-        /// Where the other members reach it from now on
+        /// The new URLs at which the other members reach this member
         #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
         peer_urls: Vec<String>,
     },
-    /// Give a learner a vote
-    #[command(help_template = crate::cli::TEMPLATE, before_help = PROMOTE_EXAMPLE)]
+    /// Turn a learner into a voting member
+    #[command(before_help = example("member promote ac7c97ef0ec193b0"))]
     Promote {
-        /// The member (hexadecimal)
+        /// The ID of the member, in hexadecimal
         #[arg(value_parser = parse_member, value_name = "MEMBER")]
         id: u64,
     },
 }
 
-fn parse_member(text: &str) -> Result<u64, String> {
+pub fn parse_member(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text, 16)
-        .map_err(|_| "expected a member's id in hexadecimal, as `synod member list` shows it".to_owned())
+        .map_err(|_| "expected a member's ID in hexadecimal, as `synod member list` shows it".to_owned())
 }
 
 pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     let mut printer = context.printer();
     if !matches!(arguments.action, Action::List) {
-        // Before the members are changed.
-        printer.require_no_table()?;
+        // A wrong format must be refused before the members are changed.
+        context.printer_without_table()?;
         if printer.format == Format::Fields {
             return Err(Failure::unsupported_format("fields"));
         }
@@ -103,13 +100,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     match arguments.action {
         Action::List => {
             let request = MemberListRequest { linearizable: true };
-            let send = async |channel| client::cluster(channel).member_list(request).await;
-            let members = block_on(client.call(Repeat::Allowed, send))?;
-            if printer.format == Format::Json && printer.style.is_hexadecimal {
-                printer.line(format_args!("{}", hexadecimal_members_json(&members)))?;
-            } else {
-                printer.print(&members)?;
-            }
+            let members = block_on(call!(client, Allowed, cluster.member_list(request)))?;
+            printer.print(&members)?;
         }
         Action::Add { name, peer_urls, learner } => {
             let request = MemberAddRequest { peer_ur_ls: peer_urls, is_learner: learner };
@@ -136,8 +128,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     Ok(Exit::Fine)
 }
 
-/// An unhealthy cluster has refused the change. Its code, which is etcd's, would otherwise mean that
-/// nobody knows what became of it.
+/// Turns "unhealthy cluster" into a refusal. Its code, which is etcd's, would otherwise mean that
+/// the outcome of the change is unknown.
 fn as_refusal(status: Status) -> Status {
     if status.message() == errors::UNHEALTHY.text {
         return Status::failed_precondition(status.message());

@@ -1,5 +1,17 @@
 //! The commands. Each module has the arguments of one and runs it.
 
+/// Sends a request with a [`Client`]: `call!(client, Allowed, kv.range(request)).await`. The second
+/// argument is a [`client::Repeat`].
+macro_rules! call {
+    ($client:expr, $repeat:ident, $service:ident.$method:ident($request:expr)) => {
+        async {
+            let request = &$request;
+            let send = async |channel| $crate::client::$service(channel).$method(Clone::clone(request)).await;
+            $client.call($crate::client::Repeat::$repeat, send).await
+        }
+    };
+}
+
 mod alarm;
 mod auth;
 mod bench;
@@ -16,7 +28,6 @@ mod forwarding;
 mod gateway;
 mod get;
 mod grpc_proxy;
-mod key_range;
 #[cfg(feature = "lab")]
 mod lab;
 mod lease;
@@ -25,7 +36,6 @@ mod make_mirror;
 mod man;
 mod member;
 mod move_leader;
-pub mod password;
 mod progress;
 mod put;
 mod role;
@@ -39,30 +49,75 @@ mod version;
 mod watch;
 
 use std::cell::OnceCell;
-use std::future::Future;
-use std::io::Stdout;
 
-use clap::Subcommand;
+use clap::{CommandFactory as _, Parser, Subcommand};
 use rustix::fs::Mode;
 use rustix::process::umask;
 
-use crate::cli::{CommandLine, GlobalOptions, Program};
+use crate::cli::go_flags::HELP;
+use crate::cli::{ETCD_VERSION, GlobalOptions, Program, TEMPLATE};
 use crate::client::{self, Client};
 use crate::config::dns;
 use crate::failure::{Exit, Failure};
-use crate::format::Printer;
+use crate::format::{Format, Printer};
 use exit_codes::ExitCodes;
 
-pub use key_range::prefix_end;
-pub use version::ETCD_VERSION;
+const EXAMPLES: &str = "\
+Examples:
+  Run a cluster of three members on this machine until Ctrl-C:
+      synod dev
+
+  Write and read a key, with this program or with any etcd client:
+      synod put greeting hello
+      synod get greeting
+      etcdctl get --prefix greet
+
+  Show whether the cluster is healthy, and how many members it can lose:
+      synod status
+
+  Run one member of a production cluster, with the same flags as etcd:
+      synod serve --name n1 --data-dir /var/lib/synod
+";
+
+/// A distributed key-value database that works with any etcd v3 client
+#[derive(Debug, Parser)]
+#[command(name = "synod", version, before_help = EXAMPLES, max_term_width = 80)]
+#[command(subcommand_required = true, arg_required_else_help = true, disable_help_subcommand = true)]
+pub struct CommandLine {
+    #[command(flatten)]
+    pub global: GlobalOptions,
+    #[command(subcommand)]
+    pub command: Command,
+    #[arg(skip)]
+    pub program: Program,
+}
+
+impl CommandLine {
+    /// The commands and flags as the help of this program shows them.
+    pub fn of(program: Program) -> clap::Command {
+        fn with_template(command: clap::Command) -> clap::Command {
+            command.help_template(TEMPLATE).mut_subcommands(with_template)
+        }
+        let help = clap::Command::new(HELP).about("Print the help of a command");
+        let command = with_template(Self::command().subcommand(help));
+        if !program.is_etcds_tool() {
+            return command;
+        }
+        let hide_others = |command: clap::Command| {
+            let is_other = !program.shares(command.get_name());
+            command.hide(is_other)
+        };
+        command.name(program.name()).version(ETCD_VERSION).before_help(None).mut_subcommands(hide_others)
+    }
+}
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a cluster on this machine, to try and to develop against
+    /// Run a local cluster for experiments and development
     Dev(dev::Arguments),
-    /// Serve one member of a cluster, with etcd's own flags
+    /// Run one member of a cluster, with the same flags as etcd
     Serve(serve::Arguments),
-    /// Say how healthy the cluster is, and list its members
+    /// Show the health of the cluster and of each member
     Status(status::Arguments),
     /// Read keys
     Get(get::Arguments),
@@ -70,67 +125,67 @@ pub enum Command {
     Put(put::Arguments),
     /// Delete keys
     Del(del::Arguments),
-    /// Show changes of keys as they happen
+    /// Print changes to keys as they happen
     Watch(watch::Arguments),
-    /// Compare keys, then read and write, in one step
+    /// Run a transaction: compare, read and write keys atomically
     Txn(txn::Arguments),
     /// Grant, renew and revoke leases
     Lease(lease::Arguments),
-    /// Hold a lock, also while a command runs
+    /// Acquire a distributed lock, and optionally run a command under it
     Lock(lock::Arguments),
-    /// Take part in an election, or show who leads
+    /// Take part in an election, or show its current leader
     Elect(elect::Arguments),
-    /// Forget history below a revision
+    /// Delete the old versions of keys up to a revision
     #[command(alias = "compaction")]
     Compact(compact::Arguments),
-    /// Give the disk what no revision shows any more
+    /// Free the disk space that compacted data still occupies
     Defrag(defrag::Arguments),
-    /// List alarms that members have raised, and end them
+    /// List or clear the alarms that members have raised
     Alarm(alarm::Arguments),
-    /// Add users, and give them roles
+    /// Manage users and their roles
     #[command(subcommand)]
     User(user::Command),
-    /// Add roles, and permit them keys
+    /// Manage roles and their permissions
     #[command(subcommand)]
     Role(role::Command),
-    /// Say whether requests need a user
+    /// Turn authentication on or off, or show its status
     #[command(subcommand)]
     Auth(auth::Command),
-    /// Copy a member's store, and make a new cluster from a copy
+    /// Save a backup of the data, or restore a cluster from one
     #[command(subcommand)]
     Snapshot(snapshot::Command),
-    /// List the members of the cluster
+    /// List, add, update, promote or remove members
     Member(member::Arguments),
-    /// Hand leadership to another member
+    /// Transfer leadership to another member
     MoveLeader(move_leader::Arguments),
-    /// Copy keys to another cluster, and go on with what changes
+    /// Copy keys to another cluster, and keep copying their changes
     MakeMirror(make_mirror::Arguments),
-    /// Pass connections on to the members, for programs that know one address
+    /// Run a TCP proxy that gives clients one address for all members
     #[command(subcommand)]
     Gateway(gateway::Command),
-    /// Pass gRPC and metrics on, with other certificates for clients than for members
+    /// Run a proxy for gRPC and metrics that terminates TLS
     #[command(subcommand)]
     GrpcProxy(grpc_proxy::Command),
-    /// Ask each endpoint for its status, health or hash
+    /// Show the status, health or hash of each endpoint
     Endpoint(endpoint::Arguments),
-    /// Measure how fast a cluster answers
+    /// Measure the throughput and latency of a cluster
     Bench(bench::Arguments),
-    /// Say whether a history keeps a consistency model, or a cluster bears a load
+    /// Check a recorded history for consistency, or a cluster for performance
     Check(check::Arguments),
-    /// Hunt for bugs of the database itself, in simulated worlds
+    /// Run and break distributed algorithms, and the database, in a simulator
     #[cfg(feature = "lab")]
     Lab(lab::Arguments),
-    /// Is not part of this program
+    /// This command was left out of this build
     #[cfg(not(feature = "lab"))]
     #[command(hide = true, disable_help_flag = true)]
     Lab {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
     },
-    /// Print the completion script of a shell
+    /// Print the completion script for a shell
     #[command(alias = "completion")]
     Completions(completions::Arguments),
-    /// Write the manual pages
+    /// Write the manual pages to a directory
     Man(man::Arguments),
     /// Print the version
     Version(version::Arguments),
@@ -144,8 +199,8 @@ pub fn run(command_line: CommandLine) -> Result<Exit, Failure> {
 }
 
 fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
-    if context.global.debug() {
-        crate::serving::log::start_simply(crate::config::serve::LogLevel::Debug);
+    if context.global.debug {
+        crate::serving::log::start_simply(tracing::Level::DEBUG);
     }
     if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_)) {
         // Their files contain all keys and values. Only the owner may read them, as with etcd.
@@ -182,12 +237,12 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Lab(arguments) => lab::run(&arguments),
         #[cfg(not(feature = "lab"))]
         Command::Lab { .. } => Err(Failure::usage(
-            "this program was built without the laboratory: build it without --no-default-features",
+            "this build has no `lab` command: build Synod again without --no-default-features",
         )),
         Command::Completions(arguments) => completions::run(context.program, &arguments),
         Command::Man(arguments) => man::run(&arguments),
         Command::Version(_) if context.is_etcds_tool() => {
-            context.printer().line(format_args!("{}", context.program.version())).map(|()| Exit::Fine)
+            context.printer().line(context.program.version()).map(|()| Exit::Fine)
         }
         Command::Version(arguments) => version::run(&arguments),
     }
@@ -198,7 +253,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
 pub struct Context {
     global: GlobalOptions,
     program: Program,
-    /// A password is asked for once.
+    /// Cached, so that the user is prompted for a password only once.
     options: OnceCell<client::Options>,
 }
 
@@ -224,8 +279,16 @@ impl Context {
     }
 
     /// A printer to standard output in the selected format.
-    pub fn printer(&self) -> Printer<std::io::BufWriter<Stdout>> {
-        Printer::new(std::io::BufWriter::new(std::io::stdout()), self.global.format(), self.global.style())
+    pub fn printer(&self) -> Printer<'static> {
+        Printer::new(std::io::BufWriter::new(std::io::stdout()), self.global.write_out, self.global.style())
+    }
+
+    /// A printer for an answer that has no table. It refuses `-w table` before the request is sent.
+    pub fn printer_without_table(&self) -> Result<Printer<'static>, Failure> {
+        match self.global.write_out {
+            Format::Table => Err(Failure::unsupported_format("table")),
+            _ => Ok(self.printer()),
+        }
     }
 }
 

@@ -45,10 +45,7 @@ impl ProgressLine {
         self.shown = Some(Instant::now());
         let mut out = std::io::stderr().lock();
         // Errors are ignored, since progress is not essential.
-        let _ = match self.is_terminal {
-            true => write!(out, "\r\x1b[2K{line}").and_then(|()| out.flush()),
-            false => writeln!(out, "{line}"),
-        };
+        let _ = if self.is_terminal { write!(out, "\r\x1b[2K{line}") } else { writeln!(out, "{line}") };
     }
 
     /// Removes the line from the terminal.

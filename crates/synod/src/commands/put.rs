@@ -8,15 +8,13 @@ use bytes::Bytes;
 use synod_server::proto::etcdserverpb::PutRequest;
 
 use super::{Context, block_on};
-use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 const EXAMPLES: &str = "\
 Examples:
   synod put greeting hello
   synod put greeting -- -5               a value that begins with -
-  synod put motd < /etc/motd             the value from standard input
+  synod put motd < /etc/motd             read the value from standard input
   synod put session up --lease 694d81417acd4754
 ";
 
@@ -26,22 +24,22 @@ const VALUE_BYTES_MAX: u64 = 512 << 20;
 
 /// The arguments, also of a request in a transaction's script.
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The key
     key: OsString,
-    /// The value; without it, standard input
+    /// The value. If it is omitted, it is read from standard input
     value: Option<OsString>,
-    /// Lease to attach the key to (hexadecimal)
+    /// Attach the key to the lease with this hexadecimal ID
     #[arg(long, value_parser = parse_lease, value_name = "ID", default_value = "0", hide_default_value = true)]
     lease: i64,
-    /// Show the key as it was before
+    /// Print the previous value of the key
     #[arg(long)]
     prev_kv: bool,
-    /// Keep the key's present value
+    /// Keep the current value of the key
     #[arg(long)]
     ignore_value: bool,
-    /// Keep the key's present lease
+    /// Keep the current lease of the key
     #[arg(long)]
     ignore_lease: bool,
 }
@@ -52,19 +50,16 @@ pub fn parse_lease(text: &str) -> Result<i64, String> {
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let printer = context.printer_without_table()?;
     let client = context.client()?;
     let request = arguments.request(|| {
         let input = std::io::stdin();
         if input.is_terminal() {
-            note(format_args!("Type the value, and Ctrl-D at its end."));
+            note!("Type the value, then press Ctrl-D.");
         }
         read_value(input)
     })?;
-    let send = async |channel| client::kv(channel).put(request.clone()).await;
-    printer.print(&block_on(client.call(Repeat::Forbidden, send))?)?;
-    Ok(Exit::Fine)
+    printer.finish(&block_on(call!(client, Forbidden, kv.put(request)))?)
 }
 
 /// Reads a value from standard input. Empty input is an error: it is usually a script's mistake,
@@ -72,11 +67,11 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 fn read_value(input: impl Read) -> Result<Bytes, Failure> {
     let mut value = Vec::new();
     let read = input.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value);
-    read.map_err(|error| Failure::usage(format!("the value cannot be read from standard input: {error}")))?;
+    read.map_err(|error| Failure::usage(format!("cannot read the value from standard input: {error}")))?;
     if value.is_empty() {
         return Err(Failure::usage(
             "put command needs 1 argument and input from stdin or 2 arguments: standard input is empty; \
-             for an empty value give it as an argument, \"\"",
+             to write an empty value, pass \"\" as the argument",
         ));
     }
     if value.len() as u64 > VALUE_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! `synod role`: adds roles, and permits them keys.
+//! `synod role`: manages roles and their permissions.
 
 use bytes::Bytes;
 use clap::Subcommand;
@@ -8,16 +8,13 @@ use synod_server::proto::etcdserverpb::{
     AuthRoleListRequest, AuthRoleRevokePermissionRequest,
 };
 
-use super::key_range::{KeyRange, RangeArguments};
 use super::{Context, block_on};
-use crate::client::{self, Repeat};
+use crate::cli::example;
 use crate::failure::{Exit, Failure};
-use crate::format::auth::{Changed, RolePermissions, shown_range};
+use crate::format::Changed;
+use crate::format::auth::{RolePermissions, shown_range};
+use crate::key_range::{KeyRange, RangeArguments};
 
-const ADD_EXAMPLE: &str = "Example:\n  synod role add reader\n";
-const DELETE_EXAMPLE: &str = "Example:\n  synod role delete reader\n";
-const GET_EXAMPLE: &str = "Example:\n  synod role get reader\n";
-const LIST_EXAMPLE: &str = "Example:\n  synod role list\n";
 const GRANT_EXAMPLES: &str = "\
 Examples:
   synod role grant-permission reader read greeting
@@ -26,7 +23,7 @@ Examples:
 ";
 const REVOKE_EXAMPLES: &str = "\
 Examples:
-  The range must be as it was granted:
+  Name the same range as when the permission was granted:
       synod role revoke-permission reader a c
       synod role revoke-permission writer app/ --prefix
 ";
@@ -34,41 +31,41 @@ Examples:
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Add a role
-    #[command(help_template = crate::cli::TEMPLATE, before_help = ADD_EXAMPLE)]
+    #[command(before_help = example("role add reader"))]
     Add {
-        /// The role
+        /// The name of the role
         role: String,
     },
-    /// Delete a role, and take it from all users
-    #[command(help_template = crate::cli::TEMPLATE, before_help = DELETE_EXAMPLE)]
+    /// Delete a role, and remove it from all users
+    #[command(before_help = example("role delete reader"))]
     Delete {
-        /// The role
+        /// The name of the role
         role: String,
     },
-    /// Show what a role permits
-    #[command(help_template = crate::cli::TEMPLATE, before_help = GET_EXAMPLE)]
+    /// Show the permissions of a role
+    #[command(before_help = example("role get reader"))]
     Get {
-        /// The role
+        /// The name of the role
         role: String,
     },
     /// List all roles
-    #[command(help_template = crate::cli::TEMPLATE, before_help = LIST_EXAMPLE)]
+    #[command(before_help = example("role list"))]
     List,
-    /// Permit a role to read or write keys
-    #[command(help_template = crate::cli::TEMPLATE, before_help = GRANT_EXAMPLES)]
+    /// Allow a role to read or write keys
+    #[command(before_help = GRANT_EXAMPLES)]
     GrantPermission {
-        /// The role
+        /// The name of the role
         role: String,
-        /// read, write or readwrite
+        /// The kind of access: read, write or readwrite
         #[arg(value_parser = parse_access, value_name = "ACCESS")]
         access: permission::Type,
         #[command(flatten)]
         range: RangeArguments,
     },
-    /// Take a permission from a role
-    #[command(help_template = crate::cli::TEMPLATE, before_help = REVOKE_EXAMPLES)]
+    /// Remove a permission from a role
+    #[command(before_help = REVOKE_EXAMPLES)]
     RevokePermission {
-        /// The role
+        /// The name of the role
         role: String,
         #[command(flatten)]
         range: RangeArguments,
@@ -88,50 +85,45 @@ fn permitted(arguments: &RangeArguments) -> Result<KeyRange, Failure> {
 }
 
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let mut printer = context.printer_without_table()?;
     let client = context.client()?;
     match command {
         Command::Add { role } => {
             let request = AuthRoleAddRequest { name: role.clone() };
-            let send = async |channel| client::auth(channel).role_add(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
+            let header = block_on(call!(client, Forbidden, auth.role_add(request)))?.header;
             printer.print(&Changed { header, text: format!("Role {role} created") })?;
         }
         Command::Delete { role } => {
             let request = AuthRoleDeleteRequest { role: role.clone() };
-            let send = async |channel| client::auth(channel).role_delete(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
+            let header = block_on(call!(client, Forbidden, auth.role_delete(request)))?.header;
             printer.print(&Changed { header, text: format!("Role {role} deleted") })?;
         }
         Command::Get { role } => {
             let request = AuthRoleGetRequest { role: role.clone() };
-            let send = async |channel| client::auth(channel).role_get(request.clone()).await;
-            let answer = block_on(client.call(Repeat::Allowed, send))?;
+            let answer = block_on(call!(client, Allowed, auth.role_get(request)))?;
             printer.print(&RolePermissions { role, answer })?;
         }
         Command::List => {
-            let send = async |channel| client::auth(channel).role_list(AuthRoleListRequest {}).await;
-            printer.print(&block_on(client.call(Repeat::Allowed, send))?)?;
+            printer.print(&block_on(call!(client, Allowed, auth.role_list(AuthRoleListRequest {})))?)?;
         }
         Command::GrantPermission { role, access, range } => {
             let KeyRange { start, end } = permitted(range)?;
             let perm = Some(Permission { perm_type: (*access).into(), key: start, range_end: end });
             let request = AuthRoleGrantPermissionRequest { name: role.clone(), perm };
-            let send = async |channel| client::auth(channel).role_grant_permission(request.clone()).await;
-            let header = block_on(client.call(Repeat::Allowed, send))?.header;
+            let header = block_on(call!(client, Allowed, auth.role_grant_permission(request)))?.header;
             printer.print(&Changed { header, text: format!("Role {role} updated") })?;
         }
         Command::RevokePermission { role, range } => {
             let KeyRange { start, end } = permitted(range)?;
-            let what = match end.is_empty() {
-                true => [b"key ", range.key()].concat(),
-                false => [b"range ".to_vec(), shown_range(range.key(), &end)].concat(),
+            let key = range.key();
+            let what = if end.is_empty() {
+                [b"key ", key].concat()
+            } else {
+                [b"range ", &shown_range(key, &end)[..]].concat()
             };
             let what = String::from_utf8_lossy(&what);
             let request = AuthRoleRevokePermissionRequest { role: role.clone(), key: start, range_end: end };
-            let send = async |channel| client::auth(channel).role_revoke_permission(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
+            let header = block_on(call!(client, Forbidden, auth.role_revoke_permission(request)))?.header;
             let text = format!("Permission of {what} is revoked from role {role}");
             printer.print(&Changed { header, text })?;
         }

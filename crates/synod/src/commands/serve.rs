@@ -6,20 +6,18 @@ use std::path::Path;
 use synod_server::engine::{Membership, StartError};
 
 use super::version;
+use crate::config::cluster::ClusterState;
 use crate::config::flags::{self, Question};
-use crate::config::serve::ClusterState;
 use crate::config::settings::ConfigError;
 use crate::config::{self, Given, ServeConfig};
 use crate::failure::{Exit, Failure};
-use crate::note;
 use crate::serving::{self, Stop, notify, self_signed};
 
 /// The arguments, which [`config`] parses.
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true, before_help = "Example:\n  synod serve --data-dir /var/lib/synod\n")]
-#[command(help_template = crate::cli::TEMPLATE)]
 pub struct Arguments {
-    /// etcd's flags; `synod serve --help` lists them
+    /// The same flags as etcd has; `synod serve --help` lists them
     #[arg(allow_hyphen_values = true, trailing_var_arg = true, value_name = "FLAGS")]
     flags: Vec<String>,
 }
@@ -66,15 +64,16 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     }
     loaded.notes.extend(serving::force_new_cluster(&loaded.config)?.map(str::to_owned));
     for message in &loaded.notes {
-        match loaded.config.log.is_json {
-            true => tracing::warn!("{message}"),
-            false => note(format_args!("Note: {message}")),
+        if loaded.config.log.is_json {
+            tracing::warn!("{message}");
+        } else {
+            note!("Note: {message}");
         }
     }
     start(loaded.config)
 }
 
-/// Reads the settings, and makes all further messages JSON if the log is to be.
+/// Reads the settings. If they select a log in JSON, all further messages are in JSON.
 fn read(flags: &[String], is_etcd: bool) -> Result<Given, Failure> {
     let mut given = Given::read(flags, std::env::vars_os());
     if is_etcd && let Ok(given) = &mut given {
@@ -98,13 +97,13 @@ fn failure(error: ConfigError) -> Failure {
 /// Ends a removed member as etcd does, so that a service manager does not start it again.
 fn end_removed(config: &ServeConfig) -> Exit {
     let reason = StartError::Removed { path: config.data_dir.clone() };
-    note(format_args!("Member {} ends: {reason}", config.name));
+    note!("Member {} exits: {reason}", config.name);
     // systemd counts an end before this message as a failure, whatever the exit code.
     notify::tell(notify::READY);
     Exit::Fine
 }
 
-/// Serves until the process is told to stop.
+/// Serves until the process receives a signal to stop.
 fn start(config: ServeConfig) -> Result<Exit, Failure> {
     let threads = serving::Threads::new(1, config.initial_cluster.len())?;
     serving::run(threads, async |shutdown| {
@@ -119,7 +118,7 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
             serving::until_ready(&members).await;
             tracing::info!(
                 name,
-                urls = serving::client_urls([&config]),
+                urls = config::urls::join(&config.advertise_client_urls),
                 version = env!("CARGO_PKG_VERSION"),
                 "ready to serve client requests"
             );

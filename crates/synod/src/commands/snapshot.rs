@@ -1,5 +1,5 @@
-//! `synod snapshot`: saves a member's store to a file, says what is in it, and restores it as a new
-//! cluster.
+//! `synod snapshot`: saves a member's store to a file, describes such a file, and restores it as a
+//! new cluster.
 
 mod restore;
 
@@ -15,7 +15,7 @@ use tonic::metadata::MetadataValue;
 
 use super::progress::show_while;
 use super::{Context, block_on};
-use crate::cli;
+use crate::cli::example;
 use crate::client::{self, Client};
 use crate::failure::{Exit, Failure};
 use crate::format::cluster::size;
@@ -27,22 +27,17 @@ Examples:
   synod snapshot save --format etcd /backup/monday.db
 ";
 
-const STATUS_EXAMPLES: &str = "\
-Example:
-  synod snapshot status /backup/monday -w table
-";
-
 const RESTORE_EXAMPLES: &str = "\
 Examples:
-  A cluster of one:
+  Restore a cluster with one member:
       synod snapshot restore /backup/monday --data-dir /var/lib/synod
       synod serve --data-dir /var/lib/synod
 
-  For Kubernetes, whose controllers have seen later revisions than the file's:
+  Restore for Kubernetes, whose controllers have seen newer revisions:
       synod snapshot restore /backup/monday --data-dir /var/lib/etcd \\
         --bump-revision 1000000000 --mark-compacted
 
-  The first of three; the others are made likewise, from the same file:
+  Restore the first of three members; use the same file for the other two:
       synod snapshot restore /backup/monday --name n1 \\
         --data-dir /var/lib/synod \\
         --initial-advertise-peer-urls http://10.0.0.1:2380 \\
@@ -53,29 +48,29 @@ n3=http://10.0.0.3:2380
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Copy one member's store to a file, while it serves
-    #[command(help_template = cli::TEMPLATE, before_help = SAVE_EXAMPLES)]
+    /// Save the data of a running member to a file
+    #[command(before_help = SAVE_EXAMPLES)]
     Save(SaveArguments),
-    /// Print hash, revision, entries and size of a file
-    #[command(help_template = cli::TEMPLATE, before_help = STATUS_EXAMPLES)]
+    /// Show the hash, revision, number of entries and size of a snapshot
+    #[command(before_help = example("snapshot status /backup/monday -w table"))]
     Status(StatusArguments),
-    /// Make one member of a new cluster from a file
+    /// Create the data directory of one member of a new cluster from a snapshot
     ///
-    /// Keys, revisions and leases are those of the file. Each member of the new
-    /// cluster is made from the same file, with the flags that it will be served
-    /// with. The cluster's id follows from the file, so that members of the old
-    /// cluster are refused.
+    /// The new cluster has the keys, revisions and leases of the snapshot. Restore every member
+    /// from the same file, with the flags that you will start it with. The new cluster gets a new
+    /// ID, so members of the old cluster cannot join it.
     ///
-    /// The file may be a snapshot of etcd, or the directory of a stopped one.
-    #[command(help_template = cli::TEMPLATE, before_help = RESTORE_EXAMPLES)]
+    /// The file may also be a snapshot of etcd, or the data directory of a stopped etcd.
+    #[command(before_help = RESTORE_EXAMPLES)]
     Restore(Box<restore::Arguments>),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct SaveArguments {
-    /// The file to write; replaced when the copy is whole
+    /// The file to write. An existing file is replaced only when the snapshot is complete
     file: PathBuf,
-    /// The format; etcd's tools read only etcd's [synod; as etcdctl: etcd]
+    /// The file format. etcd's tools can read only "etcd" [default: synod, or etcd if the program
+    /// is started as etcdctl]
     #[arg(long, value_enum)]
     format: Option<Form>,
 }
@@ -153,19 +148,15 @@ async fn copy(
         while let Some(piece) = pieces.message().await.map_err(|error| client::failure_of(&error))? {
             if saved.get() == 0 && form == Form::Etcd && piece.blob.starts_with(b"synod snapshot") {
                 return Err(Failure::refused(
-                    "this member is of a version that has no snapshots in etcd's format: upgrade it",
+                    "this member's version cannot write snapshots in etcd's format: upgrade the member",
                 ));
             }
             file.write_all(&piece.blob).map_err(&failed)?;
             digest.update(&piece.blob);
             saved.set(saved.get() + piece.blob.len() as u64);
         }
-        match digest.fits() {
-            true => Ok(()),
-            false => {
-                Err(Failure::unreachable("the copy is not whole: its SHA-256 does not fit; take it again"))
-            }
-        }
+        let damaged = "the snapshot is damaged (its SHA-256 does not match); save it again";
+        if digest.fits() { Ok(()) } else { Err(Failure::unreachable(damaged)) }
     };
     show_while(|| format!("{} saved", size(saved.get() as i64)), copying).await
 }

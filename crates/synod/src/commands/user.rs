@@ -7,83 +7,77 @@ use synod_server::proto::etcdserverpb::{
     AuthUserGetRequest, AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
 
-use super::{Context, block_on, password};
-use crate::cli::parse_switch;
-use crate::client::{self, Client, Repeat};
+use super::{Context, block_on};
+use crate::cli::{example, parse_switch, password};
 use crate::failure::{Exit, Failure};
-use crate::format::auth::{Changed, RolePermissions, UserRoles};
+use crate::format::Changed;
+use crate::format::auth::{RolePermissions, UserRoles};
 
 const ADD_EXAMPLES: &str = "\
 Examples:
-  synod user add ann                                   asks for the password
+  synod user add ann                                   prompt for a password
   synod user add ann --new-user-password secret
-  synod user add ann --interactive=false < password    reads a line
-  synod user add ann --no-password                     shows a certificate
+  synod user add ann --interactive=false < password    read it from a file
+  synod user add ann --no-password                     log in by certificate
 ";
-const DELETE_EXAMPLE: &str = "Example:\n  synod user delete ann\n";
-const GET_EXAMPLE: &str = "Example:\n  synod user get ann --detail\n";
-const LIST_EXAMPLE: &str = "Example:\n  synod user list\n";
-const PASSWD_EXAMPLE: &str = "Example:\n  synod user passwd ann --interactive=false < password\n";
-const GRANT_EXAMPLE: &str = "Example:\n  synod user grant-role ann reader\n";
-const REVOKE_EXAMPLE: &str = "Example:\n  synod user revoke-role ann reader\n";
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Add a user
-    #[command(help_template = crate::cli::TEMPLATE, before_help = ADD_EXAMPLES)]
+    #[command(before_help = ADD_EXAMPLES)]
     Add {
-        /// The name, or NAME:PASSWORD
+        /// The name of the new user, or NAME:PASSWORD
         #[arg(value_name = "NAME")]
         new_user: String,
-        /// The password
+        /// The password of the new user
         #[arg(long, value_name = "PASSWORD")]
         new_user_password: Option<String>,
-        /// The user has no password, and shows a certificate
+        /// Create a user without a password, who logs in with a client certificate
         #[arg(long)]
         no_password: bool,
         #[command(flatten)]
         prompt: Prompt,
     },
     /// Delete a user
-    #[command(help_template = crate::cli::TEMPLATE, before_help = DELETE_EXAMPLE)]
+    #[command(before_help = example("user delete ann"))]
     Delete {
-        /// The user
+        /// The name of the user
         name: String,
     },
     /// Show the roles of a user
-    #[command(help_template = crate::cli::TEMPLATE, before_help = GET_EXAMPLE)]
+    #[command(before_help = example("user get ann --detail"))]
     Get {
-        /// The user
+        /// The name of the user
         name: String,
-        /// Show what the roles permit too
+        /// Also show the permissions of each role
         #[arg(long)]
         detail: bool,
     },
     /// List all users
-    #[command(help_template = crate::cli::TEMPLATE, before_help = LIST_EXAMPLE)]
+    #[command(before_help = example("user list"))]
     List,
     /// Change a user's password
-    #[command(help_template = crate::cli::TEMPLATE, before_help = PASSWD_EXAMPLE)]
+    #[command(before_help = example("user passwd ann --interactive=false < password"))]
     Passwd {
-        /// The user
+        /// The name of the user
         name: String,
         #[command(flatten)]
         prompt: Prompt,
     },
-    /// Give a user a role
-    #[command(help_template = crate::cli::TEMPLATE, before_help = GRANT_EXAMPLE)]
+    /// Grant a role to a user
+    #[command(before_help = example("user grant-role ann reader"))]
     GrantRole {
-        /// The user
+        /// The name of the user
         name: String,
-        /// The role
+        /// The name of the role
         role: String,
     },
-    /// Take a role from a user
-    #[command(help_template = crate::cli::TEMPLATE, before_help = REVOKE_EXAMPLE)]
+    /// Remove a role from a user
+    #[command(before_help = example("user revoke-role ann reader"))]
     RevokeRole {
-        /// The user
+        /// The name of the user
         name: String,
-        /// The role
+        /// The name of the role
         role: String,
     },
 }
@@ -91,21 +85,10 @@ pub enum Command {
 /// Where a new password comes from.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Prompt {
-    /// Ask at the terminal; false: read a line of standard input
-    #[arg(long, action = clap::ArgAction::Set, value_name = "BOOL", default_value = "true", hide_default_value = true)]
+    /// If false, read the password from standard input without a prompt
+    #[arg(long, action = clap::ArgAction::Set, value_name = "BOOL", default_value = "true")]
     #[arg(value_parser = parse_switch, num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     interactive: bool,
-}
-
-#[cfg(test)]
-impl Command {
-    /// Whether a password would be asked for at the terminal.
-    pub fn is_interactive(&self) -> bool {
-        match self {
-            Command::Add { prompt, .. } | Command::Passwd { prompt, .. } => prompt.interactive,
-            _ => true,
-        }
-    }
 }
 
 impl Prompt {
@@ -115,73 +98,59 @@ impl Prompt {
 }
 
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let mut printer = context.printer_without_table()?;
     let client = context.client()?;
-    match command {
+    let (header, text) = match command {
         Command::Add { new_user, new_user_password, no_password, prompt } => {
             let request = add(new_user, new_user_password.as_deref(), *no_password, *prompt)?;
-            let send = async |channel| client::auth(channel).user_add(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
-            printer.print(&Changed { header, text: format!("User {} created", request.name) })?;
+            let answer = block_on(call!(client, Forbidden, auth.user_add(request)))?;
+            (answer.header, format!("User {} created", request.name))
         }
         Command::Delete { name } => {
             let request = AuthUserDeleteRequest { name: name.clone() };
-            let send = async |channel| client::auth(channel).user_delete(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
-            printer.print(&Changed { header, text: format!("User {name} deleted") })?;
+            let answer = block_on(call!(client, Forbidden, auth.user_delete(request)))?;
+            (answer.header, format!("User {name} deleted"))
         }
         Command::Get { name, detail } => {
-            let answer = block_on(get(&client, name))?;
+            let request = AuthUserGetRequest { name: name.clone() };
+            let answer = block_on(call!(client, Allowed, auth.user_get(request)))?;
             if !detail {
-                printer.print(&UserRoles { name, answer })?;
-                return Ok(Exit::Fine);
+                return printer.finish(&UserRoles { name, answer });
             }
             printer.line(format_args!("User: {name}"))?;
             for role in &answer.roles {
-                printer.line(format_args!(""))?;
+                printer.line("")?;
                 let request = AuthRoleGetRequest { role: role.clone() };
-                let send = async |channel| client::auth(channel).role_get(request.clone()).await;
-                let answer = block_on(client.call(Repeat::Allowed, send))?;
+                let answer = block_on(call!(client, Allowed, auth.role_get(request)))?;
                 printer.print(&RolePermissions { role, answer })?;
             }
+            return Ok(Exit::Fine);
         }
         Command::List => {
-            let send = async |channel| client::auth(channel).user_list(AuthUserListRequest {}).await;
-            printer.print(&block_on(client.call(Repeat::Allowed, send))?)?;
+            return printer.finish(&block_on(call!(
+                client,
+                Allowed,
+                auth.user_list(AuthUserListRequest {})
+            ))?);
         }
         Command::Passwd { name, prompt } => {
-            let request = AuthUserChangePasswordRequest {
-                name: name.clone(),
-                password: prompt.password(name)?,
-                ..Default::default()
-            };
-            let send = async |channel| client::auth(channel).user_change_password(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
-            printer.print(&Changed { header, text: "Password updated".to_owned() })?;
+            let (name, password) = (name.clone(), prompt.password(name)?);
+            let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
+            let answer = block_on(call!(client, Forbidden, auth.user_change_password(request)))?;
+            (answer.header, "Password updated".to_owned())
         }
         Command::GrantRole { name, role } => {
             let request = AuthUserGrantRoleRequest { user: name.clone(), role: role.clone() };
-            let send = async |channel| client::auth(channel).user_grant_role(request.clone()).await;
-            let header = block_on(client.call(Repeat::Allowed, send))?.header;
-            printer.print(&Changed { header, text: format!("Role {role} is granted to user {name}") })?;
+            let answer = block_on(call!(client, Allowed, auth.user_grant_role(request)))?;
+            (answer.header, format!("Role {role} is granted to user {name}"))
         }
         Command::RevokeRole { name, role } => {
             let request = AuthUserRevokeRoleRequest { name: name.clone(), role: role.clone() };
-            let send = async |channel| client::auth(channel).user_revoke_role(request.clone()).await;
-            let header = block_on(client.call(Repeat::Forbidden, send))?.header;
-            printer.print(&Changed { header, text: format!("Role {role} is revoked from user {name}") })?;
+            let answer = block_on(call!(client, Forbidden, auth.user_revoke_role(request)))?;
+            (answer.header, format!("Role {role} is revoked from user {name}"))
         }
-    }
-    Ok(Exit::Fine)
-}
-
-async fn get(
-    client: &Client,
-    name: &str,
-) -> Result<synod_server::proto::etcdserverpb::AuthUserGetResponse, Failure> {
-    let request = AuthUserGetRequest { name: name.to_owned() };
-    client.call(Repeat::Allowed, async |channel| client::auth(channel).user_get(request.clone()).await).await
+    };
+    printer.finish(&Changed { header, text })
 }
 
 /// The request for a new user. The password is a flag, part of the argument, or typed.

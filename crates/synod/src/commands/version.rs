@@ -1,19 +1,12 @@
-//! `synod version`: prints the version, and that of the etcd whose behaviour Synod has.
+//! `synod version`: prints the version of Synod, and the etcd version that it is compatible with.
 
 use std::io::Write as _;
 
+use crate::cli::{ETCD_VERSION, example};
 use crate::failure::{Exit, Failure};
 
-/// The etcd version whose behaviour Synod has.
-pub const ETCD_VERSION: &str = "3.5.16";
-
-const EXAMPLES: &str = "\
-Example:
-  synod version
-";
-
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = example("version"))]
 pub struct Arguments {}
 
 pub fn run(_: &Arguments) -> Result<Exit, Failure> {

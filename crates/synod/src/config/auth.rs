@@ -1,4 +1,4 @@
-//! How clients prove who they are: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
+//! The settings of authentication: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const EXPECTED: &str = "simple, or jwt,sign-method=RS256,priv-key=FILE,pub-key=F
 pub struct AuthConfig {
     /// The keys of signed tokens; without them tokens are random.
     pub jwt: Option<JwtFiles>,
-    /// How long a random token lives that is not used.
+    /// How long an unused random token stays valid.
     pub token_ttl: Duration,
     pub bcrypt_cost: u32,
     /// The common name of a client's certificate is its user.
@@ -37,7 +37,7 @@ pub fn parse_tokens(text: &str, notes: &mut Vec<String>) -> Result<Option<JwtFil
     for part in parts {
         let (name, value) = part.split_once('=').ok_or(EXPECTED)?;
         if seen.contains(&name) {
-            return Err(format!("{name} once"));
+            return Err(format!("{name} only once"));
         }
         seen.push(name);
         match name {
@@ -48,7 +48,9 @@ pub fn parse_tokens(text: &str, notes: &mut Vec<String>) -> Result<Option<JwtFil
             "ttl" if is_jwt => {
                 files.ttl = duration::parse(value).map_err(|_| format!("ttl as {}", duration::EXPECTED))?;
             }
-            _ => notes.push(format!("--auth-token: {name} is not an option of these tokens and is ignored")),
+            _ => {
+                notes.push(format!("--auth-token: {name} is not an option of this token type and is ignored"))
+            }
         }
     }
     if is_jwt && files.method.is_empty() {
@@ -98,7 +100,7 @@ mod tests {
             ("jot", "simple, or jwt"),
             ("jwt", "a sign-method too"),
             ("jwt,sign-method", "simple, or jwt"),
-            ("jwt,sign-method=RS256,sign-method=RS512", "sign-method once"),
+            ("jwt,sign-method=RS256,sign-method=RS512", "sign-method only once"),
             ("jwt,sign-method=RS256,ttl=soon", "ttl as"),
         ] {
             let error = parse_tokens(text).unwrap_err();

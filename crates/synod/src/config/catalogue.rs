@@ -6,20 +6,13 @@
 mod refused;
 
 use super::settings::{ConfigError, Setting};
+pub use super::settings::{Kind, Name};
 use crate::go_syntax::{duration, parse_bool, parse_integer, trim_quotes};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// Boolean: only after `=`. Without a value it is true.
-    Switch,
-    /// After `=` or as the next argument.
-    Value,
-}
 
 /// A supported flag.
 #[derive(Debug)]
 pub struct Flag {
-    /// Without dashes.
+    /// The name without dashes.
     pub name: &'static str,
     pub kind: Kind,
     /// The default value; a description in angle brackets if it depends on other flags.
@@ -30,7 +23,7 @@ pub struct Flag {
 /// A flag of etcd that Synod does not support.
 #[derive(Debug)]
 pub struct RefusedFlag {
-    /// Without dashes.
+    /// The name without dashes.
     pub name: &'static str,
     pub kind: Kind,
     /// The values that request nothing, separated by `|`. The first is etcd's default.
@@ -64,16 +57,6 @@ const ALIASES: &[(&str, &str)] = &[
     ("experimental-backend-bbolt-freelist-type", "backend-bbolt-freelist-type"),
     ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
 ];
-
-/// A name that the catalogue knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Name {
-    /// As the user wrote it, which may be an alias.
-    pub written: &'static str,
-    /// The name in the catalogue.
-    pub flag: &'static str,
-    pub kind: Kind,
-}
 
 #[derive(Debug)]
 enum Lookup {
@@ -156,7 +139,7 @@ pub fn groups() -> impl Iterator<Item = (&'static str, &'static [Flag])> {
         ("Cluster", CLUSTER),
         ("Limits and history", LIMITS),
         ("Security", SECURITY),
-        ("Observation", OBSERVATION),
+        ("Logs and metrics", MONITORING),
     ]
     .into_iter()
 }
@@ -198,122 +181,177 @@ const MEMBER: &[Flag] = &[
     value(
         "config-file",
         "",
-        "etcd's YAML file, or TOML, with these settings; flags and variables are ignored then.",
+        "Read all settings from this file, in etcd's YAML format or in TOML. Other flags and variables \
+         are then ignored.",
     ),
-    value("name", "default", "This member's name, unique in the cluster."),
-    value("data-dir", "<name>.etcd", "Directory for everything this member keeps."),
-    value("wal-dir", "", "Directory for the log alone, for instance on a disk of its own."),
-    value("listen-client-urls", "http://localhost:2379", "Addresses for clients, separated by commas."),
+    value("name", "default", "The name of this member, which must be unique in the cluster."),
+    value("data-dir", "<name>.etcd", "The directory for this member's data."),
+    value("wal-dir", "", "A separate directory for the write-ahead log, such as one on its own disk."),
+    value(
+        "listen-client-urls",
+        "http://localhost:2379",
+        "The URLs to listen on for clients, separated by commas.",
+    ),
     value(
         "listen-client-http-urls",
         "",
-        "Addresses for HTTP without gRPC; --listen-client-urls serve gRPC alone then.",
+        "The URLs to listen on for plain HTTP requests. If set, --listen-client-urls serves only gRPC.",
     ),
-    value("listen-peer-urls", "http://localhost:2380", "Addresses for other members."),
-    value("advertise-client-urls", "http://localhost:2379", "Client URLs as others reach them."),
+    value("listen-peer-urls", "http://localhost:2380", "The URLs to listen on for other members."),
+    value("advertise-client-urls", "http://localhost:2379", "The URLs at which clients reach this member."),
     switch("socket-reuse-port", "Let other processes listen on the same ports (SO_REUSEPORT)."),
     switch("version", "Print the version and exit."),
 ];
 
 const CLUSTER: &[Flag] = &[
-    value("initial-advertise-peer-urls", "http://localhost:2380", "Peer URLs as other members reach them."),
+    value(
+        "initial-advertise-peer-urls",
+        "http://localhost:2380",
+        "The URLs at which other members reach this member.",
+    ),
     value(
         "initial-cluster",
         "<name>=<initial-advertise-peer-urls>",
-        "All members, as name=URL, separated by commas.",
+        "All members of a new cluster, as NAME=URL, separated by commas.",
     ),
-    value("discovery-srv", "", "Domain whose SRV records list the members, instead of --initial-cluster."),
-    value("discovery-srv-name", "", "Tells clusters of one domain apart: part of the records' service name."),
-    value("initial-cluster-state", "new", "new: found a cluster. existing: join one."),
-    switch("force-new-cluster", "Go on alone with this member's data: the majority is lost for good."),
-    value("initial-cluster-token", "etcd-cluster", "Tells clusters apart whose members share addresses."),
+    value(
+        "discovery-srv",
+        "",
+        "Look up the members in the DNS SRV records of this domain, instead of using --initial-cluster.",
+    ),
+    value(
+        "discovery-srv-name",
+        "",
+        "A suffix for the service name in the SRV records, if a domain has several clusters.",
+    ),
+    value("initial-cluster-state", "new", "Use new to create a cluster, or existing to join one."),
+    switch(
+        "force-new-cluster",
+        "Make this member the only member of its cluster, and keep its data. Use it when a majority of the \
+     members is permanently lost.",
+    ),
+    value(
+        "initial-cluster-token",
+        "etcd-cluster",
+        "A name that distinguishes clusters with the same addresses.",
+    ),
     value(
         "heartbeat-interval",
         "100",
-        "Milliseconds between a leader's heartbeats; at rest a quarter of the election timeout, if that is longer.",
+        "Milliseconds between the leader's heartbeats. An idle leader waits at least a quarter of the \
+         election timeout.",
     ),
-    value("election-timeout", "1000", "Milliseconds without a leader before an election."),
-    value("snapshot-count", "100000", "Committed entries between two snapshots of the log."),
+    value(
+        "election-timeout",
+        "1000",
+        "Milliseconds that a member waits for the leader before it starts an election.",
+    ),
+    value("snapshot-count", "100000", "The number of committed log entries between two snapshots."),
     value(
         "experimental-snapshot-catchup-entries",
         "5000",
-        "Entries kept behind a snapshot for followers that lag; at most 16 MiB of them.",
+        "The number of log entries that are kept after a snapshot for slow followers, up to 16 MiB.",
     ),
 ];
 
 const LIMITS: &[Flag] = &[
-    value("quota-backend-bytes", "0", "Bytes the store may take; 0 means 2 GiB, negative no limit."),
-    value("max-request-bytes", "1572864", "Largest request, in bytes; at most 16777216."),
-    value("max-txn-ops", "128", "Most operations in a transaction."),
+    value(
+        "quota-backend-bytes",
+        "0",
+        "The size limit of the store, in bytes. 0 means 2 GiB, and a negative number means no limit.",
+    ),
+    value(
+        "max-request-bytes",
+        "1572864",
+        "The size limit of a request, in bytes. It can be at most 16777216.",
+    ),
+    value("max-txn-ops", "128", "The maximum number of operations in a transaction."),
     value(
         "max-concurrent-streams",
         "4294967295",
-        "Open calls of one client connection; the default means 4096.",
+        "The maximum number of open calls on one client connection. With the default value the limit is \
+         4096.",
     ),
-    value("auto-compaction-mode", "periodic", "Forget history by age (periodic) or by count (revision)."),
-    value("auto-compaction-retention", "0", "How much to keep: hours or 10m, or revisions. 0: all."),
+    value(
+        "auto-compaction-mode",
+        "periodic",
+        "Whether automatic compaction keeps a period of time (periodic) or a number of revisions (revision).",
+    ),
+    value(
+        "auto-compaction-retention",
+        "0",
+        "How much history automatic compaction keeps: a number of hours, a duration such as 10m, or a \
+     number of revisions. 0 keeps everything.",
+    ),
     value(
         "experimental-watch-progress-notify-interval",
         "10m",
-        "Time between progress notices of a quiet watch.",
+        "The interval between progress notifications for a watch without events.",
     ),
 ];
 
 const SECURITY: &[Flag] = &[
-    value("cert-file", "", "Certificate shown to clients (PEM)."),
-    value("key-file", "", "Its private key (PEM)."),
-    value("trusted-ca-file", "", "Authorities of client certificates (PEM); clients must show one then."),
+    value("cert-file", "", "The server certificate that is sent to clients (PEM)."),
+    value("key-file", "", "The private key of --cert-file (PEM)."),
+    value(
+        "trusted-ca-file",
+        "",
+        "CA certificates for verifying clients, which must then send a certificate (PEM).",
+    ),
     switch(
         "client-cert-auth",
-        "Require a client certificate signed by --trusted-ca-file; its common name is a user.",
+        "Require a client certificate signed by --trusted-ca-file, and use its common name as the user \
+         name.",
     ),
-    value("auth-token", "simple", "Tokens of users: simple, or jwt with its options."),
-    value("auth-token-ttl", "300", "Seconds that a simple token lives without being used."),
-    value("bcrypt-cost", "10", "Cost of hashing a password, 4 to 31; one more doubles the time."),
-    value("client-crl-file", "", "Certificates of clients that were revoked (PEM or DER)."),
-    value("client-cert-allowed-hostname", "", "Hosts for one of which a client's certificate must be valid."),
-    value("client-cert-allowed-cn", "", "Common names, one of which a client's certificate must have."),
-    switch("auto-tls", "Make a certificate for https client URLs, if none is given."),
-    value("cipher-suites", "", "Cipher suites of TLS 1.2 by Go's names, separated by commas."),
-    value("tls-min-version", "TLS1.2", "TLS1.2 or TLS1.3, for clients and peers."),
-    value("tls-max-version", "", "TLS1.2 or TLS1.3, for clients and peers."),
-    value("cors", "*", "Web origins whose scripts may read answers of the JSON gateway; * for all."),
-    value("host-whitelist", "*", "Names by which HTTP requests without TLS may call this member; * for all."),
-    Flag {
-        name: "enable-grpc-gateway",
-        kind: Kind::Switch,
-        default: "true",
-        help: "Serve the JSON gateway, /v3/.",
-    },
-    value("peer-cert-file", "", "Certificate shown to other members, as server and as client (PEM)."),
-    value("peer-key-file", "", "Its private key (PEM)."),
-    value("peer-client-cert-file", "", "Certificate for dialing other members, if it is another (PEM)."),
-    value("peer-client-key-file", "", "Its private key (PEM)."),
-    value("peer-trusted-ca-file", "", "Authorities of peer certificates (PEM)."),
+    value("auth-token", "simple", "The type of login tokens: simple, or jwt followed by its options."),
+    value("auth-token-ttl", "300", "Seconds after which an unused simple token expires."),
+    value("bcrypt-cost", "10", "The cost of hashing a password, from 4 to 31. Each step doubles the time."),
+    value("client-crl-file", "", "A list of revoked client certificates (PEM or DER)."),
+    value("client-cert-allowed-hostname", "", "Accept only client certificates for one of these host names."),
+    value("client-cert-allowed-cn", "", "Accept only client certificates with one of these common names."),
+    switch("auto-tls", "Create a self-signed certificate for clients if --cert-file is not set."),
+    value("cipher-suites", "", "The allowed TLS 1.2 cipher suites, with Go's names, separated by commas."),
+    value("tls-min-version", "TLS1.2", "The oldest TLS version to accept: TLS1.2 or TLS1.3."),
+    value("tls-max-version", "", "The newest TLS version to accept: TLS1.2 or TLS1.3."),
+    value("cors", "*", "The web origins that may use the JSON gateway from a browser. * allows all."),
+    value("host-whitelist", "*", "The host names that HTTP requests without TLS may use. * allows all."),
+    Flag { default: "true", ..switch("enable-grpc-gateway", "Serve the JSON API under /v3/.") },
+    value("peer-cert-file", "", "The certificate that is sent to other members (PEM)."),
+    value("peer-key-file", "", "The private key of --peer-cert-file (PEM)."),
+    value("peer-client-cert-file", "", "A separate certificate for outgoing connections to members (PEM)."),
+    value("peer-client-key-file", "", "The private key of --peer-client-cert-file (PEM)."),
+    value("peer-trusted-ca-file", "", "CA certificates for verifying other members (PEM)."),
     switch("peer-client-cert-auth", "Require a peer certificate signed by --peer-trusted-ca-file."),
-    value("peer-crl-file", "", "Certificates of members that were revoked (PEM or DER)."),
-    value("peer-cert-allowed-cn", "", "Common names, one of which a peer's certificate must have."),
-    value("peer-cert-allowed-hostname", "", "Hosts for one of which a peer's certificate must be valid."),
+    value("peer-crl-file", "", "A list of revoked peer certificates (PEM or DER)."),
+    value("peer-cert-allowed-cn", "", "Accept only peer certificates with one of these common names."),
+    value("peer-cert-allowed-hostname", "", "Accept only peer certificates for one of these host names."),
     switch(
         "peer-auto-tls",
-        "Make a certificate for https peer URLs, if none is given; who the peers are is not proven then.",
+        "Create a self-signed peer certificate if --peer-cert-file is not set. Traffic is then \
+         encrypted, but peers are not authenticated.",
     ),
-    value("self-signed-cert-validity", "1", "Years for which such certificates are valid."),
+    value(
+        "self-signed-cert-validity",
+        "1",
+        "The number of years for which self-signed certificates are valid.",
+    ),
 ];
 
-const OBSERVATION: &[Flag] = &[
-    value("log-level", "info", "debug, info, warn, error, panic or fatal."),
-    value("log-outputs", "default", "stderr, stdout, or files, separated by commas."),
-    switch("enable-log-rotation", "Begin a new file when one of --log-outputs is full."),
+const MONITORING: &[Flag] = &[
+    value("log-level", "info", "The lowest level to log: debug, info, warn, error, panic or fatal."),
+    value("log-outputs", "default", "Where to log: stderr, stdout or file names, separated by commas."),
+    switch("enable-log-rotation", "Start a new log file when the current one reaches its size limit."),
     value(
         "log-rotation-config-json",
         "{}",
-        "As in {\"maxsize\": 100, \"maxage\": 7, \"maxbackups\": 10, \"compress\": true}: megabytes, days and files; 0: no limit.",
+        "The limits of log rotation, such as {\"maxsize\": 100, \"maxage\": 7, \"maxbackups\": 10, \
+         \"compress\": true}. The numbers are megabytes per file, days to keep old files, and old files \
+         to keep.",
     ),
-    value("log-format", "console", "console: lines to read. json: etcd's, one object a line."),
-    value("logger", "", "zap makes json the default of --log-format, as does a link named etcd."),
-    value("metrics", "basic", "basic, or extensive for histograms of every request."),
-    value("listen-metrics-urls", "", "Further addresses, for /metrics and /health alone."),
+    value("log-format", "console", "Use console for readable lines, or json for one JSON object per line."),
+    value("logger", "", "With zap, the default log format is json, as it is under the program name etcd."),
+    value("metrics", "basic", "Use basic, or extensive to add latency histograms for all requests."),
+    value("listen-metrics-urls", "", "Additional URLs that serve only /metrics and /health."),
 ];
 
 #[cfg(test)]

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use synod_transport::CipherSuites;
 
-use super::serve::Reader;
+use super::reader::Reader;
 use super::settings::ConfigError;
 use super::urls::Url;
 
 /// A certificate with its key, and the trusted authorities for the other side.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
     /// The certificate chain (PEM).
     pub certificate: PathBuf,
@@ -107,7 +107,7 @@ impl Reader<'_> {
         else {
             if require_certificate {
                 self.notes.push(format!(
-                    "--{authorities} and --{authentication} do nothing without --{certificate}"
+                    "--{authorities} and --{authentication} have no effect without --{certificate}"
                 ));
             }
             return Ok(None);
@@ -126,20 +126,20 @@ impl Reader<'_> {
         }
         if require_certificate && trusted_authorities.is_none() && secure.is_some() {
             return Err(self.setting(authentication).refused(format_args!(
-                "needs --{authorities}: the authorities that sign the certificates to be accepted"
+                "needs --{authorities}, the CA certificates for verifying the other side"
             )));
         }
         if secure.is_none() && self_signed_years.is_none() {
             let listen = listeners[0].0;
-            // A member also shows it when it dials.
+            // A member also sends its peer certificate on outgoing connections.
             self.notes.push(match names.client_pair {
                 None => format!("--{certificate} is not used: --{listen} has no https URL"),
                 Some(_) => format!(
-                    "--{certificate} is used with members that have https URLs only: --{listen} has none"
+                    "--{certificate} is used only for outgoing connections: --{listen} has no https URL"
                 ),
             });
         }
-        let client_pair = names.client_pair.map(|pair| self.client_pair(pair)).transpose()?.flatten();
+        let client_pair = names.client_pair.map(|pair| self.given_pair(pair)).transpose()?.flatten();
         let revocation_list = self.path(names.revocation_list);
         let allowed_common_names = self.list(names.common_names);
         let allowed_host_names = self.list(names.host_names);
@@ -147,7 +147,7 @@ impl Reader<'_> {
             revocation_list.is_some() || !allowed_common_names.is_empty() || !allowed_host_names.is_empty();
         if is_choosy && !require_certificate {
             return Err(self.setting(authentication).refused(format_args!(
-                "must be true, with --{authorities}, for some certificates to be refused"
+                "must be true, and --{authorities} must be set, to restrict or revoke certificates"
             )));
         }
         Ok(Some(TlsFiles {
@@ -164,7 +164,7 @@ impl Reader<'_> {
     }
 
     /// A certificate and its key, which need each other.
-    fn client_pair(&self, names: [&'static str; 2]) -> Result<Option<(PathBuf, PathBuf)>, ConfigError> {
+    fn given_pair(&self, names: [&'static str; 2]) -> Result<Option<(PathBuf, PathBuf)>, ConfigError> {
         match names.map(|name| self.path(name)) {
             [Some(certificate), Some(private_key)] => Ok(Some((certificate, private_key))),
             [None, None] => Ok(None),
@@ -182,32 +182,24 @@ impl Reader<'_> {
         secure: Option<&'static str>,
     ) -> Result<Option<(PathBuf, PathBuf, Option<u32>)>, ConfigError> {
         let Names { certificate, private_key, .. } = names;
-        match (self.path(certificate), self.path(private_key)) {
-            (Some(certificate), Some(private_key)) => Ok(Some((certificate, private_key, None))),
-            (Some(_), None) => {
-                Err(self.setting(certificate).refused(format_args!("needs --{private_key} too")))
-            }
-            (None, Some(_)) => {
-                Err(self.setting(private_key).refused(format_args!("needs --{certificate} too")))
-            }
-            // A member without an https URL needs one to dial the members that have one.
-            (None, None)
-                if (secure.is_some() || names.client_pair.is_some()) && self.switch(names.automatic)? =>
-            {
-                let years = self.number_or_default("self-signed-cert-validity", "a number of years")?;
-                let folder = data_dir.join(names.folder);
-                Ok(Some((folder.join("cert.pem"), folder.join("key.pem"), Some(years))))
-            }
-            (None, None) => match secure {
-                None => Ok(None),
-                // The words of etcd, which its tests wait for.
-                Some(listen @ "listen-metrics-urls") => Err(self.setting(listen).refused(
-                    "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",
-                )),
-                Some(listen) => Err(self.setting(listen).refused(format_args!(
-                    "https needs a certificate: give --{certificate} and --{private_key}"
-                ))),
-            },
+        if let Some((certificate, private_key)) = self.given_pair([certificate, private_key])? {
+            return Ok(Some((certificate, private_key, None)));
+        }
+        // A member without an https URL needs a certificate to dial the members that have one.
+        if (secure.is_some() || names.client_pair.is_some()) && self.switch(names.automatic)? {
+            let years = self.number_or_default("self-signed-cert-validity", "a number of years")?;
+            let folder = data_dir.join(names.folder);
+            return Ok(Some((folder.join("cert.pem"), folder.join("key.pem"), Some(years))));
+        }
+        match secure {
+            None => Ok(None),
+            // etcd's tests wait for this text.
+            Some(listen @ "listen-metrics-urls") => Err(self.setting(listen).refused(
+                "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",
+            )),
+            Some(listen) => Err(self.setting(listen).refused(format_args!(
+                "https needs a certificate: give --{certificate} and --{private_key}"
+            ))),
         }
     }
 
@@ -224,10 +216,10 @@ impl Reader<'_> {
         let name = setting.origin_name();
         if !suites.left_out.is_empty() {
             let left_out = suites.left_out.join(", ");
-            self.notes.push(format!("{name}: these are weak and not offered: {left_out}"));
+            self.notes.push(format!("{name}: these weak cipher suites are disabled: {left_out}"));
         }
         if has_tls12 && !suites.has_tls12() {
-            self.notes.push(format!("{name}: only TLS 1.3 is left, whose suites are always offered"));
+            self.notes.push(format!("{name}: no TLS 1.2 cipher suite is left, so only TLS 1.3 is available"));
         }
         Ok(suites)
     }

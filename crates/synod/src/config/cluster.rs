@@ -31,6 +31,15 @@ pub struct InitialMember {
     pub peer_urls: Vec<Url>,
 }
 
+/// The value of `--initial-cluster-state`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterState {
+    /// The initial members create the cluster.
+    New,
+    /// The cluster exists, and this member was added to it.
+    Existing,
+}
+
 /// Most initial members. A group with more votes is slower and not safer.
 pub const MEMBERS_MAX: usize = 63;
 
@@ -48,7 +57,7 @@ pub fn parse_members(text: &str, token: &str) -> Result<Vec<InitialMember>, Stri
         }
         let url = Url::parse(url)?;
         if let Some(other) = names.insert(url.to_string(), name).filter(|other| *other != name) {
-            return Err(format!("every member to have peer URLs of its own; {other} and {name} share {url}"));
+            return Err(format!("different peer URLs for each member, but {other} and {name} share {url}"));
         }
         by_name.entry(name).or_default().push(url);
     }

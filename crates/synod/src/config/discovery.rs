@@ -23,7 +23,7 @@ pub fn resolve(settings: &Settings, servers: &[SocketAddr]) -> Result<Settings, 
     let Some(domain) = settings.given("discovery-srv") else { return Ok(settings) };
     if let Some(members) = settings.given("initial-cluster") {
         return Err(
-            domain.refused(format_args!("{} names the members, too: remove one", members.origin_name()))
+            domain.refused(format_args!("{} also lists the members: remove one", members.origin_name()))
         );
     }
     let suffix =
@@ -48,17 +48,14 @@ pub fn resolve(settings: &Settings, servers: &[SocketAddr]) -> Result<Settings, 
     let is_own = |member: &Url| advertised.iter().any(|url| url.resolves_like(member));
     if !members.iter().any(is_own) {
         return Err(domain.refused(format_args!(
-            "its records list {}, and none of them is this member, which is at {} (--initial-advertise-peer-urls)",
+            "the SRV records list {}, but not this member, which is at {} (--initial-advertise-peer-urls)",
             urls::join(&members),
             urls::join(&advertised)
         )).transient());
     }
-    // The others tell their names when they start.
-    let member = |member: &Url| match is_own(member) {
-        true => format!("{name}={member}"),
-        false => format!("{}:{}={member}", member.host, member.port),
-    };
-    let members: Vec<String> = members.iter().map(member).collect();
+    // The other members publish their names when they start.
+    let name_of = |url: &Url| if is_own(url) { name.clone() } else { format!("{}:{}", url.host, url.port) };
+    let members: Vec<String> = members.iter().map(|url| format!("{}={url}", name_of(url))).collect();
     settings.set(Setting::new("initial-cluster", members.join(","), domain.origin));
     Ok(settings)
 }
@@ -129,8 +126,8 @@ mod tests {
         let other = error(&["--discovery-srv=example.org"]);
         assert!(other.contains("expected SRV records of _etcd-server-ssl._tcp.example.org"), "{other}");
         let twice = error(&["--discovery-srv=example.com", "--initial-cluster=one=https://n1:2380"]);
-        assert!(twice.contains("--initial-cluster names the members, too"), "{twice}");
+        assert!(twice.contains("--initial-cluster also lists the members"), "{twice}");
         let stranger = resolved(&["--discovery-srv=example.com"]).expect_err("refused");
-        assert!(stranger.contains("none of them is this member"), "{stranger}");
+        assert!(stranger.contains("but not this member"), "{stranger}");
     }
 }

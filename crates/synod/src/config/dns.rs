@@ -1,5 +1,4 @@
-//! Questions to the name servers of this machine for SRV records, which the standard library does
-//! not ask for.
+//! Looks up SRV records at this machine's name servers. The standard library cannot do that.
 
 use std::fmt;
 use std::io::{self, Read as _, Write as _};
@@ -52,7 +51,7 @@ fn server_address(text: &str) -> Option<SocketAddr> {
 /// The targets of the SRV records with this name, sorted. None if there is no such name.
 ///
 /// # Errors
-/// What each server answered instead.
+/// The error of each server, if none gives a valid response.
 pub fn service(servers: &[SocketAddr], name: &str) -> Result<Vec<Target>, String> {
     let mut problems = Vec::new();
     for _ in 0..ATTEMPTS {
@@ -108,10 +107,10 @@ fn ask_by_tcp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
 fn targets(answer: &[u8], id: u16) -> io::Result<Vec<Target>> {
     let packet = Packet::parse(answer).map_err(invalid)?;
     match packet.rcode() {
-        _ if packet.id() != id => return Err(invalid("it answers another question")),
+        _ if packet.id() != id => return Err(invalid("the response belongs to another query")),
         RCODE::NoError => {}
         RCODE::NameError => return Ok(Vec::new()),
-        other => return Err(invalid(format!("it answers {other:?}"))),
+        other => return Err(invalid(format!("the response is {other:?}"))),
     }
     let target = |record: &simple_dns::ResourceRecord<'_>| match &record.rdata {
         RData::SRV(found) => Some(Target {

@@ -29,12 +29,12 @@ pub fn read(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Enviro
         }
         let known = catalogue::name(&flag.to_lowercase().replace('_', "-"));
         let Some(known) = known.filter(|known| variable_name(known.written) == name) else {
-            environment.unused.push(format!("{name} names no setting and is ignored"));
+            environment.unused.push(format!("{name} is not a known setting and is ignored"));
             continue;
         };
         match value.into_string() {
             Ok(value) => environment.settings.set(Setting::named(known, value, Origin::Variable)),
-            Err(_) => environment.unused.push(format!("{name} is not text in UTF-8 and is ignored")),
+            Err(_) => environment.unused.push(format!("{name} is not valid UTF-8 and is ignored")),
         }
     }
     environment

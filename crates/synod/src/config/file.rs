@@ -75,11 +75,12 @@ fn unknown(key: &str) -> String {
     if key == "client-transport-security" || key == "peer-transport-security" {
         let prefix = if key.starts_with("peer") { "peer-" } else { "" };
         return format!(
-            "[{key}] is of etcd's YAML: write {prefix}cert-file, {prefix}key-file, {prefix}trusted-ca-file"
+            "[{key}] exists only in etcd's YAML format: use {prefix}cert-file, {prefix}key-file and \
+             {prefix}trusted-ca-file"
         );
     }
     match catalogue::nearest(key) {
         Some(near) => format!("{key} is not a setting: did you mean {near}?"),
-        None => format!("{key} is not a setting: keys are the names of `synod serve`'s flags"),
+        None => format!("{key} is not a setting: the keys are the names of the flags of `synod serve`"),
     }
 }

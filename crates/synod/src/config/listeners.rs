@@ -8,7 +8,7 @@ use super::urls::Url;
 /// A socket to listen on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Socket<'u> {
-    pub place: Place<'u>,
+    pub location: Location<'u>,
     /// Whether a URL with TLS names it.
     pub has_tls: bool,
     /// Whether a URL without TLS names it.
@@ -16,20 +16,22 @@ pub struct Socket<'u> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place<'u> {
+pub enum Location<'u> {
     Tcp(SocketAddr),
     File(&'u Path),
 }
 
-impl Place<'_> {
+impl Location<'_> {
     fn is_unspecified(self) -> bool {
-        matches!(self, Place::Tcp(address) if address.ip().is_unspecified())
+        matches!(self, Location::Tcp(address) if address.ip().is_unspecified())
     }
 
     /// `0.0.0.0` and `[::]` are the same, since each stands for both families.
-    fn is_same(self, other: Place<'_>) -> bool {
+    fn is_same(self, other: Location<'_>) -> bool {
         match (self, other) {
-            (Place::Tcp(one), Place::Tcp(another)) if self.is_unspecified() && other.is_unspecified() => {
+            (Location::Tcp(one), Location::Tcp(another))
+                if self.is_unspecified() && other.is_unspecified() =>
+            {
                 one.port() == another.port()
             }
             _ => self == other,
@@ -37,21 +39,22 @@ impl Place<'_> {
     }
 }
 
-/// One socket for each place among the URLs; a host name is no place. The unspecified addresses
+/// One socket for each location among the URLs; a host name is no location. The unspecified addresses
 /// come last, so that they can leave IPv6 to a socket that has their port there.
 pub fn sockets(urls: &[Url]) -> Vec<Socket<'_>> {
     let mut sockets: Vec<Socket<'_>> = Vec::new();
     for url in urls {
-        let Some(place) = url.socket_path().map(Place::File).or(url.bind_address().map(Place::Tcp)) else {
+        let Some(location) = url.socket_path().map(Location::File).or(url.bind_address().map(Location::Tcp))
+        else {
             continue;
         };
-        match sockets.iter_mut().find(|socket| socket.place.is_same(place)) {
+        match sockets.iter_mut().find(|socket| socket.location.is_same(location)) {
             Some(socket) if url.is_tls => socket.has_tls = true,
             Some(socket) => socket.has_plain = true,
-            None => sockets.push(Socket { place, has_tls: url.is_tls, has_plain: !url.is_tls }),
+            None => sockets.push(Socket { location, has_tls: url.is_tls, has_plain: !url.is_tls }),
         }
     }
-    sockets.sort_by_key(|socket| socket.place.is_unspecified());
+    sockets.sort_by_key(|socket| socket.location.is_unspecified());
     sockets
 }
 
@@ -61,13 +64,13 @@ mod tests {
     use crate::config::urls::parse_list;
 
     #[test]
-    fn urls_of_one_place_share_a_socket() {
+    fn urls_of_one_location_share_a_socket() {
         let urls = "http://0.0.0.0:1,http://[::]:1,http://localhost:2,https://127.0.0.1:2,unixs://a:1";
         let urls = parse_list(urls).expect("they are URLs");
-        let tcp = |address: &str| Place::Tcp(address.parse().expect("an address"));
+        let tcp = |address: &str| Location::Tcp(address.parse().expect("an address"));
         let found: Vec<_> =
-            sockets(&urls).iter().map(|one| (one.place, one.has_plain, one.has_tls)).collect();
-        let file = Place::File(Path::new("a:1"));
+            sockets(&urls).iter().map(|one| (one.location, one.has_plain, one.has_tls)).collect();
+        let file = Location::File(Path::new("a:1"));
         assert_eq!(
             found,
             [(tcp("127.0.0.1:2"), true, true), (file, false, true), (tcp("0.0.0.0:1"), true, false)]

@@ -5,9 +5,8 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 /// The fields with etcd's names and defaults.
-const EXPECTED: &str = "an object such as \
-    {\"maxsize\": 100, \"maxage\": 7, \"maxbackups\": 10, \"compress\": true}, with megabytes, days, a number of files, and true \
-    or false";
+const EXPECTED: &str = "an object such as {\"maxsize\": 100, \"maxage\": 7, \"maxbackups\": 10, \"compress\": true}, in which \
+ the numbers are megabytes, days and files";
 
 /// The size of a file if `maxsize` is 0.
 const DEFAULT_MEGABYTES: u64 = 100;
@@ -29,7 +28,7 @@ impl Rotation {
     /// Reads etcd's object, whose keys may be in any case. Ignored fields are added to `notes`.
     ///
     /// # Errors
-    /// What was expected instead.
+    /// The error describes the expected form.
     pub fn parse(text: &str, notes: &mut Vec<String>) -> Result<Rotation, &'static str> {
         let Ok(Value::Object(fields)) = serde_json::from_str(text) else { return Err(EXPECTED) };
         let given = fields.into_iter().filter(|(_, value)| !value.is_null());
@@ -48,7 +47,8 @@ impl Rotation {
         };
         if switch("localtime")? {
             notes.push(
-                "--log-rotation-config-json: localtime has no effect: old files are named by UTC".into(),
+                "--log-rotation-config-json: localtime has no effect: the names of old files always use UTC"
+                    .into(),
             );
         }
         Ok(Rotation {

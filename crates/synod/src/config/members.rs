@@ -1,8 +1,8 @@
 //! Reads `--initial-cluster`, and finds this member in it.
 
 use super::catalogue;
-use super::cluster::{self, InitialMember};
-use super::serve::{ClusterState, Reader};
+use super::cluster::{self, ClusterState, InitialMember};
+use super::reader::Reader;
 use super::settings::ConfigError;
 use super::urls::{self, Url};
 use crate::go_syntax::{split_list, trim_quotes};
@@ -22,7 +22,7 @@ impl Reader<'_> {
         let advertised = self.advertise_urls(ADVERTISE)?;
         let is_joining = self.cluster_state()? == ClusterState::Existing;
         let mut setting = self.setting("initial-cluster");
-        if !self.is_given("initial-cluster") || setting.value == DEFAULT_CLUSTER {
+        if self.settings.given("initial-cluster").is_none() || setting.value == DEFAULT_CLUSTER {
             setting.value =
                 advertised.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",");
         }
@@ -50,6 +50,15 @@ impl Reader<'_> {
         Ok((members, own))
     }
 
+    pub(super) fn cluster_state(&self) -> Result<ClusterState, ConfigError> {
+        let setting = self.setting("initial-cluster-state");
+        match setting.value.to_ascii_lowercase().as_str() {
+            "new" => Ok(ClusterState::New),
+            "existing" => Ok(ClusterState::Existing),
+            _ => Err(setting.expected("new or existing")),
+        }
+    }
+
     /// By default etcd advertises the machine's address if it listens on all addresses. Whether
     /// that is so here, with the ports of the `listed` URLs.
     fn advertises_the_machine(&self, listen: &[Url], listed: &[Url]) -> bool {
@@ -65,8 +74,8 @@ fn covers(some: &[Url], all: &[Url]) -> bool {
     })
 }
 
-/// Names each member without a name by its URL. `member add` lists the members so that have not
-/// started yet.
+/// Uses the URL as the name of each unnamed member. `member add` prints members without a name if
+/// they have not started yet.
 fn with_names(pairs: &str) -> String {
     let named =
         |pair: &str| pair.strip_prefix('=').map_or_else(|| pair.to_owned(), |url| format!("{url}={url}"));

@@ -30,6 +30,7 @@ pub mod help;
 pub mod listeners;
 pub mod log_rotation;
 mod members;
+mod reader;
 pub mod serve;
 pub mod settings;
 mod stored_membership;
@@ -40,19 +41,11 @@ use std::ffi::OsString;
 use std::path::Path;
 
 pub use cluster::restored_cluster_id;
-pub use serve::ServeConfig;
+pub use serve::{Loaded, ServeConfig};
 use settings::{ConfigError, Origin, Setting, Settings};
 
 /// The largest configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-
-/// A valid configuration, with notes for the user.
-#[derive(Debug)]
-pub struct Loaded {
-    pub config: ServeConfig,
-    /// What was ignored, and what is not recommended.
-    pub notes: Vec<String>,
-}
 
 /// The settings of all sources, before they are validated.
 #[derive(Debug)]
@@ -126,15 +119,16 @@ fn read_file(
     let unreadable = |problem: String| ConfigError::general(format!("{}: {problem}", path.display()));
     let size = std::fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.len();
     if size > FILE_BYTES_MAX {
-        return Err(unreadable(format!("{size} bytes; a configuration has at most {FILE_BYTES_MAX}")));
+        return Err(unreadable(format!("the file has {size} bytes, but the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
     let text = String::from_utf8(bytes)
-        .map_err(|_| unreadable("it is not in UTF-8: save it anew in that encoding".to_owned()))?;
+        .map_err(|_| unreadable("the file is not valid UTF-8: save it in that encoding".to_owned()))?;
     let text = text.trim_start_matches('\u{feff}');
-    let (settings, mut notes) = match yaml::is_yaml(path, text) {
-        true => yaml::parse(path, text)?,
-        false => (file::parse(path, text)?, Vec::new()),
+    let (settings, mut notes) = if yaml::is_yaml(path, text) {
+        yaml::parse(path, text)?
+    } else {
+        (file::parse(path, text)?, Vec::new())
     };
     let ignored: Vec<String> = flags
         .iter()
@@ -143,7 +137,7 @@ fn read_file(
         .map(|setting| setting.origin_name())
         .collect();
     if !ignored.is_empty() {
-        notes.push(format!("{} alone is used; ignored: {}", path.display(), ignored.join(", ")));
+        notes.push(format!("only {} is read, so these are ignored: {}", path.display(), ignored.join(", ")));
     }
     Ok((settings, notes))
 }

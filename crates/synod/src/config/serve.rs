@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use synod_server::engine::AutoCompaction;
 use synod_transport::CipherSuites;
+use tracing::Level;
 
-use super::Loaded;
 use super::auth::{self, AuthConfig};
 use super::catalogue;
 use super::certificates::TlsFiles;
-use super::cluster::{self, InitialMember};
-use super::listeners::{self, Place};
+use super::cluster::{self, ClusterState, InitialMember};
+use super::listeners::{self, Location};
 use super::log_rotation::Rotation;
-use super::settings::{ConfigError, FREE_TEXTS, Origin, Setting, Settings};
-use super::urls::{self, Url};
-use crate::go_syntax::{duration, parse_bool, parse_integer, split_list, trim_quotes};
+use super::reader::Reader;
+use super::settings::{ConfigError, FREE_TEXTS, Origin, Settings};
+use super::urls::Url;
+use crate::go_syntax::{duration, split_list, trim_quotes};
 
 /// The default quota of the store, in bytes.
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
@@ -36,6 +38,13 @@ pub const ELECTION_TIMEOUT_MAX: Duration = Duration::from_millis(50_000);
 /// The election timeout is at least this many heartbeat intervals.
 const HEARTBEATS_PER_ELECTION_MIN: u32 = 5;
 
+/// A valid configuration, with notes about settings that are ignored or not recommended.
+#[derive(Debug)]
+pub struct Loaded {
+    pub config: ServeConfig,
+    pub notes: Vec<String>,
+}
+
 /// The configuration of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServeConfig {
@@ -45,7 +54,7 @@ pub struct ServeConfig {
     /// Derived from the initial members and the token.
     pub cluster_id: u64,
     pub data_dir: PathBuf,
-    /// For the log, if it has a directory of its own.
+    /// The directory of the log, if it has one of its own.
     pub wal_dir: Option<PathBuf>,
     /// Where clients are served. No listen URL has a host name; see [`listeners`].
     pub listen_client_urls: Vec<Url>,
@@ -94,39 +103,22 @@ pub struct ServeConfig {
     /// Certificates for members. Present if a peer URL is `https`.
     pub peer_tls: Option<TlsFiles>,
     pub auth: AuthConfig,
-    /// Of clients and members.
+    /// The cipher suites for clients and members.
     pub cipher_suites: CipherSuites,
     pub log: Log,
-    pub metrics: Metrics,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClusterState {
-    /// The initial members create it.
-    New,
-    /// It exists, and this member was added to it.
-    Existing,
-}
-
-/// Which history is compacted automatically.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AutoCompaction {
-    Off,
-    /// History that is older than this.
-    Periodic(Duration),
-    /// All but this many revisions.
-    Revisions(u64),
+    /// Whether the metrics include histograms of all requests.
+    pub has_extensive_metrics: bool,
 }
 
 /// What is logged, in which form, and where to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
-    pub level: LogLevel,
+    pub level: Level,
     /// As etcd's, one JSON object a line.
     pub is_json: bool,
     /// Never empty.
     pub outputs: Vec<LogOutput>,
-    /// Of files, if they have a limit.
+    /// The rotation of log files, if it is enabled.
     pub rotation: Option<Rotation>,
 }
 
@@ -138,26 +130,6 @@ pub enum LogOutput {
     File(PathBuf),
 }
 
-/// etcd's log levels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum LogLevel {
-    Debug,
-    Info,
-    Warn,
-    Error,
-    Panic,
-    Fatal,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Metrics {
-    /// Counters and gauges.
-    Basic,
-    /// Also histograms of every request.
-    Extensive,
-}
-
 impl ServeConfig {
     /// Validates settings. Returns the first error.
     pub fn from_settings(settings: &Settings) -> Result<Loaded, ConfigError> {
@@ -165,7 +137,7 @@ impl ServeConfig {
         let mut read = Reader { settings, notes: notes.collect::<Result<_, _>>()? };
         read.note_wrappings();
         let name = read.name()?;
-        let token = read.text("initial-cluster-token");
+        let token = read.setting("initial-cluster-token").value;
         let listen_client_urls = read.listen_urls("listen-client-urls")?;
         let listen_client_http_urls = read.listen_urls("listen-client-http-urls")?;
         let listen_peer_urls = read.listen_urls("listen-peer-urls")?;
@@ -207,7 +179,7 @@ impl ServeConfig {
             host_whitelist: read.names("host-whitelist"),
             enable_grpc_gateway: read.switch("enable-grpc-gateway")?,
             log: read.log()?,
-            metrics: read.metrics(),
+            has_extensive_metrics: read.has_extensive_metrics(),
             name,
             data_dir,
             wal_dir: read.path("wal-dir"),
@@ -252,23 +224,7 @@ pub(super) fn logs_json(settings: &Settings) -> Result<bool, ConfigError> {
     }
 }
 
-/// Reads the settings one by one, with their defaults.
-pub(super) struct Reader<'s> {
-    settings: &'s Settings,
-    pub(super) notes: Vec<String>,
-}
-
 impl Reader<'_> {
-    /// The given setting, or its default.
-    pub(super) fn setting(&self, name: &'static str) -> Setting {
-        let default = || Setting::new(name, catalogue::default_of(name), Origin::Default);
-        self.settings.given(name).unwrap_or_else(default)
-    }
-
-    pub(super) fn is_given(&self, name: &str) -> bool {
-        self.settings.given(name).is_some()
-    }
-
     /// Notes quotes and spaces around free text. They may be intended; if not, the member has
     /// another name or directory than the user expects.
     fn note_wrappings(&mut self) {
@@ -277,41 +233,11 @@ impl Reader<'_> {
         let wrapped = wrapped.filter(|setting| trim_quotes(&setting.value) != setting.value);
         self.notes.extend(wrapped.map(|setting| {
             format!(
-                "{} {:?}: the quotes or spaces around it are part of it",
+                "{} {:?}: the quotes or spaces around it are part of the value",
                 setting.origin_name(),
                 setting.value
             )
         }));
-    }
-
-    fn text(&self, name: &'static str) -> String {
-        self.setting(name).value
-    }
-
-    fn number<T: TryFrom<i128>>(&self, name: &'static str, expected: &str) -> Result<T, ConfigError> {
-        let setting = self.setting(name);
-        parse_integer(&setting.value).ok_or_else(|| setting.expected(expected))
-    }
-
-    /// A number for which 0 means the default.
-    pub(super) fn number_or_default<T: TryFrom<i128>>(
-        &self,
-        name: &'static str,
-        expected: &str,
-    ) -> Result<T, ConfigError> {
-        match self.number::<i128>(name, expected)? {
-            0 => Ok(parse_integer(catalogue::default_of(name)).expect("the default is a number")),
-            _ => self.number(name, expected),
-        }
-    }
-
-    pub(super) fn switch(&self, name: &'static str) -> Result<bool, ConfigError> {
-        let setting = self.setting(name);
-        parse_bool(&setting.value).ok_or_else(|| setting.expected("true or false"))
-    }
-
-    pub(super) fn path(&self, name: &'static str) -> Option<PathBuf> {
-        self.is_given(name).then(|| PathBuf::from(self.text(name)))
     }
 
     fn name(&self) -> Result<String, ConfigError> {
@@ -328,69 +254,41 @@ impl Reader<'_> {
         }
         if name.contains(['/', '\\']) || name.starts_with('.') {
             let message =
-                "names the data directory too unless --data-dir is given: it must be a plain file name then";
+                "must be a plain file name unless --data-dir is set, because it also names the directory";
             return Err(self.setting("name").refused(message));
         }
         Ok(PathBuf::from(format!("{name}.etcd")))
     }
 
-    fn urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
-        let setting = self.setting(name);
-        if setting.value.is_empty() {
-            return Ok(Vec::new());
-        }
-        urls::parse_list(&setting.value).map_err(|expected| setting.expected(expected))
-    }
-
     fn listen_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
         let urls = self.urls(name)?;
-        let may_be_shared = |place| name.starts_with("listen-client") && matches!(place, Place::Tcp(_));
+        let may_be_shared =
+            |location| name.starts_with("listen-client") && matches!(location, Location::Tcp(_));
         let sockets = listeners::sockets(&urls);
-        if sockets.iter().any(|socket| socket.has_tls && socket.has_plain && !may_be_shared(socket.place)) {
-            return Err(self.setting(name).expected("a socket of its own for the URL with TLS"));
+        if sockets.iter().any(|socket| socket.has_tls && socket.has_plain && !may_be_shared(socket.location))
+        {
+            return Err(self.setting(name).expected("different ports for the URLs with and without TLS"));
         }
-        match urls.iter().find(|url| !url.is_file && url.bind_address().is_none()) {
-            None => Ok(urls),
-            Some(url) => Err(self.setting(name).expected(format_args!(
-                "an address to listen on, such as http://0.0.0.0:{}; {}",
-                url.port,
-                if url.host.is_empty() {
-                    format!("{url} has none")
-                } else {
-                    format!("{:?} is a name", url.host)
-                }
-            ))),
-        }
-    }
-
-    pub(super) fn advertise_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
-        let urls = self.urls(name)?;
-        match urls.iter().find(|url| url.host.is_empty()) {
-            None => Ok(urls),
-            Some(url) => {
-                Err(self.setting(name).expected(format_args!("a host that others can reach; {url} has none")))
-            }
-        }
+        let Some(url) = urls.iter().find(|url| !url.is_file && url.bind_address().is_none()) else {
+            return Ok(urls);
+        };
+        let problem = if url.host.is_empty() { "has no address" } else { "has a host name" };
+        let expected =
+            format!("an IP address to listen on, such as http://0.0.0.0:{}; {url} {problem}", url.port);
+        Err(self.setting(name).expected(expected))
     }
 
     fn advertise_client_urls(&self) -> Result<Vec<Url>, ConfigError> {
-        // etcd asks for it beside the flag only, and is content with an empty value.
+        // etcd requires this only if the listen URLs come from a flag or a variable, and accepts an
+        // empty value.
         let listens = matches!(self.setting("listen-client-urls").origin, Origin::Flag | Origin::Variable);
         if listens && self.settings.get("advertise-client-urls").is_none() {
             return Err(self.setting("advertise-client-urls").refused(
-                "required when --listen-client-urls is set: say by which URLs clients reach this member",
+                "required when --listen-client-urls is set: list the URLs at which clients reach this \
+                 member",
             ));
         }
         self.advertise_urls("advertise-client-urls")
-    }
-
-    pub(super) fn cluster_state(&self) -> Result<ClusterState, ConfigError> {
-        let setting = self.setting("initial-cluster-state");
-        match setting.value.to_ascii_lowercase().as_str() {
-            "new" => Ok(ClusterState::New),
-            "existing" => Ok(ClusterState::Existing),
-            _ => Err(setting.expected("new or existing")),
-        }
     }
 
     fn milliseconds(&self, name: &'static str, example: u32) -> Result<Duration, ConfigError> {
@@ -438,7 +336,7 @@ impl Reader<'_> {
         let bytes: u64 = self.number_or_default("max-request-bytes", "a number of bytes, such as 1572864")?;
         let Some(allowed) = u32::try_from(bytes).ok().filter(|bytes| *bytes <= REQUEST_BYTES_MAX) else {
             return Err(self.setting("max-request-bytes").expected(format_args!(
-                "at most {REQUEST_BYTES_MAX} (16 MiB): the log takes no larger request. Lower the value"
+                "at most {REQUEST_BYTES_MAX} (16 MiB), which is the largest entry that the log can store"
             )));
         };
         if bytes > REQUEST_BYTES_WISE_MAX {
@@ -468,7 +366,8 @@ impl Reader<'_> {
             // etcd counts its nanoseconds as revisions, which are never reached.
             ("revision", None) if duration::parse(&retention.value).is_ok() => {
                 let name = retention.origin_name();
-                self.notes.push(format!("{name} is a time, but the mode is revision: nothing is compacted"));
+                self.notes
+                    .push(format!("{name} is a duration, but the mode is revision, so nothing is compacted"));
                 AutoCompaction::Off
             }
             ("revision", None) => return Err(retention.expected("a number of revisions, such as 1000")),
@@ -488,10 +387,6 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn list(&self, name: &'static str) -> Vec<String> {
-        split_list(&self.setting(name).value).map(ToOwned::to_owned).collect()
-    }
-
     /// A list of names; `None` if it is empty or has `*`, which both stand for all.
     fn names(&self, name: &'static str) -> Option<BTreeSet<String>> {
         let names: BTreeSet<String> = self.list(name).into_iter().collect();
@@ -503,7 +398,7 @@ impl Reader<'_> {
         let outputs = self.setting("log-outputs");
         let mut outputs: Vec<LogOutput> = split_list(&outputs.value)
             .map(|output| match output {
-                // systemd keeps in its journal what a service says on standard error.
+                // systemd copies the standard error of a service to its journal.
                 "default" | "stderr" | "/dev/stderr" | "systemd/journal" => LogOutput::Stderr,
                 "stdout" | "/dev/stdout" => LogOutput::Stdout,
                 file => LogOutput::File(PathBuf::from(file)),
@@ -513,21 +408,15 @@ impl Reader<'_> {
         if outputs.is_empty() {
             outputs.push(LogOutput::Stderr);
         }
-        let rotation = match self.switch("enable-log-rotation")? {
-            false => None,
-            true if !outputs.iter().any(|output| matches!(output, LogOutput::File(_))) => {
-                return Err(self
-                    .setting("log-outputs")
-                    .expected("a file, since --enable-log-rotation is given"));
+        let mut rotation = None;
+        if self.switch("enable-log-rotation")? {
+            if !outputs.iter().any(|output| matches!(output, LogOutput::File(_))) {
+                return Err(self.setting("log-outputs").expected("a file, because log rotation is enabled"));
             }
-            true => {
-                let setting = self.setting("log-rotation-config-json");
-                Some(
-                    Rotation::parse(&setting.value, &mut self.notes)
-                        .map_err(|expected| setting.expected(expected))?,
-                )
-            }
-        };
+            let setting = self.setting("log-rotation-config-json");
+            let parsed = Rotation::parse(&setting.value, &mut self.notes);
+            rotation = Some(parsed.map_err(|expected| setting.expected(expected))?);
+        }
         Ok(Log { level: self.log_level()?, is_json, outputs, rotation })
     }
 
@@ -538,8 +427,9 @@ impl Reader<'_> {
         let seconds = self.number_or_default("auth-token-ttl", "a number of seconds, such as 300")?;
         let mut bcrypt_cost = self.number("bcrypt-cost", "a number from 4 to 31, such as 10")?;
         if !BCRYPT_COSTS.contains(&bcrypt_cost) {
-            self.notes
-                .push(format!("--bcrypt-cost {bcrypt_cost} is not from 4 to 31: 10 is used, as in etcd"));
+            self.notes.push(format!(
+                "--bcrypt-cost {bcrypt_cost} is not between 4 and 31, so 10 is used, as in etcd"
+            ));
             bcrypt_cost = 10;
         }
         Ok(AuthConfig {
@@ -550,28 +440,23 @@ impl Reader<'_> {
         })
     }
 
-    fn log_level(&self) -> Result<LogLevel, ConfigError> {
+    fn log_level(&self) -> Result<Level, ConfigError> {
         let setting = self.setting("log-level");
         Ok(match setting.value.to_ascii_lowercase().as_str() {
-            "debug" => LogLevel::Debug,
-            "info" => LogLevel::Info,
-            "warn" | "warning" => LogLevel::Warn,
-            "error" => LogLevel::Error,
-            "dpanic" | "panic" => LogLevel::Panic,
-            "fatal" => LogLevel::Fatal,
+            "debug" => Level::DEBUG,
+            "info" => Level::INFO,
+            "warn" | "warning" => Level::WARN,
+            "error" | "dpanic" | "panic" | "fatal" => Level::ERROR,
             _ => return Err(setting.expected("debug, info, warn, error, panic or fatal")),
         })
     }
 
-    fn metrics(&mut self) -> Metrics {
+    fn has_extensive_metrics(&mut self) -> bool {
         let setting = self.setting("metrics");
-        match setting.value.to_ascii_lowercase().as_str() {
-            "basic" => Metrics::Basic,
-            "extensive" => Metrics::Extensive,
-            _ => {
-                self.notes.push(format!("{}; basic is used", setting.expected("basic or extensive")));
-                Metrics::Basic
-            }
+        let value = setting.value.to_ascii_lowercase();
+        if value != "basic" && value != "extensive" {
+            self.notes.push(format!("{}; basic is used", setting.expected("basic or extensive")));
         }
+        value == "extensive"
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::catalogue::Name;
 use crate::go_syntax::trim_quotes;
 
 /// Settings whose values are used exactly as given.
@@ -16,6 +15,24 @@ pub const VARIABLE_PREFIX: &str = "ETCD_";
 /// The environment variable of a flag.
 pub fn variable_name(flag: &str) -> String {
     format!("{VARIABLE_PREFIX}{}", flag.to_uppercase().replace('-', "_"))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A boolean, whose value must follow `=`. Without a value it is true.
+    Switch,
+    /// A flag whose value follows `=` or is the next argument.
+    Value,
+}
+
+/// The name of a known flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Name {
+    /// The name as the user wrote it, which may be an alias.
+    pub written: &'static str,
+    /// The name in the catalogue.
+    pub flag: &'static str,
+    pub kind: Kind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

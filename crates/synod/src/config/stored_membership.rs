@@ -17,9 +17,8 @@
 
 use synod_server::engine::{KnownMember, Membership, cluster_id_of, has_data_of_etcd};
 
-use super::Loaded;
-use super::cluster::{self, InitialMember};
-use super::serve::{ClusterState, ServeConfig};
+use super::cluster::{self, ClusterState, InitialMember};
+use super::serve::{Loaded, ServeConfig};
 use super::settings::{ConfigError, Setting, Settings};
 use super::urls::{self, Url};
 use super::{discovery, dns};
@@ -44,9 +43,10 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
         Ok(None) => None,
         Err(error) => Some(error.to_string()),
     };
-    let is_told = ["initial-cluster", "discovery-srv"].iter().any(|name| settings.given(name).is_some());
+    let lists_members =
+        ["initial-cluster", "discovery-srv"].iter().any(|name| settings.given(name).is_some());
     if let Some(problem) = &problem
-        && !is_told
+        && !lists_members
     {
         return Err(ConfigError::general(problem));
     }
@@ -100,7 +100,7 @@ fn use_stored_members(
     let ignored: Vec<String> = ignored.collect();
     if !ignored.is_empty() {
         loaded.notes.push(format!(
-            "ignored: {}. {} has the data of {}, a member of {}",
+            "ignored: {}. The directory {} already has the data of {}, a member of the cluster {}",
             ignored.join(", "),
             config.data_dir.display(),
             members[own].name,
@@ -146,7 +146,8 @@ fn refuse_flags_of_another(
     match name.or(urls) {
         None => Ok(()),
         Some(setting) => Err(setting.refused(format_args!(
-            "{:?} is another member's, for {} has the data of {}: give each member its own --data-dir",
+            "{:?} belongs to another member, but {} has the data of {}: give each member its own \
+             --data-dir",
             setting.value,
             config.data_dir.display(),
             members[own].name

@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use synod_transport::CipherSuites;
+use tracing::Level;
 
-use super::serve::{AutoCompaction, ClusterState, LogLevel, LogOutput, Metrics, QUOTA_BYTES_DEFAULT};
+use super::certificates::TlsFiles;
+use super::cluster::ClusterState;
+use super::serve::{AutoCompaction, LogOutput, QUOTA_BYTES_DEFAULT};
 use super::*;
 
 mod etcds_rules;
@@ -27,224 +30,126 @@ fn from_toml(text: &str) -> Result<ServeConfig, String> {
     ServeConfig::from_settings(&settings).map(|loaded| loaded.config).map_err(|error| error.to_string())
 }
 
-/// A setting with a value other than its default, the other flags that it needs, and a check of its
-/// effect on the configuration.
-type Effect = (&'static str, &'static str, &'static [&'static str], fn(&ServeConfig) -> bool);
+/// Settings with values other than their defaults, as `name=value` with spaces between them, and a
+/// check of their effect on the configuration.
+type Effect = (&'static str, fn(&ServeConfig) -> bool);
 
-/// Every supported setting.
-fn effects() -> Vec<Effect> {
-    [general_effects(), certificate_effects(), tls_effects()].concat()
+fn clients(config: &ServeConfig) -> &TlsFiles {
+    config.client_tls.as_ref().expect("TLS for clients")
 }
 
-fn general_effects() -> Vec<Effect> {
-    vec![
-        ("name", "n1", &[], |c| c.name == "n1" && c.data_dir == Path::new("n1.etcd")),
-        ("data-dir", "/d", &[], |c| c.data_dir == Path::new("/d")),
-        ("listen-client-urls", "http://10.0.0.1:1", &["--advertise-client-urls=http://a:1"], |c| {
-            urls::join(&c.listen_client_urls) == "http://10.0.0.1:1"
-        }),
-        ("advertise-client-urls", "http://h:1", &[], |c| {
-            urls::join(&c.advertise_client_urls) == "http://h:1"
-        }),
-        ("listen-peer-urls", "http://[::]:1", &[], |c| urls::join(&c.listen_peer_urls) == "http://[::]:1"),
-        ("listen-metrics-urls", "http://0.0.0.0:9", &[], |c| {
-            urls::join(&c.listen_metrics_urls) == "http://0.0.0.0:9"
-        }),
-        ("initial-advertise-peer-urls", "http://h:1", &[], |c| {
-            urls::join(&c.initial_advertise_peer_urls) == "http://h:1"
-                && urls::join(&c.initial_cluster[0].peer_urls) == "http://h:1"
-        }),
-        ("initial-cluster", "default=http://localhost:2380,b=http://b:2380", &[], |c| {
-            c.initial_cluster.len() == 2
-        }),
-        ("initial-cluster-state", "existing", &[], |c| c.initial_cluster_state == ClusterState::Existing),
-        ("force-new-cluster", "true", &[], |c| c.force_new_cluster),
-        ("initial-cluster-token", "t", &[], |c| c.initial_cluster_token == "t"),
-        ("heartbeat-interval", "20", &[], |c| c.heartbeat_interval == Duration::from_millis(20)),
-        ("election-timeout", "500", &[], |c| c.election_timeout == Duration::from_millis(500)),
-        ("snapshot-count", "7", &[], |c| c.snapshot_entries == 7),
-        ("experimental-snapshot-catchup-entries", "7", &[], |c| c.retained_entries == 7),
-        ("quota-backend-bytes", "9", &[], |c| c.quota_bytes == Some(9)),
-        ("max-request-bytes", "9", &[], |c| c.request_bytes_max == 9),
-        ("auth-token", "jwt,sign-method=HS256,priv-key=k", &[], |c| c.auth.jwt.is_some()),
-        ("auth-token-ttl", "9", &[], |c| c.auth.token_ttl == Duration::from_secs(9)),
-        ("bcrypt-cost", "5", &[], |c| c.auth.bcrypt_cost == 5),
-        ("max-txn-ops", "9", &[], |c| c.transaction_operations_max == 9),
-        ("auto-compaction-mode", "revision", &["--auto-compaction-retention=5"], |c| {
-            c.auto_compaction == AutoCompaction::Revisions(5)
-        }),
-        ("auto-compaction-retention", "2", &[], |c| {
-            c.auto_compaction == AutoCompaction::Periodic(Duration::from_secs(7200))
-        }),
-        ("experimental-watch-progress-notify-interval", "5s", &[], |c| {
-            c.watch_progress_notify_interval == Duration::from_secs(5)
-        }),
-        ("listen-client-http-urls", "unix:///run/s", &[], |c| {
-            urls::join(&c.listen_client_http_urls) == "unix:///run/s"
-        }),
-        ("cors", "https://a,https://b", &[], |c| c.cors.as_ref().is_some_and(|origins| origins.len() == 2)),
-        ("host-whitelist", "n1", &[], |c| {
-            c.host_whitelist.as_ref().is_some_and(|names| names.contains("n1"))
-        }),
-        ("enable-grpc-gateway", "false", &[], |c| !c.enable_grpc_gateway),
-        ("log-level", "debug", &[], |c| c.log.level == LogLevel::Debug),
-        ("log-outputs", "stdout,/var/log/x", &[], |c| {
-            c.log.outputs == [LogOutput::Stdout, LogOutput::File("/var/log/x".into())]
-        }),
-        ("log-format", "json", &[], |c| c.log.is_json),
-        ("enable-log-rotation", "true", &["--log-outputs=x"], |c| c.log.rotation.is_some()),
-        (
-            "log-rotation-config-json",
-            r#"{"maxsize": 1}"#,
-            &["--log-outputs=x", "--enable-log-rotation=true"],
-            |c| c.log.rotation.is_some_and(|rotation| rotation.bytes_max == 1 << 20),
-        ),
-        ("wal-dir", "w", &[], |c| c.wal_dir.as_deref() == Some(Path::new("w"))),
-        ("logger", "zap", &[], |c| c.log.is_json),
-        ("socket-reuse-port", "true", &[], |c| c.reuse_port),
-        ("max-concurrent-streams", "3", &[], |c| c.streams_max == Some(3)),
-        ("metrics", "extensive", &[], |c| c.metrics == Metrics::Extensive),
-    ]
+fn peers(config: &ServeConfig) -> &TlsFiles {
+    config.peer_tls.as_ref().expect("TLS for peers")
 }
 
-fn certificate_effects() -> Vec<Effect> {
-    vec![
-        ("cert-file", "c", &["--key-file=k"], |c| {
-            c.client_tls.as_ref().is_some_and(|tls| tls.certificate == Path::new("c"))
-        }),
-        ("key-file", "k", &["--cert-file=c"], |c| {
-            c.client_tls.as_ref().is_some_and(|tls| tls.private_key == Path::new("k"))
-        }),
-        ("trusted-ca-file", "a", &["--cert-file=c", "--key-file=k"], |c| {
-            c.client_tls.as_ref().is_some_and(|tls| tls.require_certificate)
-        }),
-        ("client-cert-auth", "true", &["--cert-file=c", "--key-file=k", "--trusted-ca-file=a"], |c| {
-            c.client_tls.as_ref().is_some_and(|tls| tls.require_certificate)
-        }),
-        ("peer-cert-file", "c", &["--peer-key-file=k"], |c| {
-            c.peer_tls.as_ref().is_some_and(|tls| tls.certificate == Path::new("c"))
-        }),
-        ("peer-key-file", "k", &["--peer-cert-file=c"], |c| {
-            c.peer_tls.as_ref().is_some_and(|tls| tls.private_key == Path::new("k"))
-        }),
-        ("peer-trusted-ca-file", "a", &["--peer-cert-file=c", "--peer-key-file=k"], |c| {
-            c.peer_tls.as_ref().is_some_and(|tls| tls.trusted_authorities.as_deref() == Some(Path::new("a")))
-        }),
-        (
-            "peer-client-cert-auth",
-            "true",
-            &["--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=a"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.require_certificate),
-        ),
-        ("client-crl-file", "r", &["--cert-file=c", "--key-file=k", "--trusted-ca-file=a"], |c| {
-            c.client_tls.as_ref().is_some_and(|tls| tls.revocation_list.as_deref() == Some(Path::new("r")))
-        }),
-        (
-            "peer-crl-file",
-            "r",
-            &["--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=a"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.revocation_list.as_deref() == Some(Path::new("r"))),
-        ),
-        (
-            "peer-client-cert-file",
-            "x",
-            &["--peer-cert-file=c", "--peer-key-file=k", "--peer-client-key-file=y"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.client_pair == Some(("x".into(), "y".into()))),
-        ),
-        (
-            "peer-client-key-file",
-            "y",
-            &["--peer-cert-file=c", "--peer-key-file=k", "--peer-client-cert-file=x"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.client_pair == Some(("x".into(), "y".into()))),
-        ),
-        (
-            "client-cert-allowed-hostname",
-            "h",
-            &["--cert-file=c", "--key-file=k", "--trusted-ca-file=a"],
-            |c| c.client_tls.as_ref().is_some_and(|tls| tls.allowed_host_names == ["h"]),
-        ),
-        ("client-cert-allowed-cn", "a", &["--cert-file=c", "--key-file=k", "--trusted-ca-file=a"], |c| {
-            c.client_tls.as_ref().is_some_and(|tls| tls.allowed_common_names == ["a"])
-        }),
-        (
-            "auto-tls",
-            "true",
-            &["--listen-client-urls=https://10.0.0.1:1", "--advertise-client-urls=https://a:1"],
-            |c| c.client_tls.as_ref().is_some_and(|tls| tls.self_signed_years == Some(1)),
-        ),
-    ]
-}
+const EFFECTS: &[Effect] = &[
+    ("name=n1", |c| c.name == "n1" && c.data_dir == Path::new("n1.etcd")),
+    ("data-dir=/d", |c| c.data_dir == Path::new("/d")),
+    ("wal-dir=w", |c| c.wal_dir.as_deref() == Some(Path::new("w"))),
+    ("listen-client-urls=http://10.0.0.1:1 advertise-client-urls=http://h:1", |c| {
+        urls::join(&c.listen_client_urls) == "http://10.0.0.1:1"
+    }),
+    ("advertise-client-urls=http://h:1", |c| urls::join(&c.advertise_client_urls) == "http://h:1"),
+    ("listen-peer-urls=http://[::]:1", |c| urls::join(&c.listen_peer_urls) == "http://[::]:1"),
+    ("listen-metrics-urls=http://[::]:9", |c| urls::join(&c.listen_metrics_urls) == "http://[::]:9"),
+    ("listen-client-http-urls=unix:///s", |c| urls::join(&c.listen_client_http_urls) == "unix:///s"),
+    ("initial-advertise-peer-urls=http://h:1", |c| {
+        [&c.initial_advertise_peer_urls, &c.initial_cluster[0].peer_urls].map(|list| urls::join(list))
+            == ["http://h:1"; 2]
+    }),
+    ("initial-cluster=default=http://localhost:2380,b=http://b:2380", |c| c.initial_cluster.len() == 2),
+    ("initial-cluster-state=existing", |c| c.initial_cluster_state == ClusterState::Existing),
+    ("force-new-cluster=true", |c| c.force_new_cluster),
+    ("initial-cluster-token=t", |c| c.initial_cluster_token == "t"),
+    ("heartbeat-interval=20", |c| c.heartbeat_interval.as_millis() == 20),
+    ("election-timeout=500", |c| c.election_timeout.as_millis() == 500),
+    ("snapshot-count=7", |c| c.snapshot_entries == 7),
+    ("experimental-snapshot-catchup-entries=7", |c| c.retained_entries == 7),
+    ("quota-backend-bytes=9", |c| c.quota_bytes == Some(9)),
+    ("max-request-bytes=9", |c| c.request_bytes_max == 9),
+    ("max-txn-ops=9", |c| c.transaction_operations_max == 9),
+    ("max-concurrent-streams=3", |c| c.streams_max == Some(3)),
+    ("auth-token=jwt,sign-method=HS256,priv-key=k", |c| c.auth.jwt.is_some()),
+    ("auth-token-ttl=9", |c| c.auth.token_ttl.as_secs() == 9),
+    ("bcrypt-cost=5", |c| c.auth.bcrypt_cost == 5),
+    ("auto-compaction-mode=revision auto-compaction-retention=5", |c| {
+        c.auto_compaction == AutoCompaction::Revisions(5)
+    }),
+    ("auto-compaction-retention=2", |c| {
+        c.auto_compaction == AutoCompaction::Periodic(Duration::from_hours(2))
+    }),
+    ("experimental-watch-progress-notify-interval=5s", |c| c.watch_progress_notify_interval.as_secs() == 5),
+    ("cors=https://a,https://b", |c| c.cors.as_ref().is_some_and(|origins| origins.len() == 2)),
+    ("host-whitelist=n1", |c| c.host_whitelist.as_ref().is_some_and(|names| names.contains("n1"))),
+    ("enable-grpc-gateway=false", |c| !c.enable_grpc_gateway),
+    ("socket-reuse-port=true", |c| c.reuse_port),
+    ("metrics=extensive", |c| c.has_extensive_metrics),
+    ("log-level=debug", |c| c.log.level == Level::DEBUG),
+    ("log-outputs=stdout,/x", |c| c.log.outputs == [LogOutput::Stdout, LogOutput::File("/x".into())]),
+    ("log-format=json", |c| c.log.is_json),
+    ("logger=zap", |c| c.log.is_json),
+    (r#"log-outputs=x enable-log-rotation=true log-rotation-config-json={"maxsize":1}"#, |c| {
+        c.log.rotation.is_some_and(|rotation| rotation.bytes_max == 1 << 20)
+    }),
+    ("cert-file=c key-file=k", |c| clients(c).certificate == *"c" && clients(c).private_key == *"k"),
+    ("cert-file=c key-file=k trusted-ca-file=a", |c| clients(c).require_certificate),
+    ("cert-file=c key-file=k client-cert-auth=true", |c| clients(c).require_certificate),
+    ("cert-file=c key-file=k trusted-ca-file=a client-crl-file=r", |c| {
+        clients(c).revocation_list == Some("r".into())
+    }),
+    (
+        "cert-file=c key-file=k trusted-ca-file=a client-cert-allowed-hostname=h client-cert-allowed-cn=n",
+        |c| clients(c).allowed_host_names == ["h"] && clients(c).allowed_common_names == ["n"],
+    ),
+    ("auto-tls=true listen-metrics-urls=https://[::]:1", |c| clients(c).self_signed_years == Some(1)),
+    ("peer-auto-tls=true", |c| peers(c).certificate.ends_with("fixtures/peer/cert.pem")),
+    ("peer-auto-tls=true self-signed-cert-validity=3", |c| peers(c).self_signed_years == Some(3)),
+    ("peer-cert-file=c peer-key-file=k", |c| peers(c).certificate == *"c" && peers(c).private_key == *"k"),
+    ("peer-cert-file=c peer-key-file=k peer-client-cert-auth=true", |c| peers(c).require_certificate),
+    ("peer-cert-file=c peer-key-file=k peer-trusted-ca-file=a peer-crl-file=r", |c| {
+        peers(c).trusted_authorities == Some("a".into()) && peers(c).revocation_list == Some("r".into())
+    }),
+    ("peer-cert-file=c peer-key-file=k peer-client-cert-file=x peer-client-key-file=y", |c| {
+        peers(c).client_pair == Some(("x".into(), "y".into()))
+    }),
+    ("peer-cert-file=c peer-key-file=k peer-trusted-ca-file=a peer-cert-allowed-cn=a,b", |c| {
+        peers(c).allowed_common_names == ["a", "b"]
+    }),
+    ("peer-cert-file=c peer-key-file=k peer-trusted-ca-file=a peer-cert-allowed-hostname=h", |c| {
+        peers(c).allowed_host_names == ["h"]
+    }),
+    ("cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", |c| {
+        Ok(&c.cipher_suites) != CipherSuites::choose(&[], true, true).as_ref()
+    }),
+    ("tls-min-version=TLS1.3", |c| !c.cipher_suites.has_tls12()),
+    ("tls-max-version=TLS1.2", |c| Ok(&c.cipher_suites) == CipherSuites::choose(&[], true, false).as_ref()),
+];
 
-fn tls_effects() -> Vec<Effect> {
-    vec![
-        ("cipher-suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", &[], |c| {
-            c.cipher_suites != CipherSuites::choose(&[], true, true).expect("all")
-        }),
-        ("tls-min-version", "TLS1.3", &[], |c| !c.cipher_suites.has_tls12()),
-        ("tls-max-version", "TLS1.2", &[], |c| {
-            c.cipher_suites == CipherSuites::choose(&[], true, false).expect("some")
-        }),
-        (
-            "peer-cert-allowed-cn",
-            "a,b",
-            &["--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=a"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.allowed_common_names == ["a", "b"]),
-        ),
-        (
-            "peer-cert-allowed-hostname",
-            "h",
-            &["--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=a"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.allowed_host_names == ["h"]),
-        ),
-        (
-            "peer-auto-tls",
-            "true",
-            &["--listen-peer-urls=https://10.0.0.1:1", "--initial-advertise-peer-urls=https://10.0.0.1:1"],
-            |c| c.peer_tls.as_ref().is_some_and(|tls| tls.certificate.ends_with("fixtures/peer/cert.pem")),
-        ),
-        (
-            "self-signed-cert-validity",
-            "3",
-            &[
-                "--auto-tls=true",
-                "--listen-client-urls=https://10.0.0.1:1",
-                "--advertise-client-urls=https://a:1",
-            ],
-            |c| c.client_tls.as_ref().is_some_and(|tls| tls.self_signed_years == Some(3)),
-        ),
-    ]
+fn pairs(settings: &str) -> impl Iterator<Item = (&str, &str)> {
+    settings.split(' ').map(|setting| setting.split_once('=').expect("name=value"))
 }
 
 #[test]
 fn every_setting_works_as_flag_variable_and_line_of_a_file() {
-    for (name, value, needed, effect) in effects() {
-        for flag in [format!("--{name}={value}"), format!("-{name}={value}")] {
-            let config = from_flags(&[&[flag.as_str()], needed].concat())
-                .unwrap_or_else(|error| panic!("{flag}: {error}"));
-            assert!(effect(&config), "{flag}");
-        }
-        let variable = settings::variable_name(name);
-        let loaded =
-            from_all(needed, &[(&variable, value)]).unwrap_or_else(|error| panic!("{variable}: {error}"));
-        assert!(effect(&loaded.config), "{variable}");
-        let mut text = format!("{name} = {value:?}\n");
-        for flag in needed {
-            let (key, value) = flag.trim_start_matches('-').split_once('=').expect("written so");
-            text.push_str(&format!("{key} = {value:?}\n"));
-        }
-        let config = from_toml(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
-        assert!(effect(&config), "{text}");
+    for (settings, effect) in EFFECTS {
+        let flags =
+            |dashes| -> Vec<String> { settings.split(' ').map(|one| format!("{dashes}{one}")).collect() };
+        let variables =
+            pairs(settings).map(|(name, value)| (settings::variable_name(name).into(), value.into()));
+        let loaded = [load_flags(&flags("--"), []), load_flags(&flags("-"), []), load_flags(&[], variables)];
+        assert!(loaded.into_iter().all(|loaded| effect(&loaded.expect(settings).config)), "{settings}");
+        let file: String = pairs(settings).map(|(name, value)| format!("{name} = {value:?}\n")).collect();
+        assert!(effect(&from_toml(&file).expect(settings)), "{file}");
     }
 }
 
 #[test]
 fn the_table_of_effects_is_complete() {
-    let covered: Vec<&str> = effects().iter().map(|(name, ..)| *name).collect();
+    // These have tests of their own.
+    let mut covered = vec!["config-file", "version", "discovery-srv", "discovery-srv-name"];
+    covered.extend(EFFECTS.iter().flat_map(|(settings, _)| pairs(settings)).map(|(name, _)| name));
     for flag in catalogue::groups().flat_map(|(_, flags)| flags) {
-        // Discovery asks name servers, and has tests of its own.
-        let is_special =
-            matches!(flag.name, "config-file" | "version" | "discovery-srv" | "discovery-srv-name");
-        assert!(is_special || covered.contains(&flag.name), "--{} has no test", flag.name);
+        assert!(covered.contains(&flag.name), "--{} has no test", flag.name);
     }
 }
 
@@ -305,7 +210,7 @@ fn wrong_values_are_named_with_what_was_expected() {
         (&["--auto-compaction-mode=never"], "periodic or revision"),
         (&["--auto-compaction-mode=revision", "--auto-compaction-retention=all"], "a number of revisions"),
         (&["--auto-compaction-retention=soon"], "hours as a number, or a duration"),
-        (&["--listen-client-urls=http://n1:2379", "--advertise-client-urls=http://a:1"], "\"n1\" is a name"),
+        (&["--listen-client-urls=http://n1:2379", "--advertise-client-urls=http://a:1"], "has a host name"),
         (&["--listen-client-urls=http://0.0.0.0:2379"], "--advertise-client-urls: required when"),
         (&["--advertise-client-urls=http://:1"], "a host that others can reach"),
         (
@@ -376,7 +281,7 @@ fn a_flag_wins_over_its_variable_and_strange_variables_are_noted() {
     assert_eq!(loaded.config.data_dir, Path::new("f.etcd"));
     let notes = loaded.notes.join("\n");
     assert!(notes.contains("ETCD_NAME is ignored: --name is given"), "{notes}");
-    assert!(notes.contains("ETCD_PORT names no setting"), "{notes}");
+    assert!(notes.contains("ETCD_PORT is not a known setting"), "{notes}");
     assert!(!notes.contains("PATH"), "{notes}");
 }
 
@@ -388,12 +293,8 @@ fn with_a_file_the_file_alone_speaks() {
     let path = path.to_str().expect("text");
     let by_flag =
         from_all(&["--config-file", path, "--name=x"], &[("ETCD_METRICS", "extensive")]).expect("valid");
-    assert_eq!((by_flag.config.name.as_str(), by_flag.config.metrics), ("f", Metrics::Basic));
-    assert!(
-        by_flag.notes[0].ends_with("alone is used; ignored: --name, ETCD_METRICS"),
-        "{:?}",
-        by_flag.notes
-    );
+    assert_eq!((by_flag.config.name.as_str(), by_flag.config.has_extensive_metrics), ("f", false));
+    assert!(by_flag.notes[0].ends_with("these are ignored: --name, ETCD_METRICS"), "{:?}", by_flag.notes);
     let by_variable = from_all(&[], &[("ETCD_CONFIG_FILE", path)]).expect("valid");
     assert_eq!(by_variable.config.name, "f");
     let error = from_flags(&["--config-file=/nonexistent/synod.toml"]).expect_err("missing");
@@ -429,7 +330,7 @@ fn errors_of_a_file_name_the_line() {
         ("name: n1\n", "synod.toml:1: "),
         ("a = 1\na = 2\n", "synod.toml:2: "),
         ("config-file = 'x'\n", "has no meaning in a file"),
-        ("[client-transport-security]\ncert-file = 'x'\n", "is of etcd's YAML: write cert-file"),
+        ("[client-transport-security]\ncert-file = 'x'\n", "YAML format: use cert-file"),
     ];
     for (text, part) in table {
         let error = from_toml(text).expect_err(part);
@@ -446,7 +347,7 @@ fn unwise_settings_are_noted() {
     assert!(notes.contains("more than the suggested"), "{notes}");
     let loaded = from_all(&["--peer-cert-file=c", "--peer-key-file=k"], &[]).expect("valid");
     let notes = loaded.notes.join("\n");
-    let expected = "--peer-cert-file is used with members that have https URLs only";
+    let expected = "--peer-cert-file is used only for outgoing connections";
     assert!(notes.contains(expected), "{notes}");
     assert_eq!(from_flags(&["--quota-backend-bytes=-1"]).expect("valid").quota_bytes, None);
 }
@@ -470,8 +371,8 @@ fn values_are_read_as_files_of_variables_leave_them() {
     assert_eq!(urls::join(&config.listen_client_urls), "http://10.0.0.1:2379,http://127.0.0.1:2379");
     assert_eq!((config.initial_cluster.len(), config.heartbeat_interval), (1, Duration::from_millis(50)));
     assert_eq!(
-        (config.log.level, config.metrics, config.client_tls),
-        (LogLevel::Debug, Metrics::Extensive, None)
+        (config.log.level, config.has_extensive_metrics, config.client_tls),
+        (Level::DEBUG, true, None)
     );
     assert_eq!(loaded.notes, Vec::<String>::new());
 }
@@ -482,7 +383,10 @@ fn quotes_around_free_text_are_kept_and_noted() {
     let variables = [("ETCD_NAME", "\"n1\""), ("ETCD_INITIAL_CLUSTER", "\"n1=http://localhost:2380\"")];
     let loaded = from_all(&[], &variables).expect("valid");
     assert_eq!(loaded.config.data_dir, Path::new("\"n1\".etcd"));
-    assert_eq!(loaded.notes, ["ETCD_NAME \"\\\"n1\\\"\": the quotes or spaces around it are part of it"]);
+    assert_eq!(
+        loaded.notes,
+        ["ETCD_NAME \"\\\"n1\\\"\": the quotes or spaces around it are part of the value"]
+    );
 }
 
 #[test]
@@ -494,7 +398,7 @@ fn a_file_may_come_from_windows() {
         .expect("written");
     assert_eq!(from_flags(&[&flag]).expect("valid").name, "n1");
     std::fs::write(&path, b"\xff\xfen\0a\0m\0e\0").expect("written");
-    assert!(from_flags(&[&flag]).expect_err("UTF-16").contains("save it anew"));
+    assert!(from_flags(&[&flag]).expect_err("UTF-16").contains("not valid UTF-8"));
 }
 
 /// The file that a member writes whose cluster was created with [`FOUNDED_WITH`].
@@ -564,7 +468,10 @@ fn another_members_directory_is_refused() {
     let data = directory_of_a_member();
     for flag in ["--name=n2", "--initial-advertise-peer-urls=http://10.0.0.2:2380"] {
         let error = served(data.path(), &[flag]).expect_err(flag);
-        assert!(error.contains("is another member's") && error.contains("has the data of n1"), "{error}");
+        assert!(
+            error.contains("belongs to another member") && error.contains("has the data of n1"),
+            "{error}"
+        );
     }
 }
 

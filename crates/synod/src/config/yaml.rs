@@ -154,7 +154,7 @@ impl File<'_> {
             Node::List(items) => joined(items),
             Node::Table(_) => None,
         };
-        let expected = || format!("{key}: expected a text, a number, true or false, or a list of texts");
+        let expected = || format!("{key}: expected a string, a number, true or false, or a list of strings");
         let text = text.ok_or_else(|| self.error(*line, &expected()))?;
         self.settings.set(Setting::named(
             name,
@@ -324,8 +324,8 @@ mod tests {
     fn errors_name_the_line() {
         let deep = format!("a:\n{}x", "- ".repeat(100_000));
         let table = [
-            ("\nname: {a: 1}\n", "etcd.yml:2: name: expected a text"),
-            ("client-transport-security:\n  key-file: [[a]]\n", "etcd.yml:2: key-file: expected a text"),
+            ("\nname: {a: 1}\n", "etcd.yml:2: name: expected a string"),
+            ("client-transport-security:\n  key-file: [[a]]\n", "etcd.yml:2: key-file: expected a string"),
             ("socket-options: true\n", "etcd.yml:1: socket-options: expected indented keys"),
             ("name: \"n1\n", "etcd.yml:"),
             ("- a\n", "etcd.yml:1: expected the names of flags"),

@@ -1,29 +1,18 @@
 //! Output for users, roles and authentication.
 
-use std::io::{self, Write};
-
-use prost::Message as _;
 use synod_server::proto::authpb::{Permission, permission};
 use synod_server::proto::etcdserverpb::{
-    AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserAddResponse, AuthUserGetResponse,
-    AuthUserListResponse, ResponseHeader,
+    AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse, AuthUserListResponse,
 };
 
-use super::json::{self, Object};
-use super::keys::header_json;
-use super::{Answer, Style, fields};
-use crate::commands::prefix_end;
-use crate::go_syntax::string_literal::quote;
+use super::fields::Fields;
+use super::json::Object;
+use super::{Answer, Format, Printer, Written};
+use crate::key_range::{OPEN, prefix_end};
 
-/// The end of a range without one.
-const OPEN: &[u8] = b"\0";
-
-/// A change that was made.
-#[derive(Debug)]
-pub struct Changed {
-    pub header: Option<ResponseHeader>,
-    /// The simple form.
-    pub text: String,
+/// A range as etcdctl shows it. An open range has no bracket at its end.
+pub fn shown_range(key: &[u8], end: &[u8]) -> Vec<u8> {
+    if end == OPEN { [b"[", key, b", <open ended>"].concat() } else { [b"[", key, b", ", end, b")"].concat() }
 }
 
 /// The roles of a user.
@@ -33,173 +22,98 @@ pub struct UserRoles<'a> {
     pub answer: AuthUserGetResponse,
 }
 
-/// What a role permits.
+impl Answer for UserRoles<'_> {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let AuthUserGetResponse { header, ref roles } = self.answer;
+        let listed: String = roles.iter().map(|role| format!(" {role}")).collect();
+        match out.format {
+            Format::Simple => out.line(format_args!("User: {}\nRoles:{listed}", self.name)),
+            Format::Fields => out.fields(Fields::new().header(header).names("Roles", roles)),
+            Format::Json => out.json(Object::with_header(header).texts("roles", roles)),
+            _ => out.message(&self.answer),
+        }
+    }
+}
+
+impl Answer for AuthUserListResponse {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => self.users.iter().try_for_each(|user| out.line(user)),
+            Format::Fields => out.fields(Fields::new().header(self.header).names("Users", &self.users)),
+            Format::Json => out.json(Object::with_header(self.header).texts("users", &self.users)),
+            _ => out.message(self),
+        }
+    }
+}
+
+impl Answer for AuthRoleListResponse {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => self.roles.iter().try_for_each(|role| out.line(role)),
+            Format::Fields => out.fields(Fields::new().header(self.header).names("Roles", &self.roles)),
+            Format::Json => out.json(Object::with_header(self.header).texts("roles", &self.roles)),
+            _ => out.message(self),
+        }
+    }
+}
+
+/// The permissions of a role.
 #[derive(Debug)]
 pub struct RolePermissions<'a> {
     pub role: &'a str,
     pub answer: AuthRoleGetResponse,
 }
 
-/// A range as etcdctl shows it, where an open one has no bracket at its end.
-pub fn shown_range(key: &[u8], end: &[u8]) -> Vec<u8> {
-    if end == OPEN { [b"[", key, b", <open ended>"].concat() } else { [b"[", key, b", ", end, b")"].concat() }
-}
-
-fn names(out: &mut dyn Write, label: &str, names: &[String]) -> io::Result<()> {
-    write!(out, "\"{label}\" :")?;
-    names.iter().try_for_each(|name| write!(out, " {}", quote(name.as_bytes())))?;
-    writeln!(out)
-}
-
-fn with_names(header: Option<&ResponseHeader>, label: &str, names: &[String]) -> String {
-    let names = names.iter().map(|name| json::string(name));
-    Object::new().object("header", header_json(header)).list(label, names).finish()
-}
-
-impl Answer for Changed {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "{}", self.text)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())
-    }
-
-    fn to_json(&self) -> String {
-        Object::new().object("header", header_json(self.header.as_ref())).finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        // The answers to all changes have the header alone.
-        Some(AuthUserAddResponse { header: self.header }.encode_to_vec())
-    }
-}
-
-impl Answer for UserRoles<'_> {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        write!(out, "User: {}\nRoles:", self.name)?;
-        self.answer.roles.iter().try_for_each(|role| write!(out, " {role}"))?;
-        writeln!(out)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.answer.header.as_ref())?;
-        names(out, "Roles", &self.answer.roles)
-    }
-
-    fn to_json(&self) -> String {
-        with_names(self.answer.header.as_ref(), "roles", &self.answer.roles)
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
-    }
-}
-
-impl Answer for AuthUserListResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        self.users.iter().try_for_each(|user| writeln!(out, "{user}"))
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        names(out, "Users", &self.users)
-    }
-
-    fn to_json(&self) -> String {
-        with_names(self.header.as_ref(), "users", &self.users)
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
-    }
-}
-
-impl Answer for AuthRoleListResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        self.roles.iter().try_for_each(|role| writeln!(out, "{role}"))
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        names(out, "Roles", &self.roles)
-    }
-
-    fn to_json(&self) -> String {
-        with_names(self.header.as_ref(), "roles", &self.roles)
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
-    }
-}
-
-impl Answer for RolePermissions<'_> {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "Role {}", self.role)?;
+impl RolePermissions<'_> {
+    fn write_simple(&self, out: &mut Printer<'_>) -> Written {
+        out.line(format_args!("Role {}", self.role))?;
         for (title, other) in [("KV Read:", permission::Type::Write), ("KV Write:", permission::Type::Read)] {
-            writeln!(out, "{title}")?;
-            for Permission { key, range_end, .. } in
-                self.answer.perm.iter().filter(|permission| permission.perm_type() != other)
-            {
+            out.line(title)?;
+            let permissions = self.answer.perm.iter().filter(|permission| permission.perm_type() != other);
+            for Permission { key, range_end, .. } in permissions {
                 let shown = if range_end.is_empty() { key.to_vec() } else { shown_range(key, range_end) };
-                out.write_all(&[b"\t", &shown[..]].concat())?;
-                if prefix_end(key) == *range_end {
-                    out.write_all(&[b" (prefix ", &key[..], b")"].concat())?;
-                }
-                writeln!(out)?;
+                let prefix = [b" (prefix ", &key[..], b")"].concat();
+                out.bytes(&[b"\t", &shown, if prefix_end(key) == *range_end { &prefix } else { b"" }])?;
             }
         }
         Ok(())
     }
+}
 
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.answer.header.as_ref())?;
-        self.answer.perm.iter().try_for_each(|permission| {
-            writeln!(out, "\"PermType\" :  {}", permission.perm_type().as_str_name())?;
-            writeln!(out, "\"Key\" : {}", quote(&permission.key))?;
-            writeln!(out, "\"RangeEnd\" : {}", quote(&permission.range_end))
-        })
-    }
-
-    fn to_json(&self) -> String {
-        let permission = |permission: &Permission| {
+impl Answer for RolePermissions<'_> {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let AuthRoleGetResponse { header, ref perm } = self.answer;
+        let json = |Permission { perm_type, key, range_end }: &Permission| {
             Object::new()
-                .number("permType", permission.perm_type)
-                .bytes("key", &permission.key)
-                .bytes("range_end", &permission.range_end)
+                .number("permType", *perm_type)
+                .bytes("key", key)
+                .bytes("range_end", range_end)
                 .finish()
         };
-        Object::new()
-            .object("header", header_json(self.answer.header.as_ref()))
-            .list("perm", self.answer.perm.iter().map(permission))
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
+        match out.format {
+            Format::Simple => self.write_simple(out),
+            Format::Fields => out.fields(Fields::new().header(header).each(perm, |all, one| {
+                let kind = format!(" {}", one.perm_type().as_str_name());
+                all.value("PermType", kind).quoted("Key", &one.key).quoted("RangeEnd", &one.range_end)
+            })),
+            Format::Json => out.json(Object::with_header(header).list("perm", perm.iter().map(json))),
+            _ => out.message(&self.answer),
+        }
     }
 }
 
 impl Answer for AuthStatusResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "Authentication Status: {}\nAuthRevision: {}", self.enabled, self.auth_revision)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        writeln!(out, "\"Enabled\" : {}\n\"AuthRevision\" : {}", self.enabled, self.auth_revision)
-    }
-
-    fn to_json(&self) -> String {
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .switch("enabled", self.enabled)
-            .number("authRevision", self.auth_revision)
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { header, enabled, auth_revision: revision } = *self;
+        match out.format {
+            Format::Simple => out.line(format!("Authentication Status: {enabled}\nAuthRevision: {revision}")),
+            Format::Fields => out.fields(
+                Fields::new().header(header).value("Enabled", enabled).value("AuthRevision", revision),
+            ),
+            Format::Json => out.json(
+                Object::with_header(header).switch("enabled", enabled).number("authRevision", revision),
+            ),
+            _ => out.message(self),
+        }
     }
 }

@@ -1,54 +1,48 @@
-//! Output for members and endpoints.
+//! Output for members, alarms, endpoints and snapshot files.
 
-use std::io::{self, Write};
 use std::time::Duration;
 
-use prost::Message as _;
+use synod_server::engine::SnapshotStatus;
 use synod_server::proto::etcdserverpb::{
     AlarmMember, AlarmResponse, HashKvResponse, Member, MemberAddResponse, MemberListResponse,
     ResponseHeader, StatusResponse,
 };
 
+use super::fields::Fields;
 use super::json::{self, Object};
-use super::keys::header_json;
 use super::table::Table;
-use super::{Answer, Style, fields};
-use crate::go_syntax::{duration, string_literal::quote};
+use super::{Answer, Format, Printer, Written};
+use crate::go_syntax::duration;
+
+/// The cells of a table's row.
+macro_rules! row {
+    ($($cell:expr),* $(,)?) => { vec![$($cell.to_string()),*] };
+}
 
 impl Answer for MemberListResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        member_table(self).write_simple(out)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        for member in &self.members {
-            writeln!(out, "\"ID\" : {}", member.id)?;
-            writeln!(out, "\"Name\" : {}", quote(member.name.as_bytes()))?;
-            for url in &member.peer_ur_ls {
-                writeln!(out, "\"PeerURL\" : {}", quote(url.as_bytes()))?;
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { header, ref members } = *self;
+        let row = |Member { id, name, peer_ur_ls, client_ur_ls, is_learner }: &Member| {
+            let status = if name.is_empty() { "unstarted" } else { "started" };
+            row![format!("{id:x}"), status, name, peer_ur_ls.join(","), client_ur_ls.join(","), is_learner]
+        };
+        let headings = "ID,Status,Name,Peer Addrs,Client Addrs,Is Learner";
+        match out.format {
+            Format::Fields => out.fields(Fields::new().header(header).each(members, |all, member| {
+                all.value("ID", member.id)
+                    .quoted("Name", &member.name)
+                    .each(&member.peer_ur_ls, |all, url| all.quoted("PeerURL", url))
+                    .each(&member.client_ur_ls, |all, url| all.quoted("ClientURL", url))
+                    .value("IsLearner", member.is_learner)
+                    .gap()
+            })),
+            Format::Json if out.style.is_hexadecimal => out.line(hexadecimal_members_json(self)),
+            Format::Json => {
+                out.json(Object::with_header(header).list("members", members.iter().map(member_json)))
             }
-            for url in &member.client_ur_ls {
-                writeln!(out, "\"ClientURL\" : {}", quote(url.as_bytes()))?;
-            }
-            writeln!(out, "\"IsLearner\" : {}\n", member.is_learner)?;
+            Format::Protobuf => out.message(self),
+            _ => out.table(&Table::new(headings, members.iter().map(row))),
         }
-        Ok(())
-    }
-
-    fn to_json(&self) -> String {
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .list("members", self.members.iter().map(member_json))
-            .finish()
-    }
-
-    fn to_table(&self) -> Option<Table> {
-        Some(member_table(self))
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
     }
 }
 
@@ -77,12 +71,11 @@ pub fn hexadecimal_members_json(answer: &MemberListResponse) -> String {
 }
 
 fn member_json(member: &Member) -> String {
-    let strings = |texts: &[String]| texts.iter().map(|text| json::string(text)).collect::<Vec<_>>();
     Object::new()
         .number("ID", member.id)
         .text("name", &member.name)
-        .list("peerURLs", strings(&member.peer_ur_ls))
-        .list("clientURLs", strings(&member.client_ur_ls))
+        .texts("peerURLs", &member.peer_ur_ls)
+        .texts("clientURLs", &member.client_ur_ls)
         .switch("isLearner", member.is_learner)
         .finish()
 }
@@ -90,108 +83,65 @@ fn member_json(member: &Member) -> String {
 /// A change of the members that was made.
 #[derive(Debug)]
 pub struct MembersChanged {
-    /// Whom it was about.
+    /// The member that was changed.
     id: u64,
-    /// Between the member and the cluster in the sentence.
+    /// The words between the member and the cluster in the sentence.
     what: &'static str,
-    header: Option<ResponseHeader>,
-    /// The member that was added.
-    added: Option<Member>,
-    /// All members after the change.
-    members: Vec<Member>,
+    /// The answers to other changes have the same fields, except for the added member.
+    answer: MemberAddResponse,
 }
 
 impl MembersChanged {
     pub fn of(id: u64, what: &'static str, header: Option<ResponseHeader>, members: Vec<Member>) -> Self {
-        MembersChanged { id, what, header, added: None, members }
+        MembersChanged { id, what, answer: MemberAddResponse { header, member: None, members } }
     }
 
     pub fn added(answer: &MemberAddResponse) -> Self {
-        let MemberAddResponse { header, member, members } = answer.clone();
-        MembersChanged {
-            id: member.as_ref().map_or(0, |member| member.id),
-            what: "added to",
-            header,
-            added: member,
-            members,
-        }
+        let id = answer.member.as_ref().map_or(0, |member| member.id);
+        MembersChanged { id, what: "added to", answer: answer.clone() }
     }
 }
 
 impl Answer for MembersChanged {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        let cluster = self.header.as_ref().map_or(0, |header| header.cluster_id);
-        writeln!(out, "Member {:16x} {} cluster {cluster:16x}", self.id, self.what)
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let MemberAddResponse { header, member, members } = self.answer.clone();
+        let cluster = header.map_or(0, |header| header.cluster_id);
+        match out.format {
+            Format::Simple | Format::Fields => {
+                out.line(format!("Member {:16x} {} cluster {cluster:16x}", self.id, self.what))
+            }
+            Format::Json => {
+                let added = Object::with_header(header).object("member", member.as_ref().map(member_json));
+                out.json(added.list("members", members.iter().map(member_json)))
+            }
+            _ if member.is_none() => out.message(&MemberListResponse { header, members }),
+            _ => out.message(&self.answer),
+        }
     }
-
-    /// etcdctl has no such form either.
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.write_simple(out, Style::default())
-    }
-
-    fn to_json(&self) -> String {
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .object("member", self.added.as_ref().map(member_json))
-            .list("members", self.members.iter().map(member_json))
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        let (header, members) = (self.header, self.members.clone());
-        Some(match self.added.clone() {
-            // The answers to a removal, an update and a promotion have the fields of a list.
-            None => MemberListResponse { header, members }.encode_to_vec(),
-            member => MemberAddResponse { header, member, members }.encode_to_vec(),
-        })
-    }
-}
-
-fn member_table(answer: &MemberListResponse) -> Table {
-    let mut table = Table::new(&["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"]);
-    for member in &answer.members {
-        table.push(vec![
-            format!("{:x}", member.id),
-            if member.name.is_empty() { "unstarted".into() } else { "started".into() },
-            member.name.clone(),
-            member.peer_ur_ls.join(","),
-            member.client_ur_ls.join(","),
-            member.is_learner.to_string(),
-        ]);
-    }
-    table
 }
 
 impl Answer for AlarmResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        for alarm in &self.alarms {
-            writeln!(out, "memberID:{} alarm:{} ", alarm.member_id, alarm.alarm().as_str_name())?;
-        }
-        Ok(())
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        for alarm in &self.alarms {
-            writeln!(out, "\"MemberID\" : {}", alarm.member_id)?;
-            writeln!(out, "\"AlarmType\" : {}\n", alarm.alarm().as_str_name())?;
-        }
-        Ok(())
-    }
-
-    fn to_json(&self) -> String {
-        let alarm = |alarm: &AlarmMember| {
-            Object::new().number("memberID", alarm.member_id).number("alarm", alarm.alarm).finish()
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { header, ref alarms } = *self;
+        let json = |one: &AlarmMember| {
+            Object::new().number("memberID", one.member_id).number("alarm", one.alarm).finish()
         };
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .list("alarms", self.alarms.iter().map(alarm))
-            .finish()
+        match out.format {
+            Format::Simple => alarms.iter().try_for_each(|one| {
+                out.line(format_args!("memberID:{} alarm:{} ", one.member_id, one.alarm().as_str_name()))
+            }),
+            Format::Fields => out.fields(Fields::new().header(header).each(alarms, |all, one| {
+                all.value("MemberID", one.member_id).value("AlarmType", one.alarm().as_str_name()).gap()
+            })),
+            Format::Json => out.json(Object::with_header(header).list("alarms", alarms.iter().map(json))),
+            _ => out.message(self),
+        }
     }
+}
 
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
-    }
+/// A JSON object with an endpoint and its answer.
+fn endpoint_json(endpoint: &str, name: &str, answer: Object) -> String {
+    Object::new().raw("Endpoint", &json::string(endpoint)).raw(name, &answer.finish()).finish()
 }
 
 /// The endpoints that answered, with their status.
@@ -199,77 +149,46 @@ impl Answer for AlarmResponse {
 pub struct EndpointStatuses(pub Vec<(String, StatusResponse)>);
 
 impl Answer for EndpointStatuses {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        status_table(self).write_simple(out)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        for (endpoint, status) in &self.0 {
-            fields::header(out, status.header.as_ref())?;
-            writeln!(out, "\"Version\" : {}", quote(status.version.as_bytes()))?;
-            writeln!(out, "\"DBSize\" : {}", status.db_size)?;
-            writeln!(out, "\"Leader\" : {}", status.leader)?;
-            writeln!(out, "\"IsLearner\" : {}", status.is_learner)?;
-            writeln!(out, "\"RaftIndex\" : {}", status.raft_index)?;
-            writeln!(out, "\"RaftTerm\" : {}", status.raft_term)?;
-            writeln!(out, "\"RaftAppliedIndex\" : {}", status.raft_applied_index)?;
-            writeln!(out, "\"Errors\" : [{}]", status.errors.join(" "))?;
-            writeln!(out, "\"Endpoint\" : {}\n", quote(endpoint.as_bytes()))?;
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let row = |(endpoint, status): &(String, StatusResponse)| {
+            let id = status.header.map_or(0, |header| header.member_id);
+            let about = row![endpoint, format!("{id:x}"), status.version, size(status.db_size)];
+            let log = row![status.raft_term, status.raft_index, status.raft_applied_index];
+            [about, row![status.leader == id, status.is_learner], log, row![status.errors.join(", ")]]
+                .concat()
+        };
+        let headings =
+            "endpoint,ID,version,db size,is leader,is learner,raft term,raft index,raft applied index,errors";
+        match out.format {
+            Format::Fields => out.fields(Fields::new().each(&self.0, |all, (endpoint, status)| {
+                all.header(status.header)
+                    .quoted("Version", &status.version)
+                    .value("DBSize", status.db_size)
+                    .value("Leader", status.leader)
+                    .value("IsLearner", status.is_learner)
+                    .value("RaftIndex", status.raft_index)
+                    .value("RaftTerm", status.raft_term)
+                    .value("RaftAppliedIndex", status.raft_applied_index)
+                    .value("Errors", format!("[{}]", status.errors.join(" ")))
+                    .quoted("Endpoint", endpoint)
+                    .gap()
+            })),
+            Format::Json => out.line(json::list(self.0.iter().map(|(endpoint, status)| {
+                let fields = Object::with_header(status.header)
+                    .text("version", &status.version)
+                    .number("dbSize", status.db_size)
+                    .number("leader", status.leader)
+                    .number("raftIndex", status.raft_index)
+                    .number("raftTerm", status.raft_term)
+                    .number("raftAppliedIndex", status.raft_applied_index)
+                    .texts("errors", &status.errors)
+                    .number("dbSizeInUse", status.db_size_in_use)
+                    .switch("isLearner", status.is_learner);
+                endpoint_json(endpoint, "Status", fields)
+            }))),
+            _ => out.table(&Table::new(headings, self.0.iter().map(row))),
         }
-        Ok(())
     }
-
-    fn to_json(&self) -> String {
-        json::list(self.0.iter().map(|(endpoint, status)| {
-            let fields = Object::new()
-                .object("header", header_json(status.header.as_ref()))
-                .text("version", &status.version)
-                .number("dbSize", status.db_size)
-                .number("leader", status.leader)
-                .number("raftIndex", status.raft_index)
-                .number("raftTerm", status.raft_term)
-                .number("raftAppliedIndex", status.raft_applied_index)
-                .list("errors", status.errors.iter().map(|error| json::string(error)))
-                .number("dbSizeInUse", status.db_size_in_use)
-                .switch("isLearner", status.is_learner);
-            Object::new().raw("Endpoint", &json::string(endpoint)).raw("Status", &fields.finish()).finish()
-        }))
-    }
-
-    fn to_table(&self) -> Option<Table> {
-        Some(status_table(self))
-    }
-}
-
-fn status_table(statuses: &EndpointStatuses) -> Table {
-    let mut table = Table::new(&[
-        "endpoint",
-        "ID",
-        "version",
-        "db size",
-        "is leader",
-        "is learner",
-        "raft term",
-        "raft index",
-        "raft applied index",
-        "errors",
-    ]);
-    for (endpoint, status) in &statuses.0 {
-        let member = status.header.as_ref().map_or(0, |header| header.member_id);
-        table.push(vec![
-            endpoint.clone(),
-            format!("{member:x}"),
-            status.version.clone(),
-            size(status.db_size),
-            (status.leader == member).to_string(),
-            status.is_learner.to_string(),
-            status.raft_term.to_string(),
-            status.raft_index.to_string(),
-            status.raft_applied_index.to_string(),
-            status.errors.join(", "),
-        ]);
-    }
-    table
 }
 
 /// The health of an endpoint.
@@ -278,7 +197,7 @@ pub struct EndpointHealth {
     pub endpoint: String,
     /// How long the check took.
     pub took: Duration,
-    /// Empty if it is healthy.
+    /// The problem, which is empty if the endpoint is healthy.
     pub error: String,
 }
 
@@ -286,43 +205,35 @@ pub struct EndpointHealth {
 pub struct EndpointHealths(pub Vec<EndpointHealth>);
 
 impl Answer for EndpointHealths {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        // The command reports the unhealthy ones on standard error.
-        for EndpointHealth { endpoint, took, .. } in self.0.iter().filter(|health| health.error.is_empty()) {
-            let took = duration::format(*took);
-            writeln!(out, "{endpoint} is healthy: successfully committed proposal: took = {took}")?;
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let all = self
+            .0
+            .iter()
+            .map(|one| (&one.endpoint, one.error.is_empty(), duration::format(one.took), &one.error));
+        match out.format {
+            // The command reports the unhealthy endpoints on standard error.
+            Format::Simple => {
+                all.filter(|(_, is_healthy, ..)| *is_healthy).try_for_each(|(endpoint, _, took, _)| {
+                    out.line(format_args!(
+                        "{endpoint} is healthy: successfully committed proposal: took = {took}"
+                    ))
+                })
+            }
+            Format::Fields => {
+                out.fields(Fields::new().each(all, |fields, (endpoint, health, took, error)| {
+                    let fields = fields.quoted("Endpoint", endpoint).value("Health", health);
+                    fields.value("Took", took).value("Error", error).gap()
+                }))
+            }
+            Format::Json => out.line(json::list(all.map(|(endpoint, health, took, error)| {
+                let fields = Object::new().text("endpoint", endpoint).raw("health", &health.to_string());
+                fields.text("took", &took).text("error", error).finish()
+            }))),
+            _ => {
+                let rows = all.map(|(endpoint, health, took, error)| row![endpoint, health, took, error]);
+                out.table(&Table::new("endpoint,health,took,error", rows))
+            }
         }
-        Ok(())
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        for EndpointHealth { endpoint, took, error } in &self.0 {
-            writeln!(out, "\"Endpoint\" : {}", quote(endpoint.as_bytes()))?;
-            writeln!(out, "\"Health\" : {}", error.is_empty())?;
-            writeln!(out, "\"Took\" : {}", duration::format(*took))?;
-            writeln!(out, "\"Error\" : {error}\n")?;
-        }
-        Ok(())
-    }
-
-    fn to_json(&self) -> String {
-        json::list(self.0.iter().map(|health| {
-            Object::new()
-                .raw("endpoint", &json::string(&health.endpoint))
-                .raw("health", if health.error.is_empty() { "true" } else { "false" })
-                .raw("took", &json::string(&duration::format(health.took)))
-                .text("error", &health.error)
-                .finish()
-        }))
-    }
-
-    fn to_table(&self) -> Option<Table> {
-        let mut table = Table::new(&["endpoint", "health", "took", "error"]);
-        for EndpointHealth { endpoint, took, error } in &self.0 {
-            let health = error.is_empty().to_string();
-            table.push(vec![endpoint.clone(), health, duration::format(*took), error.clone()]);
-        }
-        Some(table)
     }
 }
 
@@ -331,41 +242,40 @@ impl Answer for EndpointHealths {
 pub struct EndpointHashes(pub Vec<(String, HashKvResponse)>);
 
 impl Answer for EndpointHashes {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        hash_table(self).write_simple(out)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        for (endpoint, hash) in &self.0 {
-            fields::header(out, hash.header.as_ref())?;
-            writeln!(out, "\"Endpoint\" : {}", quote(endpoint.as_bytes()))?;
-            writeln!(out, "\"Hash\" : {}\n", hash.hash)?;
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let rows = self.0.iter().map(|(endpoint, hash)| row![endpoint, hash.hash]);
+        match out.format {
+            Format::Fields => out.fields(Fields::new().each(&self.0, |all, (endpoint, hash)| {
+                all.header(hash.header).quoted("Endpoint", endpoint).value("Hash", hash.hash).gap()
+            })),
+            Format::Json => out.line(json::list(self.0.iter().map(|(endpoint, hash)| {
+                let fields = Object::with_header(hash.header)
+                    .number("hash", hash.hash)
+                    .number("compact_revision", hash.compact_revision)
+                    .number("hash_revision", hash.hash_revision);
+                endpoint_json(endpoint, "HashKV", fields)
+            }))),
+            _ => out.table(&Table::new("endpoint,hash", rows)),
         }
-        Ok(())
-    }
-
-    fn to_json(&self) -> String {
-        json::list(self.0.iter().map(|(endpoint, hash)| {
-            let fields = Object::new()
-                .object("header", header_json(hash.header.as_ref()))
-                .number("hash", hash.hash)
-                .number("compact_revision", hash.compact_revision)
-                .number("hash_revision", hash.hash_revision);
-            Object::new().raw("Endpoint", &json::string(endpoint)).raw("HashKV", &fields.finish()).finish()
-        }))
-    }
-
-    fn to_table(&self) -> Option<Table> {
-        Some(hash_table(self))
     }
 }
 
-fn hash_table(hashes: &EndpointHashes) -> Table {
-    let mut table = Table::new(&["endpoint", "hash"]);
-    for (endpoint, hash) in &hashes.0 {
-        table.push(vec![endpoint.clone(), hash.hash.to_string()]);
+impl Answer for SnapshotStatus {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { hash, revision, entries, bytes } = *self;
+        let row = row![format!("{hash:x}"), revision, entries, size(bytes as i64)];
+        match out.format {
+            Format::Fields => {
+                let state = Fields::new().value("Hash", hash).value("Revision", revision);
+                out.fields(state.value("Keys", entries).value("Size", bytes))
+            }
+            Format::Json => {
+                let state = Object::new().number_always("hash", hash).number_always("revision", revision);
+                out.json(state.number_always("totalKey", entries).number_always("totalSize", bytes))
+            }
+            _ => out.table(&Table::new("Hash,Revision,Total Keys,Total Size", [row])),
+        }
     }
-    table
 }
 
 /// Formats a size in decimal units with two digits, as `20 kB` or `1.5 MB`.

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use synod_server::proto::etcdserverpb::ResponseHeader;
 
 /// A JSON object that is built field by field.
 #[derive(Debug, Default)]
@@ -17,6 +18,23 @@ pub struct Object(String);
 impl Object {
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An object with the fields of a header.
+    pub fn from_header(header: Option<ResponseHeader>) -> Self {
+        let ResponseHeader { cluster_id, member_id, revision, raft_term } = header.unwrap_or_default();
+        let ids = Self::new().number("cluster_id", cluster_id).number("member_id", member_id);
+        ids.number("revision", revision).number("raft_term", raft_term)
+    }
+
+    /// An object whose first field is the header, if there is one.
+    pub fn with_header(header: Option<ResponseHeader>) -> Self {
+        Self::new().object("header", header.map(|_| Self::from_header(header).finish()))
+    }
+
+    /// Adds a list of strings unless it is empty.
+    pub fn texts(self, name: &str, texts: &[String]) -> Self {
+        self.list(name, texts.iter().map(|text| string(text)))
     }
 
     /// Adds a value that is already JSON.

@@ -1,30 +1,14 @@
-//! Output for keys: range, put, delete, transaction.
+//! Output for keys: ranges, puts, deletions, transactions and watches.
 
-use std::io::{self, Write};
-
-use prost::Message as _;
 use synod_server::proto::etcdserverpb::response_op::Response;
 use synod_server::proto::etcdserverpb::{
-    DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, TxnResponse,
+    DeleteRangeResponse, PutResponse, RangeResponse, ResponseOp, TxnResponse, WatchResponse,
 };
-use synod_server::proto::mvccpb::KeyValue;
+use synod_server::proto::mvccpb::{Event, KeyValue};
 
-use super::json::Object;
-use super::{Answer, Style, fields};
-
-/// The fields of a header, or an empty object.
-pub fn header_object(header: Option<&ResponseHeader>) -> Object {
-    let header = header.copied().unwrap_or_default();
-    Object::new()
-        .number("cluster_id", header.cluster_id)
-        .number("member_id", header.member_id)
-        .number("revision", header.revision)
-        .number("raft_term", header.raft_term)
-}
-
-pub fn header_json(header: Option<&ResponseHeader>) -> Option<String> {
-    header.map(|_| header_object(header).finish())
-}
+use super::fields::Fields;
+use super::json::{self, Object};
+use super::{Answer, Format, Printer, Written};
 
 pub fn key_value_json(kv: &KeyValue) -> String {
     Object::new()
@@ -37,147 +21,149 @@ pub fn key_value_json(kv: &KeyValue) -> String {
         .finish()
 }
 
-/// Writes a key and its value on two lines.
-pub fn write_key_value(out: &mut dyn Write, kv: &KeyValue, style: Style) -> io::Result<()> {
-    if !style.values_only {
-        write_bytes(out, &kv.key, style)?;
+/// Writes each key and its value on two lines.
+fn write_keys<'k>(out: &mut Printer<'_>, keys: impl IntoIterator<Item = &'k KeyValue>) -> Written {
+    let skipped = usize::from(out.style.values_only);
+    for bytes in keys.into_iter().flat_map(|kv| [&kv.key, &kv.value].into_iter().skip(skipped)) {
+        if out.style.is_hexadecimal {
+            out.line(bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>())?;
+        } else {
+            out.bytes(&[bytes])?;
+        }
     }
-    write_bytes(out, &kv.value, style)
-}
-
-fn write_bytes(out: &mut dyn Write, bytes: &[u8], style: Style) -> io::Result<()> {
-    if style.is_hexadecimal {
-        bytes.iter().try_for_each(|byte| write!(out, "\\x{byte:02x}"))?;
-    } else {
-        out.write_all(bytes)?;
-    }
-    out.write_all(b"\n")
+    Ok(())
 }
 
 impl Answer for RangeResponse {
-    fn write_simple(&self, out: &mut dyn Write, style: Style) -> io::Result<()> {
-        self.kvs.iter().try_for_each(|kv| write_key_value(out, kv, style))
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => write_keys(out, &self.kvs),
+            Format::Fields => {
+                let keys = Fields::new().header(self.header).keys("", &self.kvs);
+                out.fields(keys.value("More", self.more).value("Count", self.count))
+            }
+            Format::Json => out.json(range_json(self)),
+            _ => out.message(self),
+        }
     }
+}
 
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        self.kvs.iter().try_for_each(|kv| fields::key_value(out, "", kv))?;
-        writeln!(out, "\"More\" : {}", self.more)?;
-        writeln!(out, "\"Count\" : {}", self.count)
-    }
-
-    fn to_json(&self) -> String {
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .list("kvs", self.kvs.iter().map(key_value_json))
-            .switch("more", self.more)
-            .number("count", self.count)
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
-    }
+fn range_json(range: &RangeResponse) -> Object {
+    let keys = Object::with_header(range.header).list("kvs", range.kvs.iter().map(key_value_json));
+    keys.switch("more", range.more).number("count", range.count)
 }
 
 impl Answer for PutResponse {
-    fn write_simple(&self, out: &mut dyn Write, style: Style) -> io::Result<()> {
-        writeln!(out, "OK")?;
-        self.prev_kv.iter().try_for_each(|kv| write_key_value(out, kv, style))
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => out.line("OK").and_then(|()| write_keys(out, &self.prev_kv)),
+            Format::Fields => out.fields(Fields::new().header(self.header).keys("Prev", &self.prev_kv)),
+            Format::Json => out.json(put_json(self)),
+            _ => out.message(self),
+        }
     }
+}
 
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        self.prev_kv.iter().try_for_each(|kv| fields::key_value(out, "Prev", kv))
-    }
-
-    fn to_json(&self) -> String {
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .object("prev_kv", self.prev_kv.as_ref().map(key_value_json))
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
-    }
+fn put_json(put: &PutResponse) -> Object {
+    Object::with_header(put.header).object("prev_kv", put.prev_kv.as_ref().map(key_value_json))
 }
 
 impl Answer for DeleteRangeResponse {
-    fn write_simple(&self, out: &mut dyn Write, style: Style) -> io::Result<()> {
-        writeln!(out, "{}", self.deleted)?;
-        self.prev_kvs.iter().try_for_each(|kv| write_key_value(out, kv, style))
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        writeln!(out, "\"Deleted\" : {}", self.deleted)?;
-        self.prev_kvs.iter().try_for_each(|kv| fields::key_value(out, "Prev", kv))
-    }
-
-    fn to_json(&self) -> String {
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .number("deleted", self.deleted)
-            .list("prev_kvs", self.prev_kvs.iter().map(key_value_json))
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { header, deleted, prev_kvs } = self;
+        match out.format {
+            Format::Simple => out.line(deleted).and_then(|()| write_keys(out, prev_kvs)),
+            Format::Fields => {
+                out.fields(Fields::new().header(*header).value("Deleted", deleted).keys("Prev", prev_kvs))
+            }
+            Format::Json => out.json(delete_json(self)),
+            _ => out.message(self),
+        }
     }
 }
 
+fn delete_json(delete: &DeleteRangeResponse) -> Object {
+    let previous = delete.prev_kvs.iter().map(key_value_json);
+    Object::with_header(delete.header).number("deleted", delete.deleted).list("prev_kvs", previous)
+}
+
 impl Answer for TxnResponse {
-    fn write_simple(&self, out: &mut dyn Write, style: Style) -> io::Result<()> {
-        writeln!(out, "{}", if self.succeeded { "SUCCESS" } else { "FAILURE" })?;
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => out.line(if self.succeeded { "SUCCESS" } else { "FAILURE" })?,
+            Format::Fields => {
+                out.fields(Fields::new().header(self.header).value("Succeeded", self.succeeded))?
+            }
+            Format::Json => return out.json(txn_json(self)),
+            _ => return out.message(self),
+        }
+        let is_simple = out.format == Format::Simple;
         for answer in &self.responses {
-            writeln!(out)?;
+            if is_simple {
+                out.line("")?;
+            }
             match &answer.response {
-                Some(Response::ResponseRange(range)) => range.write_simple(out, style)?,
-                Some(Response::ResponsePut(put)) => put.write_simple(out, style)?,
-                Some(Response::ResponseDeleteRange(delete)) => delete.write_simple(out, style)?,
-                Some(Response::ResponseTxn(nested)) => nested.write_simple(out, style)?,
-                None => writeln!(out, "unexpected response")?,
+                Some(Response::ResponseRange(range)) => range.write(out)?,
+                Some(Response::ResponsePut(put)) => put.write(out)?,
+                Some(Response::ResponseDeleteRange(delete)) => delete.write(out)?,
+                Some(Response::ResponseTxn(nested)) => nested.write(out)?,
+                None => out.line(if is_simple { "unexpected response" } else { "\"Unknown\" : \"\"" })?,
             }
         }
         Ok(())
     }
+}
 
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        writeln!(out, "\"Succeeded\" : {}", self.succeeded)?;
-        for answer in &self.responses {
-            match &answer.response {
-                Some(Response::ResponseRange(range)) => range.write_fields(out)?,
-                Some(Response::ResponsePut(put)) => put.write_fields(out)?,
-                Some(Response::ResponseDeleteRange(delete)) => delete.write_fields(out)?,
-                Some(Response::ResponseTxn(nested)) => nested.write_fields(out)?,
-                None => writeln!(out, "\"Unknown\" : \"\"")?,
+fn txn_json(txn: &TxnResponse) -> Object {
+    let response = |answer: &ResponseOp| {
+        let (name, json) = match &answer.response {
+            Some(Response::ResponseRange(range)) => ("response_range", range_json(range)),
+            Some(Response::ResponsePut(put)) => ("response_put", put_json(put)),
+            Some(Response::ResponseDeleteRange(delete)) => ("response_delete_range", delete_json(delete)),
+            Some(Response::ResponseTxn(nested)) => ("response_txn", txn_json(nested)),
+            None => return r#"{"Response":null}"#.to_owned(),
+        };
+        format!(r#"{{"Response":{{"{name}":{}}}}}"#, json.finish())
+    };
+    let responses = txn.responses.iter().map(response);
+    Object::with_header(txn.header).switch("succeeded", txn.succeeded).list("responses", responses)
+}
+
+pub fn event_type(event: &Event) -> &'static str {
+    event.r#type().as_str_name()
+}
+
+/// Whether a response is a progress notification.
+pub fn is_progress(answer: &WatchResponse) -> bool {
+    answer.events.is_empty() && !answer.created && !answer.canceled && answer.compact_revision == 0
+}
+
+fn event_json(event: &Event) -> String {
+    let [now, before] = [&event.kv, &event.prev_kv].map(|kv| kv.as_ref().map(key_value_json));
+    Object::new().number("type", event.r#type).object("kv", now).object("prev_kv", before).finish()
+}
+
+impl Answer for WatchResponse {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => self.events.iter().try_for_each(|event| {
+                out.line(event_type(event))?;
+                write_keys(out, event.prev_kv.iter().chain(&event.kv))
+            }),
+            Format::Fields => {
+                out.fields(Fields::new().header(self.header).each(&self.events, |all, event| {
+                    all.value("Type", event_type(event)).keys("Prev", &event.prev_kv).keys("", &event.kv)
+                }))
             }
+            Format::Json => out.json(
+                Object::new()
+                    .raw("Header", &Object::from_header(self.header).finish())
+                    .raw("Events", &json::list(self.events.iter().map(event_json)))
+                    .number_always("CompactRevision", self.compact_revision)
+                    .raw("Canceled", &self.canceled.to_string())
+                    .raw("Created", &self.created.to_string()),
+            ),
+            _ => out.message(self),
         }
-        Ok(())
-    }
-
-    fn to_json(&self) -> String {
-        let responses = self.responses.iter().map(|answer| {
-            let (name, json) = match &answer.response {
-                Some(Response::ResponseRange(range)) => ("response_range", range.to_json()),
-                Some(Response::ResponsePut(put)) => ("response_put", put.to_json()),
-                Some(Response::ResponseDeleteRange(delete)) => ("response_delete_range", delete.to_json()),
-                Some(Response::ResponseTxn(nested)) => ("response_txn", nested.to_json()),
-                None => return r#"{"Response":null}"#.to_owned(),
-            };
-            Object::new().raw("Response", &Object::new().raw(name, &json).finish()).finish()
-        });
-        Object::new()
-            .object("header", header_json(self.header.as_ref()))
-            .switch("succeeded", self.succeeded)
-            .list("responses", responses)
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
     }
 }

@@ -1,87 +1,40 @@
-//! Formats the answers to requests about leases.
+//! Output for leases.
 
-use std::io::{self, Write};
-
-use prost::Message as _;
+use bytes::Bytes;
 use synod_server::proto::etcdserverpb::{
-    LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeResponse,
-    LeaseTimeToLiveResponse,
+    LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse,
 };
 
+use super::fields::Fields;
 use super::json::{self, Object};
-use super::keys::{header_json, header_object};
-use super::{Answer, Style, fields};
-use crate::go_syntax::string_literal::quote;
+use super::{Answer, Format, Printer, Written};
 
 impl Answer for LeaseGrantResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "lease {:016x} granted with TTL({}s)", self.id, self.ttl)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        writeln!(out, "\"ID\" : {}", self.id)?;
-        writeln!(out, "\"TTL\" : {}", self.ttl)
-    }
-
-    fn to_json(&self) -> String {
-        header_object(self.header.as_ref())
-            .number_always("ID", self.id)
-            .number_always("TTL", self.ttl)
-            .raw("Error", &json::string(&self.error))
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
-    }
-}
-
-/// The answer to a revocation, which does not contain the lease's id.
-#[derive(Debug)]
-pub struct Revoked {
-    pub id: i64,
-    pub answer: LeaseRevokeResponse,
-}
-
-impl Answer for Revoked {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "lease {:016x} revoked", self.id)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.answer.header.as_ref())
-    }
-
-    fn to_json(&self) -> String {
-        Object::new().object("header", header_json(self.answer.header.as_ref())).finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { header, id, ttl, .. } = *self;
+        match out.format {
+            Format::Simple => out.line(format_args!("lease {id:016x} granted with TTL({ttl}s)")),
+            Format::Fields => out.fields(Fields::new().header(header).value("ID", id).value("TTL", ttl)),
+            Format::Json => {
+                let lease = Object::from_header(header).number_always("ID", id).number_always("TTL", ttl);
+                out.json(lease.raw("Error", &json::string(&self.error)))
+            }
+            _ => out.message(self),
+        }
     }
 }
 
 impl Answer for LeaseKeepAliveResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "lease {:016x} keepalived with TTL({})", self.id, self.ttl)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        writeln!(out, "\"ID\" : {}", self.id)?;
-        writeln!(out, "\"TTL\" : {}", self.ttl)
-    }
-
-    fn to_json(&self) -> String {
-        header_object(self.header.as_ref())
-            .number_always("ID", self.id)
-            .number_always("TTL", self.ttl)
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { header, id, ttl } = *self;
+        match out.format {
+            Format::Simple => out.line(format_args!("lease {id:016x} keepalived with TTL({ttl})")),
+            Format::Fields => out.fields(Fields::new().header(header).value("ID", id).value("TTL", ttl)),
+            Format::Json => {
+                out.json(Object::from_header(header).number_always("ID", id).number_always("TTL", ttl))
+            }
+            _ => out.message(self),
+        }
     }
 }
 
@@ -94,67 +47,51 @@ pub struct TimeToLive {
 }
 
 impl Answer for TimeToLive {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        let LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = &self.answer;
-        if *granted_ttl == 0 && *ttl == -1 {
-            return writeln!(out, "lease {id:016x} already expired");
-        }
-        write!(out, "lease {id:016x} granted with TTL({granted_ttl}s), remaining({ttl}s)")?;
-        if self.with_keys {
-            write!(out, ", attached keys([")?;
-            for (i, key) in keys.iter().enumerate() {
-                out.write_all(if i == 0 { b"" } else { b" " })?;
-                out.write_all(key)?;
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, ref keys } = self.answer;
+        let times = format!("lease {id:016x} granted with TTL({granted_ttl}s), remaining({ttl}s)");
+        match out.format {
+            Format::Simple if granted_ttl == 0 && ttl == -1 => {
+                out.line(format!("lease {id:016x} already expired"))
             }
-            write!(out, "])")?;
+            Format::Simple if self.with_keys => {
+                let keys: Vec<&[u8]> = keys.iter().map(Bytes::as_ref).collect();
+                out.bytes(&[times.as_bytes(), b", attached keys([", &keys.join(&b' '), b"])"])
+            }
+            Format::Simple => out.line(times),
+            Format::Fields => {
+                let lease = Fields::new().header(header).value("ID", id).value("TTL", ttl);
+                out.fields(
+                    lease.value("GrantedTTL", granted_ttl).each(keys, |all, key| all.quoted("Key", key)),
+                )
+            }
+            Format::Json => {
+                let keys =
+                    if keys.is_empty() { "null".into() } else { json::list(keys.iter().map(json::bytes)) };
+                let lease = Object::from_header(header).number_always("id", id).number_always("ttl", ttl);
+                out.json(lease.number_always("granted-ttl", granted_ttl).raw("keys", &keys))
+            }
+            _ => out.message(&self.answer),
         }
-        writeln!(out)
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.answer.header.as_ref())?;
-        writeln!(out, "\"ID\" : {}", self.answer.id)?;
-        writeln!(out, "\"TTL\" : {}", self.answer.ttl)?;
-        writeln!(out, "\"GrantedTTL\" : {}", self.answer.granted_ttl)?;
-        self.answer.keys.iter().try_for_each(|key| writeln!(out, "\"Key\" : {}", quote(key)))
-    }
-
-    fn to_json(&self) -> String {
-        let keys = if self.answer.keys.is_empty() {
-            "null".to_owned()
-        } else {
-            json::list(self.answer.keys.iter().map(json::bytes))
-        };
-        header_object(self.answer.header.as_ref())
-            .number_always("id", self.answer.id)
-            .number_always("ttl", self.answer.ttl)
-            .number_always("granted-ttl", self.answer.granted_ttl)
-            .raw("keys", &keys)
-            .finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.answer.encode_to_vec())
     }
 }
 
 impl Answer for LeaseLeasesResponse {
-    fn write_simple(&self, out: &mut dyn Write, _: Style) -> io::Result<()> {
-        writeln!(out, "found {} leases", self.leases.len())?;
-        self.leases.iter().try_for_each(|lease| writeln!(out, "{:016x}", lease.id))
-    }
-
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()> {
-        fields::header(out, self.header.as_ref())?;
-        self.leases.iter().try_for_each(|lease| writeln!(out, "\"ID\" : {}", lease.id))
-    }
-
-    fn to_json(&self) -> String {
-        let leases = self.leases.iter().map(|lease| Object::new().number_always("id", lease.id).finish());
-        header_object(self.header.as_ref()).raw("leases", &json::list(leases)).finish()
-    }
-
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        Some(self.encode_to_vec())
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let mut ids = self.leases.iter().map(|lease| lease.id);
+        match out.format {
+            Format::Simple => {
+                out.line(format_args!("found {} leases", ids.len()))?;
+                ids.try_for_each(|id| out.line(format_args!("{id:016x}")))
+            }
+            Format::Fields => {
+                out.fields(Fields::new().header(self.header).each(ids, |all, id| all.value("ID", id)))
+            }
+            Format::Json => {
+                let leases = json::list(ids.map(|id| Object::new().number_always("id", id).finish()));
+                out.json(Object::from_header(self.header).raw("leases", &leases))
+            }
+            _ => out.message(self),
+        }
     }
 }

@@ -1,5 +1,5 @@
-//! Output in the formats of `-w simple|json|fields|table|protobuf`, byte for byte as `etcdctl` 3.5 writes
-//! them.
+//! Output in the formats of `-w simple|json|fields|table|protobuf`, byte for byte as `etcdctl` 3.5
+//! writes them.
 //!
 //! Scripts parse the output, so etcdctl's quirks are kept: in JSON a transaction's answers are
 //! below `Response` and a lease's header is not nested, zero values are omitted, and only members
@@ -14,29 +14,33 @@ pub mod fields;
 pub mod json;
 pub mod keys;
 pub mod lease;
-mod snapshot;
 pub mod table;
 #[cfg(test)]
 mod tests;
-pub mod watch;
 
-use std::io::{self, Write};
+use std::fmt::Display;
+use std::io::Write;
 
-use crate::failure::Failure;
+use synod_server::proto::etcdserverpb::{AuthUserAddResponse, ResponseHeader};
 
-/// A form of output.
+use crate::failure::{Exit, Failure};
+use fields::Fields;
+use json::Object;
+use table::Table;
+
+/// An output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// Keys and values, line by line.
     #[default]
     Simple,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
     /// A table with borders, for members and endpoints.
     Table,
     /// One line for each field.
     Fields,
-    /// The answer's message, encoded.
+    /// The encoded message of the answer.
     Protobuf,
 }
 
@@ -49,64 +53,91 @@ pub struct Style {
     pub values_only: bool,
 }
 
+type Written = Result<(), Failure>;
+
 /// An answer that can be printed.
 pub trait Answer {
-    fn write_simple(&self, out: &mut dyn Write, style: Style) -> io::Result<()>;
-    /// Writes a line for each field.
-    fn write_fields(&self, out: &mut dyn Write) -> io::Result<()>;
-    fn to_json(&self) -> String;
-    /// The encoded message, if this answer is one.
-    fn to_protobuf(&self) -> Option<Vec<u8>> {
-        None
-    }
-    /// The table, if this answer has one.
-    fn to_table(&self) -> Option<table::Table> {
-        None
-    }
+    /// Writes the answer in the printer's format.
+    fn write(&self, out: &mut Printer<'_>) -> Written;
 }
 
 /// Prints answers in one format.
-pub struct Printer<W> {
-    out: W,
+pub struct Printer<'w> {
+    out: Box<dyn Write + 'w>,
     pub format: Format,
     pub style: Style,
 }
 
-impl<W: Write> Printer<W> {
-    pub fn new(out: W, format: Format, style: Style) -> Self {
-        Self { out, format, style }
+impl<'w> Printer<'w> {
+    pub fn new(out: impl Write + 'w, format: Format, style: Style) -> Self {
+        Self { out: Box::new(out), format, style }
     }
 
     /// Prints an answer and flushes, so that the events of a watch appear at once.
-    pub fn print(&mut self, answer: &impl Answer) -> Result<(), Failure> {
-        match self.format {
-            Format::Simple => answer.write_simple(&mut self.out, self.style)?,
-            Format::Fields => answer.write_fields(&mut self.out)?,
-            Format::Json => writeln!(self.out, "{}", answer.to_json())?,
-            Format::Table => match answer.to_table() {
-                Some(table) => table.write(&mut self.out)?,
-                None => return Err(no_table()),
-            },
-            Format::Protobuf => match answer.to_protobuf() {
-                Some(message) => self.out.write_all(&message)?,
-                None => return Err(Failure::unsupported_format("protobuf")),
-            },
-        }
+    pub fn print(&mut self, answer: &dyn Answer) -> Written {
+        answer.write(self)?;
         Ok(self.out.flush()?)
     }
 
+    /// Prints the last answer of a successful command.
+    pub fn finish(mut self, answer: &dyn Answer) -> Result<Exit, Failure> {
+        self.print(answer).map(|()| Exit::Fine)
+    }
+
     /// Prints a line in every format.
-    pub fn line(&mut self, line: std::fmt::Arguments<'_>) -> Result<(), Failure> {
+    pub fn line(&mut self, line: impl Display) -> Written {
         writeln!(self.out, "{line}")?;
         Ok(self.out.flush()?)
     }
 
-    /// Fails for the table format. For answers without a table, called before the request is sent.
-    pub fn require_no_table(&self) -> Result<(), Failure> {
-        if self.format == Format::Table { Err(no_table()) } else { Ok(()) }
+    /// Writes a line that need not be text.
+    fn bytes(&mut self, parts: &[&[u8]]) -> Written {
+        parts.iter().try_for_each(|part| self.out.write_all(part))?;
+        Ok(self.out.write_all(b"\n")?)
+    }
+
+    fn fields(&mut self, fields: Fields) -> Written {
+        Ok(self.out.write_all(fields.finish().as_bytes())?)
+    }
+
+    fn json(&mut self, object: Object) -> Written {
+        self.line(object.finish())
+    }
+
+    /// Writes an answer that has a message but no table.
+    fn message(&mut self, message: &impl prost::Message) -> Written {
+        match self.format {
+            Format::Protobuf => Ok(self.out.write_all(&message.encode_to_vec())?),
+            _ => Err(Failure::unsupported_format("table")),
+        }
+    }
+
+    /// Writes an answer that has a table but no message.
+    fn table(&mut self, table: &Table) -> Written {
+        match self.format {
+            Format::Simple => Ok(table.write_simple(&mut self.out)?),
+            Format::Table => Ok(table.write(&mut self.out)?),
+            _ => Err(Failure::unsupported_format("protobuf")),
+        }
     }
 }
 
-fn no_table() -> Failure {
-    Failure::unsupported_format("table")
+/// An answer that consists of a header only.
+#[derive(Debug)]
+pub struct Changed {
+    pub header: Option<ResponseHeader>,
+    /// The line of the simple format.
+    pub text: String,
+}
+
+impl Answer for Changed {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        match out.format {
+            Format::Simple => out.line(&self.text),
+            Format::Fields => out.fields(Fields::new().header(self.header)),
+            Format::Json => out.json(Object::with_header(self.header)),
+            // All such messages have the same encoding.
+            _ => out.message(&AuthUserAddResponse { header: self.header }),
+        }
+    }
 }

@@ -10,14 +10,13 @@ pub struct Table {
 }
 
 impl Table {
-    pub fn new(headings: &[&'static str]) -> Self {
-        Self { headings: headings.to_vec(), rows: Vec::new() }
-    }
-
-    /// Adds a row with a cell for every heading.
-    pub fn push(&mut self, row: Vec<String>) {
-        assert_eq!(row.len(), self.headings.len(), "a row has a cell for every heading");
-        self.rows.push(row);
+    /// Creates a table. Commas separate the headings, and each row has a cell for every heading.
+    pub fn new(headings: &'static str, rows: impl IntoIterator<Item = Vec<String>>) -> Self {
+        let table = Self { headings: headings.split(',').collect(), rows: rows.into_iter().collect() };
+        for row in &table.rows {
+            assert_eq!(row.len(), table.headings.len(), "expected a cell for each of {headings}");
+        }
+        table
     }
 
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {

@@ -1,5 +1,7 @@
 //! Every answer in every format, compared with the output of `etcdctl`.
 
+use std::io;
+
 use bytes::Bytes;
 use synod_server::engine::SnapshotStatus;
 use synod_server::proto::etcdserverpb::response_op::Response;
@@ -10,7 +12,7 @@ use synod_server::proto::mvccpb::{Event, KeyValue};
 use super::cluster::{
     EndpointHashes, EndpointHealth, EndpointHealths, EndpointStatuses, MembersChanged, size,
 };
-use super::lease::{Revoked, TimeToLive};
+use super::lease::TimeToLive;
 use super::*;
 
 fn written(answer: &impl Answer, format: Format) -> String {
@@ -18,9 +20,22 @@ fn written(answer: &impl Answer, format: Format) -> String {
 }
 
 fn styled(answer: &impl Answer, format: Format, style: Style) -> String {
+    String::from_utf8_lossy(&bytes(answer, format, style)).into_owned()
+}
+
+fn bytes(answer: &impl Answer, format: Format, style: Style) -> Vec<u8> {
     let mut out = Vec::new();
-    Printer::new(&mut out, format, style).print(answer).expect("the form exists");
-    String::from_utf8_lossy(&out).into_owned()
+    Printer::new(&mut out, format, style).print(answer).expect("the answer has this format");
+    out
+}
+
+/// Checks the formats `simple`, `json` and `fields`. `{H}` stands for the header, `{KV}` for a key.
+#[track_caller]
+fn check(answer: &impl Answer, simple: &str, json: &str, fields: &str) {
+    assert_eq!(written(answer, Format::Simple), simple);
+    let json = json.replace("{H}", HEADER_JSON).replace("{KV}", KV_JSON);
+    assert_eq!(written(answer, Format::Json), json + "\n");
+    assert_eq!(written(answer, Format::Fields), format!("{HEADER_FIELDS}{fields}"));
 }
 
 fn header(revision: i64) -> Option<ResponseHeader> {
@@ -53,13 +68,8 @@ fn kv_fields(prefix: &str) -> String {
 #[test]
 fn ranges() {
     let range = RangeResponse { header: header(5), kvs: vec![kv(b"3")], more: true, count: 4 };
-    assert_eq!(written(&range, Format::Simple), "a\n3\n");
-    assert_eq!(
-        written(&range, Format::Json),
-        format!("{{\"header\":{{{HEADER_JSON}}},\"kvs\":[{KV_JSON}],\"more\":true,\"count\":4}}\n")
-    );
-    let fields = format!("{HEADER_FIELDS}{}\"More\" : true\n\"Count\" : 4\n", kv_fields(""));
-    assert_eq!(written(&range, Format::Fields), fields);
+    let json = r#"{"header":{{H}},"kvs":[{KV}],"more":true,"count":4}"#;
+    check(&range, "a\n3\n", json, &(kv_fields("") + "\"More\" : true\n\"Count\" : 4\n"));
     let values_only = Style { values_only: true, ..Style::default() };
     assert_eq!(styled(&range, Format::Simple, values_only), "3\n");
     let hexadecimal = Style { is_hexadecimal: true, ..Style::default() };
@@ -73,29 +83,17 @@ fn ranges() {
 
 #[test]
 fn keys_and_values_are_written_as_bytes() {
-    let mut out = Vec::new();
     let range = RangeResponse { kvs: vec![kv(b"x\xff")], ..RangeResponse::default() };
-    Printer::new(&mut out, Format::Simple, Style::default()).print(&range).expect("written");
-    assert_eq!(out, b"a\nx\xff\n");
+    assert_eq!(bytes(&range, Format::Simple, Style::default()), b"a\nx\xff\n");
 }
 
 #[test]
 fn puts_and_deletions() {
     let put = PutResponse { header: header(5), prev_kv: Some(kv(b"3")) };
-    assert_eq!(written(&put, Format::Simple), "OK\na\n3\n");
-    assert_eq!(
-        written(&put, Format::Json),
-        format!("{{\"header\":{{{HEADER_JSON}}},\"prev_kv\":{KV_JSON}}}\n")
-    );
-    assert_eq!(written(&put, Format::Fields), format!("{HEADER_FIELDS}{}", kv_fields("Prev")));
+    check(&put, "OK\na\n3\n", r#"{"header":{{H}},"prev_kv":{KV}}"#, &kv_fields("Prev"));
     let delete = DeleteRangeResponse { header: header(5), deleted: 1, prev_kvs: vec![kv(b"3")] };
-    assert_eq!(written(&delete, Format::Simple), "1\na\n3\n");
-    assert_eq!(
-        written(&delete, Format::Json),
-        format!("{{\"header\":{{{HEADER_JSON}}},\"deleted\":1,\"prev_kvs\":[{KV_JSON}]}}\n")
-    );
-    let fields = format!("{HEADER_FIELDS}\"Deleted\" : 1\n{}", kv_fields("Prev"));
-    assert_eq!(written(&delete, Format::Fields), fields);
+    let json = r#"{"header":{{H}},"deleted":1,"prev_kvs":[{KV}]}"#;
+    check(&delete, "1\na\n3\n", json, &format!("\"Deleted\" : 1\n{}", kv_fields("Prev")));
 }
 
 #[test]
@@ -116,28 +114,18 @@ fn transactions() {
             op(Response::ResponseDeleteRange(DeleteRangeResponse { header: inner, ..Default::default() })),
         ],
     };
-    assert_eq!(written(&transaction, Format::Simple), "SUCCESS\n\nOK\n\na\n3\n\n0\n");
-    assert_eq!(
-        written(&transaction, Format::Json),
-        format!(
-            "{{\"header\":{{{HEADER_JSON}}},\"succeeded\":true,\"responses\":[\
-             {{\"Response\":{{\"response_put\":{{\"header\":{{\"revision\":5}}}}}}}},\
-             {{\"Response\":{{\"response_range\":{{\"header\":{{\"revision\":5}},\"kvs\":[{KV_JSON}],\"count\":1}}}}}},\
-             {{\"Response\":{{\"response_delete_range\":{{\"header\":{{\"revision\":5}}}}}}}}]}}\n"
-        )
+    let json = concat!(
+        r#"{"header":{{H}},"succeeded":true,"responses":["#,
+        r#"{"Response":{"response_put":{"header":{"revision":5}}}},"#,
+        r#"{"Response":{"response_range":{"header":{"revision":5},"kvs":[{KV}],"count":1}}},"#,
+        r#"{"Response":{"response_delete_range":{"header":{"revision":5}}}}]}"#
     );
-    let inner_fields = "\"ClusterID\" : 0\n\"MemberID\" : 0\n\"Revision\" : 5\n\"RaftTerm\" : 0\n";
-    assert_eq!(
-        written(&transaction, Format::Fields),
-        format!(
-            "{HEADER_FIELDS}\"Succeeded\" : true\n{inner_fields}{inner_fields}{}\"More\" : false\n\"Count\" : 1\n\
-             {inner_fields}\"Deleted\" : 0\n",
-            kv_fields("")
-        )
-    );
+    let inner = "\"ClusterID\" : 0\n\"MemberID\" : 0\n\"Revision\" : 5\n\"RaftTerm\" : 0\n";
+    let range = kv_fields("") + "\"More\" : false\n\"Count\" : 1\n";
+    let fields = format!("\"Succeeded\" : true\n{inner}{inner}{range}{inner}\"Deleted\" : 0\n");
+    check(&transaction, "SUCCESS\n\nOK\n\na\n3\n\n0\n", json, &fields);
     let failed = TxnResponse { header: header(5), ..TxnResponse::default() };
-    assert_eq!(written(&failed, Format::Simple), "FAILURE\n");
-    assert_eq!(written(&failed, Format::Json), format!("{{\"header\":{{{HEADER_JSON}}}}}\n"));
+    check(&failed, "FAILURE\n", r#"{"header":{{H}}}"#, "\"Succeeded\" : false\n");
 }
 
 #[test]
@@ -165,30 +153,21 @@ fn watches() {
         written(&canceled, Format::Json),
         "{\"Header\":{},\"Events\":[],\"CompactRevision\":24,\"Canceled\":true,\"Created\":false}\n"
     );
-    assert!(!watch::is_progress(&canceled) && !watch::is_progress(&answer));
-    assert!(watch::is_progress(&WatchResponse { header: header(5), ..WatchResponse::default() }));
+    assert!(!keys::is_progress(&canceled) && !keys::is_progress(&answer));
+    assert!(keys::is_progress(&WatchResponse { header: header(5), ..WatchResponse::default() }));
 }
 
 #[test]
 fn leases() {
     let grant = LeaseGrantResponse { header: header(5), id: 0x1f, ttl: 100, error: String::new() };
-    assert_eq!(written(&grant, Format::Simple), "lease 000000000000001f granted with TTL(100s)\n");
-    assert_eq!(
-        written(&grant, Format::Json),
-        format!("{{{HEADER_JSON},\"ID\":31,\"TTL\":100,\"Error\":\"\"}}\n")
-    );
-    assert_eq!(written(&grant, Format::Fields), format!("{HEADER_FIELDS}\"ID\" : 31\n\"TTL\" : 100\n"));
-    let revoked = Revoked { id: 0x1f, answer: LeaseRevokeResponse { header: header(5) } };
-    assert_eq!(written(&revoked, Format::Simple), "lease 000000000000001f revoked\n");
-    assert_eq!(written(&revoked, Format::Json), format!("{{\"header\":{{{HEADER_JSON}}}}}\n"));
-    assert_eq!(written(&revoked, Format::Fields), HEADER_FIELDS);
+    let (json, fields) = (r#"{{H},"ID":31,"TTL":100,"Error":""}"#, "\"ID\" : 31\n\"TTL\" : 100\n");
+    check(&grant, "lease 000000000000001f granted with TTL(100s)\n", json, fields);
     let renewed = LeaseKeepAliveResponse { header: header(5), id: 0x1f, ttl: 100 };
-    assert_eq!(written(&renewed, Format::Simple), "lease 000000000000001f keepalived with TTL(100)\n");
-    assert_eq!(written(&renewed, Format::Json), format!("{{{HEADER_JSON},\"ID\":31,\"TTL\":100}}\n"));
+    let json = r#"{{H},"ID":31,"TTL":100}"#;
+    check(&renewed, "lease 000000000000001f keepalived with TTL(100)\n", json, fields);
+    check(&Changed { header: header(5), text: "revoked".into() }, "revoked\n", r#"{"header":{{H}}}"#, "");
     let leases = LeaseLeasesResponse { header: header(5), leases: vec![LeaseStatus { id: 0x1f }] };
-    assert_eq!(written(&leases, Format::Simple), "found 1 leases\n000000000000001f\n");
-    assert_eq!(written(&leases, Format::Json), format!("{{{HEADER_JSON},\"leases\":[{{\"id\":31}}]}}\n"));
-    assert_eq!(written(&leases, Format::Fields), format!("{HEADER_FIELDS}\"ID\" : 31\n"));
+    check(&leases, "found 1 leases\n000000000000001f\n", r#"{{H},"leases":[{"id":31}]}"#, "\"ID\" : 31\n");
 }
 
 #[test]
@@ -201,17 +180,11 @@ fn what_remains_of_a_lease() {
         keys: vec![Bytes::from_static(b"k1"), Bytes::from_static(b"k2")],
     };
     let with_keys = TimeToLive { answer: answer.clone(), with_keys: true };
-    assert_eq!(
-        written(&with_keys, Format::Simple),
-        "lease 000000000000001f granted with TTL(100s), remaining(99s), attached keys([k1 k2])\n"
-    );
-    assert_eq!(
-        written(&with_keys, Format::Json),
-        format!("{{{HEADER_JSON},\"id\":31,\"ttl\":99,\"granted-ttl\":100,\"keys\":[\"azE=\",\"azI=\"]}}\n")
-    );
-    assert!(
-        written(&with_keys, Format::Fields)
-            .ends_with("\"GrantedTTL\" : 100\n\"Key\" : \"k1\"\n\"Key\" : \"k2\"\n")
+    check(
+        &with_keys,
+        "lease 000000000000001f granted with TTL(100s), remaining(99s), attached keys([k1 k2])\n",
+        r#"{{H},"id":31,"ttl":99,"granted-ttl":100,"keys":["azE=","azI="]}"#,
+        "\"ID\" : 31\n\"TTL\" : 99\n\"GrantedTTL\" : 100\n\"Key\" : \"k1\"\n\"Key\" : \"k2\"\n",
     );
     let expired = LeaseTimeToLiveResponse { ttl: -1, granted_ttl: 0, keys: vec![], ..answer };
     let expired = TimeToLive { answer: expired, with_keys: false };
@@ -351,11 +324,11 @@ fn members_with_hexadecimal_ids() {
 #[test]
 fn changes_and_lists_are_encoded_as_their_messages() {
     fn decoded<M: prost::Message + Default>(answer: &impl Answer) -> M {
-        M::decode(&answer.to_protobuf().expect("a message")[..]).expect("valid")
+        M::decode(&bytes(answer, Format::Protobuf, Style::default())[..]).expect("valid")
     }
     let users = AuthUserListResponse { header: header(5), users: vec!["ann".into()] };
     assert_eq!(decoded::<AuthUserListResponse>(&users), users);
-    let changed = auth::Changed { header: header(5), text: String::new() };
+    let changed = Changed { header: header(5), text: String::new() };
     assert_eq!(decoded::<AuthRoleDeleteResponse>(&changed).header, header(5));
     let members = vec![Member { id: 1, ..Member::default() }];
     let removed = MembersChanged::of(2, "removed from", header(0), members.clone());
@@ -427,10 +400,7 @@ fn sizes() {
 fn alarms() {
     let alarm = AlarmMember { member_id: 7, alarm: AlarmType::Nospace.into() };
     let answer = AlarmResponse { header: header(5), alarms: vec![alarm] };
-    assert_eq!(written(&answer, Format::Simple), "memberID:7 alarm:NOSPACE \n");
-    let json = format!("{{\"header\":{{{HEADER_JSON}}},\"alarms\":[{{\"memberID\":7,\"alarm\":1}}]}}\n");
-    assert_eq!(written(&answer, Format::Json), json);
-    let fields = format!("{HEADER_FIELDS}\"MemberID\" : 7\n\"AlarmType\" : NOSPACE\n\n");
-    assert_eq!(written(&answer, Format::Fields), fields);
+    let json = r#"{"header":{{H}},"alarms":[{"memberID":7,"alarm":1}]}"#;
+    check(&answer, "memberID:7 alarm:NOSPACE \n", json, "\"MemberID\" : 7\n\"AlarmType\" : NOSPACE\n\n");
     assert_eq!(written(&AlarmResponse::default(), Format::Json), "{}\n");
 }

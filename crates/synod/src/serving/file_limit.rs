@@ -32,7 +32,8 @@ pub fn connections_max(wanted: usize, files_max: u64, members: usize) -> Result<
     let needed = PROCESS_FILES + members * (MEMBER_FILES + CONNECTIONS_MIN);
     if files_max < needed {
         return Err(Failure::usage(format!(
-            "this process may have {files_max} files open, and needs {needed}: raise its hard limit (LimitNOFILE= in a unit, ulimit -n in a shell)"
+            "this process may have {files_max} files open, but it needs {needed}: raise its hard limit \
+             (LimitNOFILE= in a unit file, or ulimit -n in a shell)"
         )));
     }
     let left = (files_max - PROCESS_FILES) / members - MEMBER_FILES;

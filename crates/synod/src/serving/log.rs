@@ -1,6 +1,6 @@
 //! The log of members: its level, its form, and where it goes.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -8,16 +8,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
-use tracing::{Event, Subscriber};
-use tracing_subscriber::EnvFilter;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime as TimeFormat};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::rotating_file::RotatingFile;
 use crate::config::log_rotation::Rotation;
-use crate::config::serve::{Log, LogLevel, LogOutput};
+use crate::config::serve::{Log, LogOutput};
 use crate::failure::Failure;
 
 /// Whether messages on standard error are in JSON, whose readers can read nothing else.
@@ -28,7 +30,7 @@ static IS_ELSEWHERE: AtomicBool = AtomicBool::new(false);
 /// Makes [`note`] and panics write JSON.
 pub fn use_json() {
     IS_JSON.store(true, Ordering::Relaxed);
-    std::panic::set_hook(Box::new(|panic| crate::note(format_args!("Error: {panic}"))));
+    std::panic::set_hook(Box::new(|panic| note!("Error: {panic}")));
 }
 
 /// Writes a message to standard error in JSON if the log has that format, and returns whether it
@@ -50,36 +52,33 @@ pub fn note(message: &str) -> bool {
     is_json
 }
 
-/// Logs from now on, as `RUST_LOG` says or else from the configured level on.
+/// Starts the log at the configured level. `RUST_LOG`, such as `info,synod_server=debug`, overrides
+/// the level.
 pub fn start(log: &Log) -> Result<(), Failure> {
-    let level = match log.level {
-        LogLevel::Debug => "debug",
-        LogLevel::Info => "info",
-        LogLevel::Warn => "warn",
-        LogLevel::Error | LogLevel::Panic | LogLevel::Fatal => "error",
-    };
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(level));
+    let of_variable = std::env::var("RUST_LOG").ok().and_then(|text| text.parse().ok());
+    let filter = of_variable.unwrap_or_else(|| Targets::new().with_default(log.level));
     let outputs = Arc::new(
         log.outputs.iter().map(|output| Output::open(output, log.rotation)).collect::<Result<Vec<_>, _>>()?,
     );
     let is_terminal = log.outputs == [LogOutput::Stderr] && io::IsTerminal::is_terminal(&io::stderr());
     let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_max_level(Level::TRACE)
         .with_writer(move || Outputs(Arc::clone(&outputs)))
         .with_ansi(is_terminal && std::env::var_os("NO_COLOR").is_none())
         .with_target(false);
     let is_file = |output: &LogOutput| matches!(output, LogOutput::File(_));
     IS_ELSEWHERE.store(log.outputs.iter().all(is_file), Ordering::Relaxed);
     // Fails in tests that have already initialized it.
-    let _ = match log.is_json {
-        true => builder.event_format(Json).try_init(),
-        false => builder.try_init(),
+    let _ = if log.is_json {
+        builder.event_format(Json).finish().with(filter).try_init()
+    } else {
+        builder.finish().with(filter).try_init()
     };
     Ok(())
 }
 
 /// Logs to standard error, to be read by people.
-pub fn start_simply(level: LogLevel) {
+pub fn start_simply(level: Level) {
     let log = Log { level, is_json: false, outputs: vec![LogOutput::Stderr], rotation: None };
     start(&log).expect("standard error needs not be opened");
 }
@@ -179,9 +178,7 @@ impl Fields {
 
 impl Visit for Fields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        let mut text = String::new();
-        write!(text, "{value:?}").expect("writing to a string does not fail");
-        self.add(field, text.into());
+        self.add(field, format!("{value:?}").into());
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {

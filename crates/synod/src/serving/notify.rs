@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub fn tell(state: &str) {
     let Some(socket) = std::env::var_os(SOCKET_VARIABLE).filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, state) {
-        tracing::warn!(%error, socket = %socket.display(), state, "the service manager was not told");
+        tracing::warn!(%error, socket = %socket.display(), state, "cannot notify the service manager");
     }
 }
 

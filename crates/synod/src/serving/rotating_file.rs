@@ -86,7 +86,7 @@ fn parts(path: &Path) -> (String, String) {
     (text(path.file_stem()), extension.unwrap_or_default())
 }
 
-/// Deletes and compresses old files. A file that cannot be is left for the next time.
+/// Deletes and compresses old files. After an error the next rotation tries again.
 fn tidy(path: &Path, rotation: Rotation) {
     for (age, old) in old_files(path).into_iter().rev().enumerate() {
         let modified = fs::metadata(&old).and_then(|found| found.modified());
@@ -122,7 +122,7 @@ fn compress(path: &Path) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".gz");
     let compressed = PathBuf::from(name);
-    // Under a name that is no log's until it is whole.
+    // The file has a temporary name until it is complete.
     let unfinished = compressed.with_extension("gz-unfinished");
     let mut encoder = GzEncoder::new(File::create(&unfinished)?, Compression::default());
     io::copy(&mut File::open(path)?, &mut encoder)?;
@@ -133,7 +133,6 @@ fn compress(path: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
 
     use flate2::read::GzDecoder;
 
@@ -142,11 +141,10 @@ mod tests {
     fn read(path: &Path) -> String {
         let mut text = String::new();
         let file = File::open(path).expect("it is listed");
-        match path.extension().is_some_and(|extension| extension == "gz") {
-            true => GzDecoder::new(file).read_to_string(&mut text),
-            false => (&file).read_to_string(&mut text),
-        }
-        .expect("text");
+        let is_compressed = path.extension().is_some_and(|extension| extension == "gz");
+        let mut file: Box<dyn io::Read> =
+            if is_compressed { Box::new(GzDecoder::new(file)) } else { Box::new(file) };
+        file.read_to_string(&mut text).expect("text");
         text
     }
 

@@ -18,8 +18,8 @@ const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// Clocks of clients may be behind.
 const BACKDATED: Duration = Duration::from_secs(60 * 60);
 
-/// Makes the certificates that are wished and not there yet. They are kept, so that clients can
-/// trust them, until they are removed.
+/// Creates the requested certificates unless they exist. They are kept, so that clients can trust
+/// them.
 pub fn create(config: &ServeConfig) -> Result<(), Failure> {
     let clients = config.listen_client_urls.iter().chain(&config.advertise_client_urls);
     let peers = config.listen_peer_urls.iter().chain(&config.initial_advertise_peer_urls);
@@ -32,7 +32,7 @@ pub fn create(config: &ServeConfig) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Makes one certificate for the hosts of these URLs, if it is wished and not there yet.
+/// Creates one certificate for the hosts of these URLs, if it is requested and does not exist.
 pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> Result<(), Failure> {
     let Some(years) = files.self_signed_years else { return Ok(()) };
     if files.certificate.exists() && files.private_key.exists() {
@@ -42,7 +42,7 @@ pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> 
     hosts.sort_unstable();
     hosts.dedup();
     let failed = |error: &dyn std::fmt::Display| {
-        Failure::internal(format!("{}: no certificate can be made: {error}", files.certificate.display()))
+        Failure::internal(format!("cannot create the certificate {}: {error}", files.certificate.display()))
     };
     let (certificate, key) = make(hosts, years).map_err(|error| failed(&error))?;
     let write = || {

@@ -20,7 +20,6 @@ use tokio::time::{interval, sleep};
 
 use super::notify;
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 /// The longest graceful shutdown. Container runtimes kill a process after 10 seconds.
 const STOP_TIME_MAX: Duration = Duration::from_secs(9);
@@ -56,11 +55,10 @@ impl Shutdown {
     }
 
     fn start() -> Result<Shutdown, Failure> {
-        let failed = |error| Failure::internal(format!("no signals are heard: {error}"));
-        let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(cannot_listen)?;
         let signals = {
             let _inside = runtime.enter();
-            Signals::listen().map_err(failed)?
+            Signals::listen()?
         };
         let shutdown = Shutdown {
             requested: watch::Sender::new(false),
@@ -73,13 +71,10 @@ impl Shutdown {
         let watching = thread.spawn(move || {
             let reason = runtime.block_on(wait_for_forced_exit(signals, &requested, &members));
             let failure = failure.get().map_or_else(String::new, |failure| format!("{failure}; "));
-            note(format_args!(
-                "Error: {failure}{reason}{}; nothing that was acknowledged is lost",
-                members.complaints()
-            ));
+            note!("Error: {failure}{reason}{}; no acknowledged write is lost", members.complaints());
             std::process::exit(Exit::Internal.code().into());
         });
-        watching.map_err(failed)?;
+        watching.map_err(cannot_listen)?;
         Ok(shutdown)
     }
 
@@ -127,8 +122,8 @@ async fn wait_for_forced_exit(
         }
     };
     tokio::select! {
-        () = second_signal => "ended at once, as the second signal said".to_owned(),
-        () = sleep(STOP_TIME_MAX) => format!("ended at once, for it did not stop within {STOP_TIME_MAX:?}"),
+        () = second_signal => "exited at once after a second signal".to_owned(),
+        () = sleep(STOP_TIME_MAX) => format!("exited because the shutdown took more than {STOP_TIME_MAX:?}"),
     }
 }
 
@@ -165,24 +160,24 @@ impl Members {
     }
 }
 
-/// SIGINT and SIGTERM.
-struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
+/// Receives SIGINT and SIGTERM, which then do not end the process by themselves.
+pub struct Signals([Signal; 2]);
 
 impl Signals {
-    fn listen() -> std::io::Result<Signals> {
-        Ok(Signals {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        })
+    pub fn listen() -> Result<Signals, Failure> {
+        let of = |kind| signal(kind).map_err(cannot_listen);
+        Ok(Signals([of(SignalKind::interrupt())?, of(SignalKind::terminate())?]))
     }
 
-    async fn next(&mut self) {
+    pub async fn next(&mut self) {
+        let [interrupt, terminate] = &mut self.0;
         tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
         }
     }
+}
+
+fn cannot_listen(error: std::io::Error) -> Failure {
+    Failure::internal(format!("cannot listen for signals: {error}"))
 }

@@ -8,7 +8,7 @@ use synod_transport::{ListenOptions, SocketOptions};
 
 use super::server_tls;
 use crate::config::ServeConfig;
-use crate::config::listeners::{Place, sockets};
+use crate::config::listeners::{Location, sockets};
 use crate::failure::Failure;
 
 /// Binds all sockets for clients.
@@ -28,14 +28,14 @@ pub fn for_clients(config: &ServeConfig) -> Result<Vec<Listener>, Failure> {
     ] {
         for socket in sockets(urls) {
             let tls = tls.clone().filter(|_| socket.has_tls);
-            let bound = match socket.place {
-                Place::File(path) => Listener::bind_file(path, tls),
-                Place::Tcp(address) => Listener::bind_with(address, options(config), tls),
+            let bound = match socket.location {
+                Location::File(path) => Listener::bind_file(path, tls),
+                Location::Tcp(address) => Listener::bind_with(address, options(config), tls),
             };
             let failed = |error| {
                 let name = &config.name;
                 Failure::internal(format!(
-                    "member {name} does not start: {error}; stop what uses it, or listen elsewhere ({flag})"
+                    "member {name} does not start: {error}; stop the program that uses it, or change {flag}"
                 ))
             };
             let listener = bound.map_err(failed)?.restricted(scope, Arc::clone(&access));
@@ -51,9 +51,9 @@ pub fn for_clients(config: &ServeConfig) -> Result<Vec<Listener>, Failure> {
 
 /// The TCP addresses for peers, each with whether it has TLS.
 pub fn peer_addresses(config: &ServeConfig) -> impl Iterator<Item = (SocketAddr, bool)> {
-    sockets(&config.listen_peer_urls).into_iter().filter_map(|socket| match socket.place {
-        Place::Tcp(address) => Some((address, socket.has_tls)),
-        Place::File(_) => None,
+    sockets(&config.listen_peer_urls).into_iter().filter_map(|socket| match socket.location {
+        Location::Tcp(address) => Some((address, socket.has_tls)),
+        Location::File(_) => None,
     })
 }
 
@@ -62,10 +62,10 @@ pub fn for_peers(config: &ServeConfig) -> ListenOptions {
     let mut listen = ListenOptions::default();
     listen.sockets = options(config);
     for socket in sockets(&config.listen_peer_urls) {
-        match socket.place {
-            Place::File(path) if socket.has_tls => listen.tls_files.push(path.to_owned()),
-            Place::File(path) => listen.plain_files.push(path.to_owned()),
-            Place::Tcp(_) => {}
+        match socket.location {
+            Location::File(path) if socket.has_tls => listen.tls_files.push(path.to_owned()),
+            Location::File(path) => listen.plain_files.push(path.to_owned()),
+            Location::Tcp(_) => {}
         }
     }
     listen

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use synod_server::engine::{ImportProgress, TakeOverError, TakeOverOptions, take_over_etcd_with};
 
-use super::{Shutdown, notify};
+use super::notify;
+use super::shutdown::Shutdown;
 use crate::config::ServeConfig;
 use crate::failure::{Exit, Failure};
 use crate::format::cluster::size;
@@ -19,7 +20,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// waits for the disk, makes no reports.
 const TIME_AFTER_REPORT: Duration = Duration::from_secs(300);
 
-/// Goes on with the data of an etcd that had this directory. Returns whether there was any.
+/// Takes over the data of an etcd that used this directory. Returns whether there was any.
 ///
 /// After a signal the failure has the exit code 0.
 pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
@@ -28,16 +29,15 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     options.force_new_cluster = config.force_new_cluster;
     let (mut shutdown, mut reported) = (None, None::<Instant>);
     let taken = take_over_etcd_with(&config.data_dir, &options, |progress| {
-        // Not earlier: without work to save, a signal may end the process at once.
+        // Signals are caught only from here on. Before, there is no work to save, and a signal may
+        // end the process at once.
         let shutdown = shutdown.get_or_insert_with(Shutdown::watch_signals);
         if reported.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
             reported = Some(Instant::now());
             report(progress);
         }
-        match shutdown.as_ref().is_ok_and(Shutdown::is_requested) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
+        let must_stop = shutdown.as_ref().is_ok_and(Shutdown::is_requested);
+        if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     let taken = taken.map_err(|error| match error {
         TakeOverError::Interrupted => {
@@ -54,7 +54,8 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     tracing::info!(
         revision = taken.revision,
         kept = %taken.kept.display(),
-        "has taken over the data of etcd, whose own files are kept for the way back: delete them when you are content"
+        "has taken over the data of etcd. etcd's own files are kept so that you can go back; delete \
+         them when you no longer need them"
     );
     Ok(true)
 }

@@ -51,17 +51,15 @@ fn is_elsewhere(link: &Path, place: &Path, wanted: &Path) -> Failure {
     let [link, place, wanted]: [_; 3] = [link, place, wanted].map(PathBuf::from).map(|path| quoted(&path));
     Failure::usage(format!(
         "--wal-dir {wanted}: this member's log is in {place}. To move it, run `mkdir -p {wanted} && cp -a {place}/. {wanted}/ && \
-         mv {link} {link}.old && ln -s {wanted} {link}`, start the member, and delete what is old"
+         mv {link} {link}.old && ln -s {wanted} {link}`, start the member, and then delete the old copy"
     ))
 }
 
-/// As a shell reads it.
+/// Quotes a path for a shell.
 fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
-    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+".contains(c)) {
-        true => text,
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+".contains(c));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

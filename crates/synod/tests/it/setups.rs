@@ -2,13 +2,10 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv6Addr, TcpListener, TcpStream};
-use std::os::unix::net::UnixDatagram;
 
-use crate::machine::{Machine, Member};
+use crate::machine::{Machine, Member, NOTIFY, PEER, PLAIN, serve};
 
-const PLAIN: &str = "http://127.0.0.1:$CLIENT";
 const PLAIN2: &str = "http://127.0.0.1:$CLIENT2";
-const PEER: &str = "http://127.0.0.1:$PEER";
 const PEER2: &str = "http://127.0.0.1:$PEER2";
 const PEER_TLS: &str = "--peer-cert-file member.crt --peer-key-file member.key --peer-trusted-ca-file ca.crt";
 const REMOVED: &str = "the member has been permanently removed from the cluster";
@@ -60,14 +57,6 @@ setups! {
     talos_starts_a_member: "talos.sh",
 }
 
-/// The script for a member that listens at these URLs, and advertises the one for clients.
-fn serve(name: &str, client: &str, peer: &str, flags: &str) -> String {
-    format!(
-        "exec \"$SYNOD\" serve --name {name} --listen-client-urls {client} --advertise-client-urls {client} \
-         --listen-peer-urls {peer} {flags}"
-    )
-}
-
 /// Starts `a` or `b` of a cluster of two with these peer URLs.
 fn one_of_two(machine: &Machine, name: &str, peers: [&str; 2], flags: &str) -> Member {
     let (client, peer) = if name == "a" { (PLAIN, peers[0]) } else { (PLAIN2, peers[1]) };
@@ -111,13 +100,12 @@ fn a_member_joins_without_its_own_url_and_ends_well_after_its_removal() {
     second.wait_for_words(REMOVED);
     assert_eq!(second.wait(), Some(0));
 
-    let manager = UnixDatagram::bind(machine.path("notify")).expect("a socket");
-    let mut again = machine.start(&format!("export NOTIFY_SOCKET=$PKI/notify\n{script}"));
+    let manager = machine.service_manager();
+    let mut again = machine.start(&format!("{NOTIFY}\n{script}"));
     again.wait_for_words(REMOVED);
     assert_eq!(again.wait(), Some(0), "{}", again.log());
-    let mut told = [0; 7];
-    manager.set_nonblocking(true).and_then(|()| manager.recv(&mut told)).expect("a message");
-    assert_eq!(&told, b"READY=1", "systemd restarts a service that ends before that");
+    // systemd restarts a service that ends before this notification.
+    manager.wait_for("READY=1");
 }
 
 #[test]
@@ -144,9 +132,7 @@ fn peers_change_to_tls_one_by_one() {
     a.wait_until_ready();
     let id = id_of(&machine, &format!(":{}", machine.port("PEER2")));
     let secure = "https://127.0.0.1:$EXTRA";
-    let alone =
-        machine.run(&format!("\"$SYNOD\" --endpoints {PLAIN} member update {id} --peer-urls {secure}"));
-    assert!(String::from_utf8_lossy(&alone.stderr).contains("--peer-cert-file"), "{alone:?}");
+    machine.fails(&format!("synod member update {id} --peer-urls {secure}"), 1, "--peer-cert-file");
     machine.ask(PLAIN, &format!("member update {id} --peer-urls {PEER2},{secure}"));
     machine.ask(PLAIN2, "put k 1");
 
@@ -210,15 +196,13 @@ fn members_share_ports_on_request() {
     let machine = Machine::new();
     let mut members = ["a", "b"].map(|name| machine.start(&serve(name, PLAIN, PEER, "--socket-reuse-port")));
     members.iter_mut().for_each(Member::wait_until_ready);
-    let third = machine.run(&serve("c", PLAIN, PEER, ""));
-    assert!(String::from_utf8_lossy(&third.stderr).contains("cannot listen on"), "{third:?}");
+    machine.fails(&serve("c", PLAIN, PEER, ""), 70, "cannot listen on");
 }
 
 #[test]
 fn clients_are_told_the_limit_of_streams() {
     let machine = Machine::new();
-    let mut member = machine.start(&serve("a", PLAIN, PEER, "--max-concurrent-streams 3"));
-    member.wait_until_ready();
+    let _member = machine.serve("", "--max-concurrent-streams 3");
     let mut socket = TcpStream::connect(("127.0.0.1", machine.port("CLIENT"))).expect("it listens");
     socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").expect("it reads");
     let mut head = [0; 9];
@@ -231,11 +215,9 @@ fn clients_are_told_the_limit_of_streams() {
 #[test]
 fn a_request_that_the_log_cannot_take_is_refused_at_once() {
     let machine = Machine::new();
-    let mut member = machine.start(&serve("a", PLAIN, PEER, "--max-request-bytes 16777216"));
-    member.wait_until_ready();
+    let _member = machine.serve("", "--max-request-bytes 16777216");
     std::fs::write(machine.path("value"), vec![b'v'; (16 << 20) - 100]).expect("a file");
-    let put = machine.run(&format!("\"$SYNOD\" --endpoints {PLAIN} --command-timeout 60s put k <value"));
-    assert!(String::from_utf8_lossy(&put.stderr).contains("request is too large"), "{put:?}");
+    machine.fails("synod --command-timeout 60s put k <value", 1, "request is too large");
 }
 
 #[test]
@@ -244,9 +226,8 @@ fn an_empty_directory_is_forced_only_without_other_members() {
     let mut refused = one_of_two(&machine, "a", [PEER, PEER2], "--force-new-cluster");
     refused.wait_for_words("Is its disk mounted?");
     assert_eq!(refused.wait(), Some(64));
-    let mut alone = machine.start(&serve("a", PLAIN, PEER, "--force-new-cluster"));
-    alone.wait_until_ready();
-    assert!(alone.log().contains("founds a cluster WITHOUT DATA"), "{}", alone.log());
+    let alone = machine.serve("", "--force-new-cluster");
+    assert!(alone.log().contains("creates a cluster WITHOUT DATA"), "{}", alone.log());
 }
 
 #[test]
@@ -257,16 +238,14 @@ fn the_last_error_is_json_too() {
         "--log-format json --nonsense",
         "--logger=zap --wal-dir=ca.crt",
     ] {
-        let failed = machine.run(&serve("a", PLAIN, PEER, flags));
-        let said = String::from_utf8_lossy(&failed.stderr);
-        assert!(!failed.status.success() && said.contains(r#""level":"error""#), "{failed:?}");
-        assert_all_json(&said);
+        let (code, _, errors) = machine.run(&serve("a", PLAIN, PEER, flags));
+        assert!(code != 0 && errors.contains(r#""level":"error""#), "{flags}: {errors}");
+        assert_all_json(&errors);
     }
 }
 
 #[test]
 fn a_link_named_etcd_has_etcds_version() {
-    let version = Machine::new().run("\"$ETCD\" --version").stdout;
-    let version = String::from_utf8(version).expect("text");
+    let version = Machine::new().ok("etcd --version");
     assert!(version.starts_with("etcd Version: 3.5.16\n") && version.contains("Synod"), "{version}");
 }

@@ -19,7 +19,6 @@ use super::workload::{BenchClient, PREFIX, Workload, key_with_prefix, send, valu
 use super::{Arguments, ClientKind, convert, plain, request_loop, watch};
 use crate::client::{ClientConnection, Dialer};
 use crate::failure::Failure;
-use crate::note;
 
 /// Connections that write the keys before reads are measured.
 const FILL_CONNECTIONS: u64 = 9;
@@ -93,7 +92,7 @@ pub async fn measure(context: &Context, arguments: &Arguments) -> Result<Measure
     let dialer = Dialer::new(&context.client_options()?)?;
     // A recorded history begins empty, so that every value in it was written in it.
     if arguments.workload.reads() && !arguments.no_fill && arguments.history.is_none() {
-        note(format_args!("Writing {} keys first", arguments.keys));
+        note!("Writing {} keys first", arguments.keys);
         fill(&dialer, arguments).await?;
     }
     let prefix = match arguments.history {

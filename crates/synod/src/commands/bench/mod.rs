@@ -22,11 +22,10 @@ use clap::ValueEnum;
 use synod_server::proto::etcdserverpb::DeleteRangeRequest;
 
 use super::Context;
-use super::key_range::KeyRange;
 use crate::client::{self, Client, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::go_syntax::duration;
-use crate::note;
+use crate::key_range::KeyRange;
 
 pub use self::measure::{Measurement, fill, measure};
 use self::workload::{Distribution, Workload};
@@ -44,7 +43,7 @@ Examples:
 ";
 
 #[derive(Clone, Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// What is asked
     #[arg(value_enum)]
@@ -161,7 +160,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         let removed = runtime.block_on(remove(&context.client()?, &measurement.prefix));
         if let Err(failure) = removed {
             let (prefix, why) = (&measurement.prefix, failure.message.unwrap_or_default());
-            note(format_args!("The keys that begin with {prefix} are still there: {why}"));
+            note!("The keys that begin with {prefix} are still there: {why}");
         }
     }
     runtime.shutdown_background();
@@ -170,7 +169,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         let operations = history::write(file, measurement.initial_state, histories).map_err(|error| {
             Failure::internal(format!("{}: it cannot be written: {error}", file.display()))
         })?;
-        note(format_args!("Written: {}, {operations} operations", file.display()));
+        note!("Written: {}, {operations} operations", file.display());
     }
     report::print(arguments, &measurement)?;
     Ok(if measurement.latency.is_empty() { Exit::Unreachable } else { Exit::Fine })

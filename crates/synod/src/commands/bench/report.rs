@@ -5,7 +5,6 @@ use std::io::Write as _;
 use super::Arguments;
 use super::measure::Measurement;
 use crate::failure::Failure;
-use crate::note;
 
 /// Prints one JSON object, or a line with notes.
 pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Failure> {
@@ -26,15 +25,15 @@ pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Fai
     )?;
     let (answers, errors) = (measurement.latency.len(), measurement.errors);
     let what = if measurement.puts.is_some() { "events" } else { "answers" };
-    note(format_args!("{answers} {what} and {errors} errors in {:.1} s", measurement.took.as_secs_f64()));
+    note!("{answers} {what} and {errors} errors in {:.1} s", measurement.took.as_secs_f64());
     if let Some(puts) = measurement.puts {
-        note(format_args!("{puts} puts, each told to {} watchers", arguments.in_flight));
+        note!("{puts} puts, each told to {} watchers", arguments.in_flight);
     }
     let micros = measurement.cpu.as_secs_f64() * 1e6 / answers.max(1) as f64;
     let seconds = measurement.cpu.as_secs_f64();
-    note(format_args!("The generator itself took {seconds:.1} s of CPU time, {micros:.0} us each"));
+    note!("The generator itself took {seconds:.1} s of CPU time, {micros:.0} us each");
     if let Some(error) = &measurement.first_error {
-        note(format_args!("The first error: {error}"));
+        note!("The first error: {error}");
     }
     Ok(())
 }

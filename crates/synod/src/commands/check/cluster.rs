@@ -1,5 +1,5 @@
-//! `synod check perf` and `synod check datascale`: whether a cluster bears a load, with etcdctl's
-//! loads and demands.
+//! `synod check perf` and `synod check datascale`: put a cluster under load, with the same loads
+//! and thresholds as etcdctl.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use clap::ValueEnum;
 use synod_server::proto::etcdserverpb::{CompactionRequest, DefragmentRequest, RangeRequest};
 
 use super::super::bench::{self, Measurement};
-use super::super::key_range::KeyRange;
 use super::super::{Context, block_on};
 use crate::client::{self, Client, Dialer, Repeat, resident_bytes};
 use crate::failure::{Exit, Failure};
+use crate::key_range::KeyRange;
 
 const PERF_EXAMPLES: &str = "\
 Examples:
@@ -19,14 +19,14 @@ Examples:
 ";
 const DATASCALE_EXAMPLES: &str = "\
 Examples:
-  synod check datascale                  memory that 10,000 keys take
+  synod check datascale                  measure the memory for 10,000 keys
   synod check datascale --load=m
 ";
 
 /// How long `perf` writes, and to how many keys.
 const PERF_TIME: Duration = Duration::from_secs(60);
 const PERF_KEYS: u32 = 1_000_000;
-/// The part of the wished throughput that is enough.
+/// The check passes with this fraction of the requested throughput.
 const THROUGHPUT_PART_MIN: f64 = 0.9;
 const SLOWEST_SECONDS_MAX: f64 = 0.5;
 const DEVIATION_SECONDS_MAX: f64 = 0.1;
@@ -35,25 +35,25 @@ const MEBIBYTE: f64 = 1_048_576.0;
 /// The checks of a running cluster.
 #[derive(Debug, clap::Subcommand)]
 pub enum ClusterCheck {
-    /// Whether the cluster writes fast enough, measured for a minute
-    #[command(help_template = crate::cli::TEMPLATE, before_help = PERF_EXAMPLES)]
+    /// Write for a minute, and check that the cluster is fast enough
+    #[command(before_help = PERF_EXAMPLES)]
     Perf {
-        /// s: 150, m: 1000, l: 8000, xl: 15000 writes a second
+        /// Writes per second: s is 150, m is 1000, l is 8000, xl is 15000
         #[arg(long, value_enum, default_value = "s", hide_possible_values = true)]
         load: Size,
-        /// What the keys begin with, which are written and removed
+        /// Prefix of the test keys, which are deleted at the end
         #[arg(long, default_value = "/etcdctl-check-perf/")]
         prefix: String,
         #[command(flatten)]
         after: After,
     },
-    /// How much memory the first endpoint takes for keys of 1 KiB
-    #[command(help_template = crate::cli::TEMPLATE, before_help = DATASCALE_EXAMPLES)]
+    /// Write keys of 1 KiB, and show how much memory the first endpoint needs for them
+    #[command(before_help = DATASCALE_EXAMPLES)]
     Datascale {
-        /// s: 10 thousand, m: 100 thousand, l: 1 million, xl: 3 million keys
+        /// Number of keys: s is 10,000, m is 100,000, l is 1 million, xl is 3 million
         #[arg(long, value_enum, default_value = "s", hide_possible_values = true)]
         load: Size,
-        /// What the keys begin with, which are written and removed
+        /// Prefix of the test keys, which are deleted at the end
         #[arg(long, default_value = "/etcdctl-check-datascale/")]
         prefix: String,
         #[command(flatten)]
@@ -73,10 +73,10 @@ pub enum Size {
     Xl,
 }
 
-/// What is done at the end.
+/// The maintenance after a check.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct After {
-    /// Compact history at the end
+    /// Compact the history at the end
     #[arg(long)]
     auto_compact: bool,
     /// Defragment the endpoints at the end
@@ -130,11 +130,11 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
     }
 }
 
-fn perf_verdict(context: &Context, wished: f64, measured: &Measurement) -> Result<Exit, Failure> {
+fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Result<Exit, Failure> {
     let mut printer = context.printer();
     let mut passed = measured.errors == 0;
     if !passed {
-        printer.line(format_args!("FAIL: too many errors"))?;
+        printer.line("FAIL: too many errors")?;
         let error = measured.first_error.as_deref().unwrap_or("unknown");
         printer.line(format_args!("FAIL: ERROR({error}) -> {}", measured.errors))?;
     }
@@ -144,7 +144,7 @@ fn perf_verdict(context: &Context, wished: f64, measured: &Measurement) -> Resul
     let deviation_seconds = measured.latency.stdev() / 1e6;
     let verdicts = [
         (
-            rate / wished > THROUGHPUT_PART_MIN,
+            rate / requested > THROUGHPUT_PART_MIN,
             format!("Throughput is {writes} writes/s"),
             format!("Throughput too low: {writes} writes/s"),
         ),
@@ -164,17 +164,16 @@ fn perf_verdict(context: &Context, wished: f64, measured: &Measurement) -> Resul
         let (verdict, text) = if is_kept { ("PASS", kept) } else { ("FAIL", broken) };
         printer.line(format_args!("{verdict}: {text}"))?;
     }
-    printer.line(format_args!("{}", if passed { "PASS" } else { "FAIL" }))?;
+    printer.line(if passed { "PASS" } else { "FAIL" })?;
     Ok(if passed { Exit::Fine } else { Exit::Bad })
 }
 
-/// All keys with the prefix are removed at the end, so there must be none that somebody needs.
+/// Fails if keys with the prefix exist, because all of them are deleted at the end.
 async fn demand_no_keys(client: &Client, prefix: &str) -> Result<(), Failure> {
     let range = KeyRange::from_arguments(prefix, None, true, false)?;
     let request =
         RangeRequest { key: range.start, range_end: range.end, limit: 1, ..RangeRequest::default() };
-    let send = async |channel| client::kv(channel).range(request.clone()).await;
-    if client.call(Repeat::Allowed, send).await?.kvs.is_empty() {
+    if call!(client, Allowed, kv.range(request)).await?.kvs.is_empty() {
         return Ok(());
     }
     Err(Failure::usage(format!(

@@ -24,23 +24,31 @@ use super::Context;
 use super::progress::{ProgressLine, show_time};
 use crate::failure::{Exit, Failure};
 use crate::go_syntax::duration;
-use crate::note;
 use cluster::ClusterCheck;
 use models::{ModelArgument, ModelParser};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod check history.edn                 a Jepsen history: linearizable?
-  synod check etcd.log --html why.html    the same of a log, and a page to look at
-  synod check txns.edn --model serializable
-  synod check history.edn --model all     the strongest models it keeps, the
-                                          weakest that it breaks
-  zcat history.edn.gz | synod check -     from standard input
-  synod bench mixed --history h.jsonl && synod check h.jsonl
-  synod lab run database --drawn --history h.jsonl && synod check h.jsonl
-  synod check perf                        a cluster: fast enough? (--help)
+  Check whether a history, such as one from Jepsen, is linearizable:
+      synod check history.edn
+      zcat history.edn.gz | synod check -
 
-Exit code: 0 the model is kept, 1 it is broken, 2 unknown, 64 no history.
+  Also write a web page that shows the problem:
+      synod check etcd.log --html why.html
+
+  Check another consistency model, or all models:
+      synod check txns.edn --model serializable
+      synod check history.edn --model all
+
+  Record a history from a real or a simulated cluster, and check it:
+      synod bench mixed --history h.jsonl && synod check h.jsonl
+      synod lab run database --drawn --history h.jsonl && synod check h.jsonl
+
+  Check whether a running cluster is fast enough:
+      synod check perf
+
+The exit code is 0 if the history satisfies the model, 1 if it violates it,
+2 if the result is unknown, and 64 if the file is not a history.
 ";
 
 /// Width of a report.
@@ -49,37 +57,38 @@ const COLUMNS: usize = 80;
 const CONFIGURATIONS_MAX: usize = 2_000_000;
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES, disable_help_subcommand = true)]
+#[command(before_help = EXAMPLES, disable_help_subcommand = true)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct Arguments {
     #[command(subcommand)]
     cluster: Option<ClusterCheck>,
-    /// The history: JSON lines, Jepsen's EDN or JSON, its log; - is standard input
+    /// The history file: JSON lines, or Jepsen's EDN, JSON or log. Use "-" for standard input
     #[arg(required = true)]
     file: Option<PathBuf>,
-    /// Models, or all [linearizable; of transactions strict-serializable]
+    /// The consistency models to check, or "all" [default: linearizable; for transactions,
+    /// strict-serializable]
     #[arg(long = "model", value_name = "MODEL", value_delimiter = ',', value_parser = ModelParser)]
     #[arg(hide_possible_values = true)]
     models: Vec<ModelArgument>,
-    /// What the operations are about; by default that is guessed from them
+    /// The kind of object that the operations act on [default: inferred from the operations]
     #[arg(long, value_name = "OBJECT", value_parser = PossibleValuesParser::new(Object::ALL.map(Object::name)))]
     spec: Option<String>,
-    /// What the object holds before the first operation: a number, a text, or nil
+    /// The value of the object before the first operation: a number, a string or nil
     #[arg(long, value_name = "VALUE")]
     initial: Option<String>,
-    /// Longest time, after which the answer is unknown
+    /// Give up after this time, and report the result as unknown
     #[arg(long, default_value = "1m", value_parser = duration::parse, value_name = "TIME")]
     time_limit: Duration,
-    /// Threads, of use where there are many keys [one for each processor]
+    /// Number of threads. More threads help if the history has many keys [default: one per CPU]
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
-    /// One JSON document, schema synod-check/1
+    /// Print the result as one JSON document (schema synod-check/1)
     #[arg(long)]
     json: bool,
-    /// Write a page to look at the history: one file that needs nothing else
+    /// Write a self-contained web page that shows the history
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Write a picture of the history, of a long one the part with the problem
+    /// Write a picture of the history. For a long history it shows only the part with the problem
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
 }
@@ -88,7 +97,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     match (&arguments.cluster, &arguments.file) {
         (Some(check), _) => cluster::run(context, check),
         (None, Some(file)) => check_history(arguments, file),
-        (None, None) => Err(Failure::usage("expected a history, or what to check of a cluster")),
+        (None, None) => Err(Failure::usage("expected a history file, `perf` or `datascale`")),
     }
 }
 
@@ -154,7 +163,7 @@ fn read(file: &Path) -> Result<Log, Failure> {
     } else {
         let opened = File::open(file);
         let opened =
-            opened.map_err(|error| Failure::usage(format!("{}: it cannot be read: {error}", name(file))))?;
+            opened.map_err(|error| Failure::usage(format!("cannot read {}: {error}", name(file))))?;
         Box::new(BufReader::new(opened))
     };
     let mut progress = ProgressLine::new();
@@ -183,10 +192,9 @@ fn draw(arguments: &Arguments, file: &Path, log: &Log, answer: &Answer, text: &s
         (&arguments.svg, page::svg as fn(&Picture) -> String),
     ] {
         let Some(target) = target else { continue };
-        std::fs::write(target, content(&picture)).map_err(|error| {
-            Failure::internal(format!("{}: it cannot be written: {error}", target.display()))
-        })?;
-        note(format_args!("Written: {}", target.display()));
+        std::fs::write(target, content(&picture))
+            .map_err(|error| Failure::internal(format!("cannot write {}: {error}", target.display())))?;
+        note!("Wrote {}", target.display());
     }
     Ok(())
 }
@@ -215,6 +223,6 @@ fn print(log: &Log, answer: &Answer, text: &str, took: Duration) -> Result<(), F
             _ => writeln!(out, "{line}")?,
         }
     }
-    note(format_args!("({}, {}; {:.1?})", summary(log, answer), log.format, took));
+    note!("({}, {}; {:.1?})", summary(log, answer), log.format, took);
     Ok(())
 }

@@ -7,13 +7,12 @@ use std::time::Duration;
 use crate::config::urls::Url;
 use crate::failure::Failure;
 use crate::go_syntax::{duration, split_list};
-use crate::note;
 
 const EXAMPLES: &str = "\
 Examples:
   synod grpc-proxy start --endpoints 10.0.0.1:2379,10.0.0.2:2379
 
-  A member's metrics for a monitor with certificates of another authority:
+  Serve a member's metrics to a monitoring system that has a different CA:
       synod grpc-proxy start --endpoints https://10.0.0.1:2379 \\
         --cacert ca.pem --cert proxy.pem --key proxy.key \\
         --metrics-addr https://0.0.0.0:9979 --trusted-ca-file monitors.pem \\
@@ -22,44 +21,44 @@ Examples:
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Pass gRPC connections on to the members, with TLS of its own on each side
-    #[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+    /// Forward gRPC connections to the members, with separate TLS settings for each side
+    #[command(before_help = EXAMPLES)]
     Start(Box<Arguments>),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Where clients connect
+    /// The address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:23790")]
     pub listen_addr: String,
-    /// Another address, which serves only a member's /metrics and /health
+    /// A second address, which serves only a member's /metrics and /health
     #[arg(long, value_name = "URL")]
     metrics_addr: Option<String>,
-    /// How often to take the endpoints from the member list; 0 for never
+    /// How often to refresh the endpoints from the member list. 0 means never
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "0")]
     pub endpoints_auto_sync_interval: Duration,
-    /// Certificate to show to clients (PEM)
+    /// Server certificate that is sent to clients (PEM)
     #[arg(long, value_name = "FILE")]
     pub cert_file: Option<String>,
     /// Private key of --cert-file (PEM)
     #[arg(long, value_name = "FILE")]
     pub key_file: Option<String>,
-    /// Authorities of the certificates that clients must show (PEM)
+    /// CA certificates for verifying clients, which must then send a certificate (PEM)
     #[arg(long, value_name = "FILE")]
     pub trusted_ca_file: Option<String>,
-    /// Revoked certificates of clients
+    /// List of revoked client certificates
     #[arg(long, value_name = "FILE")]
     pub client_crl_file: Option<String>,
-    /// The cipher suites of TLS 1.2, separated by commas
+    /// The allowed TLS 1.2 cipher suites, separated by commas
     #[arg(long, value_name = "NAMES")]
     listen_cipher_suites: Vec<String>,
-    /// Show clients a self-signed certificate
+    /// Create a self-signed server certificate
     #[arg(long)]
     pub auto_tls: bool,
-    /// Folder for that certificate
+    /// Directory for the self-signed certificate
     #[arg(long, value_name = "DIR", default_value = "default.proxy")]
     pub data_dir: PathBuf,
-    /// Years for which that certificate is valid
+    /// Number of years for which the self-signed certificate is valid
     #[arg(long, value_name = "YEARS", default_value = "1")]
     pub self_signed_cert_validity: NonZeroU32,
     #[command(flatten)]
@@ -77,7 +76,7 @@ struct Unsupported {
     experimental_serializable_ordering: bool,
     #[arg(long, hide = true)]
     resolver_prefix: Option<String>,
-    /// Without effect in etcd too, unless there is a resolver prefix. So is the next one.
+    /// This flag and the next have no effect in etcd either, unless there is a resolver prefix.
     #[arg(long = "resolver-ttl", hide = true)]
     _resolver_ttl: Option<u64>,
     #[arg(long = "advertise-client-url", hide = true)]
@@ -117,8 +116,8 @@ impl Arguments {
         ];
         if let Some((flag, _)) = refused.iter().find(|(_, is_given)| *is_given) {
             return Err(Failure::usage(format!(
-                "{flag} is not supported, since this proxy passes requests on unchanged; etcd's own \
-                 grpc-proxy has it, and works in front of Synod"
+                "{flag} is not supported, because this proxy forwards requests unchanged; etcd's own \
+                 grpc-proxy supports it, and works in front of Synod"
             )));
         }
         let ignored = [
@@ -134,7 +133,7 @@ impl Arguments {
             ("--enable-pprof", flags.enable_pprof),
         ];
         for (flag, _) in ignored.iter().filter(|(_, is_given)| *is_given) {
-            note(format_args!("Note: ignored: {flag}. The settings of the members apply."));
+            note!("Note: {flag} is ignored; the settings of the members apply");
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use synod_server::engine::{RestorePlan, has_data_of_etcd};
 use super::database_file;
 use crate::config;
 use crate::failure::{Exit, Failure};
-use crate::{note, serving};
+use crate::serving;
 
 /// The variables that concern a restore. A container's others must not stop it.
 const VARIABLES: &[&str] = &[
@@ -29,40 +29,40 @@ const PLACE_VARIABLES: &[&str] = &["ETCD_WAL_DIR", "ETCD_CONFIG_FILE"];
 pub struct Arguments {
     /// The file that `synod snapshot save` or `etcdctl snapshot save` wrote
     file: PathBuf,
-    /// The new member's directory [NAME.etcd]
+    /// The data directory of the new member [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
-    /// An empty directory for its log [member/wal in --data-dir]
+    /// An empty directory for the write-ahead log [default: member/wal in the data directory]
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<String>,
-    /// Its name [default]
+    /// The name of the new member [default: default]
     #[arg(long)]
     name: Option<String>,
-    /// Where the other members reach it [http://localhost:2380]
+    /// The URLs at which the other members reach this member [default: http://localhost:2380]
     #[arg(long, value_name = "URLS")]
     initial_advertise_peer_urls: Option<String>,
-    /// All members of the new cluster, as NAME=URL,NAME=URL [this one alone]
+    /// All members of the new cluster, as NAME=URL,NAME=URL [default: only this member]
     #[arg(long, value_name = "MEMBERS")]
     initial_cluster: Option<String>,
-    /// Distinguishes clusters with the same addresses [etcd-cluster]
+    /// A name that distinguishes clusters with the same addresses [default: etcd-cluster]
     #[arg(long, value_name = "TOKEN")]
     initial_cluster_token: Option<String>,
-    /// Add this to the revision, so that it is beyond all that clients have seen
+    /// Raise the revision by N, so that it is higher than any that clients have seen
     #[arg(long, value_name = "N")]
     bump_revision: Option<u64>,
-    /// Compact all history, so that watchers start anew; goes with --bump-revision
+    /// Compact all history, so that watchers have to start again. Required with --bump-revision
     #[arg(long)]
     mark_compacted: bool,
-    /// Ignore the SHA-256 at the end of the file
+    /// Do not verify the SHA-256 checksum at the end of the file
     #[arg(long)]
     skip_hash_check: bool,
-    /// Leave out the users and roles of a file of etcd
+    /// Do not restore the users and roles of an etcd snapshot
     #[arg(long)]
     without_auth: bool,
-    /// Ignored: Synod maps no file into memory
+    /// Has no effect; it is accepted for compatibility with etcdutl
     #[arg(long, value_name = "BYTES")]
     initial_memory_map_size: Option<u64>,
-    /// More of the member's flags, as `synod serve` takes them
+    /// Other flags of the member, as for `synod serve`
     #[arg(allow_hyphen_values = true, trailing_var_arg = true, value_name = "FLAGS")]
     flags: Vec<String>,
 }
@@ -73,17 +73,17 @@ pub fn run(arguments: &Arguments, is_etcds_tool: bool) -> Result<Exit, Failure> 
     let environment = std::env::vars_os().filter(|_| !is_etcds_tool);
     let loaded = config::load_flags(&flags, variables(&flags, environment));
     let loaded = loaded.map_err(|error| Failure::usage(error.to_string()))?;
-    loaded.notes.iter().for_each(|message| note(format_args!("Note: {message}")));
+    loaded.notes.iter().for_each(|message| note!("Note: {message}"));
     let config = &loaded.config;
     if has_data_of_etcd(&config.data_dir) {
         return Err(Failure::usage(format!(
-            "{} holds the data of etcd: give another --data-dir",
+            "{} contains data of etcd: choose another --data-dir",
             config.data_dir.display()
         )));
     }
     plan.wal_dir.clone_from(&config.wal_dir);
     let (restored, notes) = serving::restore(config, &database_file(&arguments.file), &plan)?;
-    notes.iter().for_each(|message| note(format_args!("Note: {message}")));
+    notes.iter().for_each(|message| note!("Note: {message}"));
     if !is_etcds_tool {
         let members: Vec<&str> = config.initial_cluster.iter().map(|member| &*member.name).collect();
         writeln!(
@@ -138,12 +138,12 @@ fn variables(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli;
+    use crate::command_line;
     use crate::commands::{Command, snapshot};
 
     fn split(line: &str) -> Result<(RestorePlan, Vec<String>), Failure> {
         let words = format!("synod snapshot restore {line}");
-        let parsed = cli::parse(words.split(' ').map(OsString::from), |_| None).expect(line);
+        let parsed = command_line::parse(words.split(' ').map(OsString::from), |_| None).expect(line);
         let Command::Snapshot(snapshot::Command::Restore(arguments)) = parsed.command else {
             panic!("{line} is a restore")
         };

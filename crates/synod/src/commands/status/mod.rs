@@ -1,18 +1,17 @@
 //! `synod status`: the health of the cluster in one sentence, and its members.
 //!
-//! Every listed member is asked itself, all concurrently. Members that do not answer in time stay
-//! in the table. The exit code is 0 if the cluster is healthy, 1 if it cannot serve or a member has
-//! an alarm, 2 if it serves but members are missing, and 69 if nobody answers.
+//! Every listed member gets a status request, all concurrently. Members that do not respond in time
+//! stay in the table.
 
 mod report;
 
 use std::io::Write as _;
 
+use futures_util::future::join_all;
 use synod_server::proto::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
-use tokio::task::{JoinSet, LocalSet};
 
 use super::{Context, block_on};
-use crate::client::{self, Client, Options, Repeat};
+use crate::client::{Client, Options};
 use crate::failure::{Exit, Failure};
 use crate::format::Format;
 use report::{MemberStatus, Report};
@@ -23,23 +22,28 @@ Examples:
   synod status --endpoints 10.0.0.1:2379,10.0.0.2:2379
   synod status --json
 
-Exit code: 0 healthy, 1 unhealthy, 2 members are missing, 69 nobody answers.
+The exit code is 0 if the cluster is healthy, 1 if it is unhealthy, 2 if it
+works but some members are down or stalled, and 69 if no member responds.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// One JSON document, schema synod.status/1
+    /// Print the status as one JSON document (schema synod.status/1)
     #[arg(long)]
     json: bool,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    // Nobody has to say who he is for this, and without a leader nobody could.
+    // The status needs no login, and a login would need a leader.
     let options = Options { user: None, ..context.client_options()? };
     let report = block_on(async {
-        let members = list_members(&options).await?;
-        Ok(Report { members: LocalSet::new().run_until(ask_all(&options, members)).await? })
+        // The list is read without a quorum, because it is needed most when there is none.
+        let request = MemberListRequest { linearizable: false };
+        let mut members = call!(Client::new(&options)?, Allowed, cluster.member_list(request)).await?.members;
+        members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
+        let status = async |member| MemberStatus { answer: ask(&options, &member).await, member };
+        Ok(Report { members: join_all(members.into_iter().map(status)).await })
     })?;
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
     match context.printer().format {
@@ -52,37 +56,13 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(report.verdict().exit())
 }
 
-/// Asks any endpoint for the members, without a quorum: the list is needed most when there is none.
-async fn list_members(options: &Options) -> Result<Vec<Member>, Failure> {
-    let request = MemberListRequest { linearizable: false };
-    let send = async |channel| client::cluster(channel).member_list(request).await;
-    Ok(Client::new(options)?.call(Repeat::Allowed, send).await?.members)
-}
-
-async fn ask_all(options: &Options, members: Vec<Member>) -> Result<Vec<MemberStatus>, Failure> {
-    let mut questions = JoinSet::new();
-    for member in members {
-        let options = options.clone();
-        questions.spawn_local(async move {
-            let answer = ask(&options, &member).await;
-            MemberStatus { member, answer }
-        });
-    }
-    let mut statuses = Vec::new();
-    while let Some(status) = questions.join_next().await {
-        statuses.push(status.map_err(|error| Failure::internal(error.to_string()))?);
-    }
-    statuses.sort_by(|a, b| (&a.member.name, a.member.id).cmp(&(&b.member.name, b.member.id)));
-    Ok(statuses)
-}
-
 /// The member's own status, or why it has none.
 async fn ask(options: &Options, member: &Member) -> Result<StatusResponse, String> {
     if member.client_ur_ls.is_empty() {
         return Err("not started yet".into());
     }
-    let send = async |channel| client::maintenance(channel).status(StatusRequest {}).await;
-    let answer =
-        async { Client::with_endpoints(options, &member.client_ur_ls)?.call(Repeat::Allowed, send).await };
-    answer.await.map_err(|failure: Failure| failure.message.unwrap_or_default())
+    let client = Client::with_endpoints(options, &member.client_ur_ls);
+    call!(client?, Allowed, maintenance.status(StatusRequest {}))
+        .await
+        .map_err(|failure: Failure| failure.message.unwrap_or_default())
 }

@@ -24,7 +24,7 @@ pub struct MemberStatus {
 
 impl MemberStatus {
     /// Whether it answers and no part of it is stalled.
-    fn gets_on(&self) -> bool {
+    fn is_working(&self) -> bool {
         self.answer.is_ok() && self.stalled().is_none()
     }
 
@@ -32,7 +32,7 @@ impl MemberStatus {
     fn stalled(&self) -> Option<String> {
         let errors = &self.answer.as_ref().ok()?.errors;
         let said = errors.iter().find_map(|error| error.strip_prefix(STALLED))?;
-        Some(format!(" {} stands still: {said}.", name(&self.member)))
+        Some(format!(" {} is stalled: {said}.", name(&self.member)))
     }
 }
 
@@ -76,7 +76,7 @@ impl Report {
     pub fn verdict(&self) -> Verdict {
         if self.failures_allowed().is_none() || self.leader().is_none() || !self.alarms().is_empty() {
             Verdict::Unhealthy
-        } else if self.members.iter().any(|member| !member.gets_on()) {
+        } else if self.members.iter().any(|member| !member.is_working()) {
             Verdict::Degraded
         } else {
             Verdict::Healthy
@@ -96,7 +96,7 @@ impl Report {
         let standing = match (self.failures_allowed(), self.leader()) {
             (None, _) => {
                 let needed = self.voters().count() / 2 + 1;
-                format!("Unhealthy: {counted}, and {needed} with a vote are needed to serve.")
+                format!("Unhealthy: {counted}, but the cluster needs {needed} voting members.")
             }
             (Some(_), None) => format!("Unhealthy: {counted}, but none of them leads."),
             (Some(allowed), Some(leader)) => {
@@ -108,7 +108,7 @@ impl Report {
                 format!(
                     "{state}: {counted}, {} leads; {}.",
                     self.name_of(leader),
-                    may_fail(allowed, self.members.iter().filter(|member| !member.gets_on()).count())
+                    may_fail(allowed, self.members.iter().filter(|member| !member.is_working()).count())
                 )
             }
         };
@@ -151,7 +151,7 @@ impl Report {
     /// How many more voters may fail without losing the majority; `None` if it is lost.
     fn failures_allowed(&self) -> Option<usize> {
         let majority = self.voters().count() / 2 + 1;
-        self.voters().filter(|member| member.gets_on()).count().checked_sub(majority)
+        self.voters().filter(|member| member.is_working()).count().checked_sub(majority)
     }
 
     /// The leader of the newest known term, if it answers.
@@ -191,10 +191,7 @@ impl Report {
     }
 
     fn table(&self) -> Table {
-        let mut table = Table::new(&[
-            "member", "role", "endpoint", "term", "applied", "behind", "size", "version", "note",
-        ]);
-        for member in &self.members {
+        let row = |member: &MemberStatus| {
             let endpoint = member.member.client_ur_ls.first().cloned().unwrap_or_default();
             let mut row = vec![name(&member.member), self.role(member).to_owned(), endpoint];
             match &member.answer {
@@ -211,9 +208,10 @@ impl Report {
                     row.push(reason.clone());
                 }
             }
-            table.push(row);
-        }
-        table
+            row
+        };
+        let headings = "member,role,endpoint,term,applied,behind,size,version,note";
+        Table::new(headings, self.members.iter().map(row))
     }
 
     fn member_json(&self, member: &MemberStatus) -> String {
@@ -302,7 +300,7 @@ mod tests {
             ),
             (
                 three([status(1, 1), silent(), silent()]),
-                "Unhealthy: 1 of 3 members answers, and 2 with a vote are needed to serve.",
+                "Unhealthy: 1 of 3 members answers, but the cluster needs 2 voting members.",
                 Exit::Bad,
             ),
             (
@@ -342,7 +340,7 @@ mod tests {
         assert_eq!(
             report.sentence(),
             "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. \
-             n3 stands still: the disk does not answer for 9 s."
+             n3 is stalled: the disk does not answer for 9 s."
         );
     }
 

@@ -68,41 +68,18 @@ mod tests {
 
     #[test]
     fn reads_every_target_and_operator() {
+        use CompareResult::{Equal, Greater, Less, NotEqual};
+        use CompareTarget::{Create, Lease, Mod, Value, Version};
         let table = [
-            (r#"ver("a") = "1""#, CompareTarget::Version, CompareResult::Equal, TargetUnion::Version(1)),
-            (
-                r#"version("a") != "1""#,
-                CompareTarget::Version,
-                CompareResult::NotEqual,
-                TargetUnion::Version(1),
-            ),
-            (
-                r#"c("a") > "2""#,
-                CompareTarget::Create,
-                CompareResult::Greater,
-                TargetUnion::CreateRevision(2),
-            ),
-            (
-                r#"create("a") < "2""#,
-                CompareTarget::Create,
-                CompareResult::Less,
-                TargetUnion::CreateRevision(2),
-            ),
-            (r#"m("a")="-3""#, CompareTarget::Mod, CompareResult::Equal, TargetUnion::ModRevision(-3)),
-            (r#"mod("a")   >"3" "#, CompareTarget::Mod, CompareResult::Greater, TargetUnion::ModRevision(3)),
-            (
-                r#"val("a") = "x\n""#,
-                CompareTarget::Value,
-                CompareResult::Equal,
-                TargetUnion::Value("x\n".into()),
-            ),
-            (
-                r#"value(`a`) = "=""#,
-                CompareTarget::Value,
-                CompareResult::Equal,
-                TargetUnion::Value("=".into()),
-            ),
-            (r#"lease("a") = "1f""#, CompareTarget::Lease, CompareResult::Equal, TargetUnion::Lease(0x1f)),
+            (r#"ver("a") = "1""#, Version, Equal, TargetUnion::Version(1)),
+            (r#"version("a") != "1""#, Version, NotEqual, TargetUnion::Version(1)),
+            (r#"c("a") > "2""#, Create, Greater, TargetUnion::CreateRevision(2)),
+            (r#"create("a") < "2""#, Create, Less, TargetUnion::CreateRevision(2)),
+            (r#"m("a")="-3""#, Mod, Equal, TargetUnion::ModRevision(-3)),
+            (r#"mod("a")   >"3" "#, Mod, Greater, TargetUnion::ModRevision(3)),
+            (r#"val("a") = "x\n""#, Value, Equal, TargetUnion::Value("x\n".into())),
+            (r#"value(`a`) = "=""#, Value, Equal, TargetUnion::Value("=".into())),
+            (r#"lease("a") = "1f""#, Lease, Equal, TargetUnion::Lease(0x1f)),
         ];
         for (line, target, result, operand) in table {
             let compare = parse(line).expect(line);

@@ -22,9 +22,7 @@ pub mod words;
 use std::io::IsTerminal as _;
 
 use super::{Context, block_on};
-use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,23 +36,25 @@ Examples:
 
   END
 
-Three sections, each ended by an empty line: comparisons, requests if all
-hold, requests if not. A comparison is TARGET(\"key\") OPERATOR \"value\" with
-version, create, mod, value or lease, and =, !=, > or <. A request is get, put
-or del with the arguments of that command.
+The script on standard input has three sections, and an empty line ends each:
+the comparisons, the requests to run if all comparisons are true, and the
+requests to run otherwise.
+
+A comparison has the form TARGET(\"key\") OPERATOR \"value\". The target is
+version, create, mod, value or lease. The operator is =, !=, > or <.
+A request is a get, put or del command with its usual arguments.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// Ask for each section
+    /// Print a prompt before each section
     #[arg(short, long)]
     interactive: bool,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    let mut printer = context.printer();
-    printer.require_no_table()?;
+    let printer = context.printer_without_table()?;
     let client = context.client()?;
     let is_typed = std::io::stdin().is_terminal();
     let prompt = |section: &str| {
@@ -62,11 +62,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             // If the reader is gone, printing the answer reports it.
             let _ = context.printer().line(format_args!("{section}"));
         } else if is_typed {
-            note(format_args!("{section}"));
+            note!("{section}");
         }
     };
-    let request = script::read(std::io::stdin().lock(), prompt).map_err(Failure::usage)?.into_request();
-    let send = async |channel| client::kv(channel).txn(request.clone()).await;
-    printer.print(&block_on(client.call(Repeat::Forbidden, send))?)?;
-    Ok(Exit::Fine)
+    let request = script::read(std::io::stdin().lock(), prompt).map_err(Failure::usage)?;
+    printer.finish(&block_on(call!(client, Forbidden, kv.txn(request)))?)
 }

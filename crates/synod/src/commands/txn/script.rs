@@ -4,7 +4,7 @@ use std::io::BufRead;
 
 use clap::{Parser, Subcommand};
 use synod_server::proto::etcdserverpb::request_op::Request;
-use synod_server::proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
+use synod_server::proto::etcdserverpb::{RequestOp, TxnRequest};
 
 use super::{compare, words};
 use crate::commands::{del, get, put};
@@ -13,31 +13,16 @@ use crate::failure::Failure;
 /// The largest script, in bytes: more than any server accepts by default.
 const SCRIPT_BYTES_MAX: u64 = 64 << 20;
 
-#[derive(Debug, Default, PartialEq)]
-pub struct Script {
-    pub compares: Vec<Compare>,
-    /// Requests if all comparisons hold.
-    pub success: Vec<RequestOp>,
-    /// Requests if one does not.
-    pub failure: Vec<RequestOp>,
-}
-
-impl Script {
-    pub fn into_request(self) -> TxnRequest {
-        TxnRequest { compare: self.compares, success: self.success, failure: self.failure }
-    }
-}
-
 /// Reads a script. `begin` is called with a prompt before each section. Errors name the line.
-pub fn read(input: impl BufRead, mut begin: impl FnMut(&str)) -> Result<Script, String> {
+pub fn read(input: impl BufRead, mut begin: impl FnMut(&str)) -> Result<TxnRequest, String> {
     let mut lines = Lines { input: input.take(SCRIPT_BYTES_MAX), number: 0 };
     begin("compares:");
-    let compares = lines.section("the comparisons", compare::parse)?;
+    let compare = lines.section("the comparisons", compare::parse)?;
     begin("success requests (get, put, del):");
     let success = lines.section("the success requests", parse_request)?;
     begin("failure requests (get, put, del):");
     let failure = lines.section("the failure requests", parse_request)?;
-    Ok(Script { compares, success, failure })
+    Ok(TxnRequest { compare, success, failure })
 }
 
 struct Lines<R> {
@@ -60,9 +45,9 @@ impl<R: BufRead> Lines<R> {
             self.input.read_line(&mut line).map_err(|error| format!("line {number}: {error}"))?;
             if !line.ends_with('\n') {
                 return Err(match self.input.limit() {
-                    0 => format!("a script has at most {SCRIPT_BYTES_MAX} bytes"),
+                    0 => format!("the script is larger than {SCRIPT_BYTES_MAX} bytes"),
                     _ => {
-                        format!("line {number}: the script ends early: {name} must be ended by an empty line")
+                        format!("line {number}: the script ends early: an empty line must follow {name}")
                     }
                 });
             }
@@ -114,7 +99,7 @@ mod tests {
     use proptest::prelude::*;
     use synod_server::proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 
-    fn script(text: &str) -> Result<Script, String> {
+    fn script(text: &str) -> Result<TxnRequest, String> {
         read(text.as_bytes(), |_| {})
     }
 
@@ -124,10 +109,10 @@ mod tests {
             "mod(\"key1\") > \"0\"\nvalue(\"k\") = \"a b\"\n\nput key1 \"over wrote\" --prev-kv=true\nget --prefix 'k'\n\ndel a c\n\n",
         )
         .expect("valid");
-        assert_eq!(script.compares.len(), 2);
-        assert_eq!(script.compares[0].result(), CompareResult::Greater);
-        assert_eq!(script.compares[0].target(), CompareTarget::Mod);
-        assert_eq!(script.compares[1].target_union, Some(TargetUnion::Value("a b".into())));
+        assert_eq!(script.compare.len(), 2);
+        assert_eq!(script.compare[0].result(), CompareResult::Greater);
+        assert_eq!(script.compare[0].target(), CompareTarget::Mod);
+        assert_eq!(script.compare[1].target_union, Some(TargetUnion::Value("a b".into())));
         let Some(Request::RequestPut(put)) = &script.success[0].request else { panic!("a put") };
         assert_eq!((&put.value[..], put.prev_kv), (&b"over wrote"[..], true));
         let Some(Request::RequestRange(get)) = &script.success[1].request else { panic!("a get") };
@@ -138,8 +123,8 @@ mod tests {
 
     #[test]
     fn sections_may_be_empty_but_not_missing() {
-        assert_eq!(script("\n\n\n"), Ok(Script::default()));
-        assert_eq!(script("\u{feff}\r\n\r\n\r\n"), Ok(Script::default()));
+        assert_eq!(script("\n\n\n"), Ok(TxnRequest::default()));
+        assert_eq!(script("\u{feff}\r\n\r\n\r\n"), Ok(TxnRequest::default()));
         for text in ["", "\n", "\n\n", "\n\nput a b", "\nput a b\n", "\n\nput a b\n"] {
             let error = script(text).expect_err(text);
             assert!(error.contains("ends early"), "{text:?}: {error}");

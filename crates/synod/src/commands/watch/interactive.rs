@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::ffi::OsString;
-use std::io::Write;
 use std::rc::Rc;
 
 use clap::Parser;
@@ -17,7 +16,6 @@ use crate::client::Client;
 use crate::commands::txn::words;
 use crate::failure::{Exit, Failure};
 use crate::format::Printer;
-use crate::note;
 
 /// Most watches of a session.
 const WATCHES_MAX: usize = 1024;
@@ -31,18 +29,15 @@ struct WatchLine {
 }
 
 /// Runs until the end of standard input. A watch that the server cancels ends alone.
-pub async fn run<W: Write + 'static>(client: Client, printer: Printer<W>) -> Result<Exit, Failure> {
+pub async fn run(client: Client, printer: Printer<'static>) -> Result<Exit, Failure> {
     LocalSet::new().run_until(follow(Rc::new(client), Rc::new(RefCell::new(printer)))).await
 }
 
-async fn follow<W: Write + 'static>(
-    client: Rc<Client>,
-    printer: Rc<RefCell<Printer<W>>>,
-) -> Result<Exit, Failure> {
+async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> Result<Exit, Failure> {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut watches = JoinSet::new();
     let mut progress: Vec<mpsc::Sender<()>> = Vec::new();
-    let mut is_told = false;
+    let mut has_input = false;
     loop {
         let line = tokio::select! {
             line = lines.next_line() => line,
@@ -53,18 +48,14 @@ async fn follow<W: Write + 'static>(
         };
         let Some(line) = line.map_err(|error| Failure::usage(format!("reading standard input: {error}")))?
         else {
-            return match is_told {
-                true => Ok(Exit::Fine),
-                false => {
-                    Err(Failure::usage("standard input is empty: expected lines such as `watch greeting`"))
-                }
-            };
+            let empty = "standard input is empty: expected lines such as `watch greeting`";
+            return if has_input { Ok(Exit::Fine) } else { Err(Failure::usage(empty)) };
         };
-        is_told = true;
+        has_input = true;
         let words = match words::split(&line) {
             Ok(words) => words,
             Err(problem) => {
-                note(format_args!("Invalid command {line} ({problem})"));
+                note!("Invalid command {line} ({problem})");
                 continue;
             }
         };
@@ -74,15 +65,15 @@ async fn follow<W: Write + 'static>(
                     progress.push(session.progress_requests());
                     watches.spawn_local(watch(client.clone(), printer.clone(), session, command));
                 }
-                Err(problem) => note(format_args!("Invalid command {line} ({problem})")),
+                Err(problem) => note!("Invalid command {line} ({problem})"),
             },
-            Some("watch") => note(format_args!("there are {WATCHES_MAX} watches already")),
+            Some("watch") => note!("the limit of {WATCHES_MAX} watches is reached"),
             Some("progress") => {
                 progress.retain(|watch| !watch.is_closed());
                 // Fails if enough progress requests are waiting, which will be answered.
                 progress.iter().for_each(|watch| watch.try_send(()).unwrap_or_default());
             }
-            _ => note(format_args!("Invalid command {line} (watch and progress supported)")),
+            _ => note!("Invalid command {line} (watch and progress supported)"),
         }
     }
 }
@@ -93,9 +84,9 @@ fn begin(words: Vec<OsString>) -> Result<(Session, Vec<String>), String> {
     Ok((Session::new(request), line.target.command))
 }
 
-async fn watch<W: Write>(
+async fn watch(
     client: Rc<Client>,
-    printer: Rc<RefCell<Printer<W>>>,
+    printer: Rc<RefCell<Printer<'static>>>,
     mut session: Session,
     command: Vec<String>,
 ) -> Result<(), Failure> {

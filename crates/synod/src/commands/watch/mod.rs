@@ -13,27 +13,26 @@ use std::ffi::OsString;
 
 use synod_server::proto::etcdserverpb::WatchCreateRequest;
 
-use super::key_range::KeyRange;
 use super::{Context, block_on};
 use crate::failure::{Exit, Failure};
+use crate::key_range::KeyRange;
 pub use session::Session;
-use sink::Sink;
 
 const EXAMPLES: &str = "\
 Examples:
   synod watch greeting
   synod watch --prefix app/ --prev-kv
-  synod watch --prefix app/ --rev 7      everything since revision 7
+  synod watch --prefix app/ --rev 7      all changes since revision 7
   synod watch greeting -- sh -c 'echo $ETCD_WATCH_VALUE'
-  synod watch -i                         then lines: watch KEY, progress
+  synod watch -i                         read commands from standard input
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     target: Target,
-    /// Read `watch KEY` and `progress` line by line from standard input
+    /// Read the commands `watch KEY` and `progress` from standard input, one per line
     #[arg(short, long)]
     interactive: bool,
 }
@@ -41,42 +40,40 @@ pub struct Arguments {
 /// The watched keys, also of a line of an interactive session.
 #[derive(Debug, clap::Args)]
 struct Target {
-    /// The key [ETCDCTL_WATCH_KEY]
+    /// The key to watch [env: ETCDCTL_WATCH_KEY]
     key: Option<OsString>,
-    /// The key after the last one of a range [ETCDCTL_WATCH_RANGE_END]
+    /// The end of a range of keys. The end itself is not included [env: ETCDCTL_WATCH_RANGE_END]
     range_end: Option<OsString>,
-    /// All keys that begin with the key
+    /// Watch all keys that begin with KEY
     #[arg(long)]
     prefix: bool,
-    /// The first revision to show; 0 for what comes after now
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    #[arg(allow_negative_numbers = true, value_name = "REVISION")]
+    /// Start at this revision. 0 shows only future changes
+    #[arg(long, default_value_t = 0, allow_negative_numbers = true, value_name = "REVISION")]
     rev: i64,
-    /// Show each key as it was before, too
+    /// Also print the previous value of each key
     #[arg(long)]
     prev_kv: bool,
-    /// Have the server say now and then how far the watch has come
+    /// Print the current revision periodically while nothing changes
     #[arg(long)]
     progress_notify: bool,
-    /// Command to run for each event, which it finds in ETCD_WATCH_ variables
+    /// A command to run for each change. It gets the change in ETCD_WATCH_* variables
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
 pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
-    let printer = context.printer();
-    printer.require_no_table()?;
+    let mut printer = context.printer_without_table()?;
     let client = context.client()?;
     if arguments.interactive {
         let exit = block_on(interactive::run(client, printer))?;
-        return match context.is_etcds_tool() {
-            true => Err(Failure::usage("error reading watch request line: EOF")),
-            false => Ok(exit),
-        };
+        let end = Failure::usage("error reading watch request line: EOF");
+        return if context.is_etcds_tool() { Err(end) } else { Ok(exit) };
     }
     let mut session = Session::new(arguments.target.request()?);
-    let mut sink = Sink::new(printer, arguments.target.command);
-    block_on(session.run(&client, async |answer| sink.show(&answer).await))?;
+    block_on(session.run(&client, async |answer| {
+        sink::show(&mut printer, &answer)?;
+        sink::run_for_each(&arguments.target.command, &answer).await
+    }))?;
     Err(Failure::refused("watch is canceled by the server"))
 }
 

@@ -12,7 +12,6 @@ use tonic::metadata::MetadataValue;
 
 use crate::client::{self, Client};
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 /// How long a broken watch tries to reconnect.
 const RESUME_TIME_MAX: Duration = Duration::from_secs(60);
@@ -76,9 +75,7 @@ impl Session {
                 let revision = self.next_revision;
                 let reason = failure.message.as_deref().unwrap_or_default();
                 if !is_final && self.has_begun {
-                    note(format_args!(
-                        "the watch's connection broke ({reason}); resuming from revision {revision}"
-                    ));
+                    note!("the watch's connection broke ({reason}); resuming from revision {revision}");
                 }
                 Instant::now()
             });

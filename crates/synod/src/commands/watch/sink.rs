@@ -1,43 +1,22 @@
 //! Prints the responses of a watch, and runs a command for each event.
 
-use std::io::Write;
-
 use synod_server::proto::etcdserverpb::WatchResponse;
 use synod_server::proto::mvccpb::Event;
 use tokio::process::Command;
 
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
 use crate::format::Printer;
-use crate::format::watch::{event_type, is_progress};
+use crate::format::keys::{event_type, is_progress};
 use crate::go_syntax::string_literal::quote;
-use crate::note;
-
-/// Prints responses, and runs a command for each event if there is one.
-pub struct Sink<W> {
-    printer: Printer<W>,
-    command: Vec<String>,
-}
-
-impl<W: Write> Sink<W> {
-    /// Creates a sink. An empty command runs nothing.
-    pub fn new(printer: Printer<W>, command: Vec<String>) -> Self {
-        Self { printer, command }
-    }
-
-    pub async fn show(&mut self, answer: &WatchResponse) -> Result<(), Failure> {
-        show(&mut self.printer, answer)?;
-        run_for_each(&self.command, answer).await
-    }
-}
 
 /// Prints a response, and on standard error why the watch was canceled.
-pub fn show<W: Write>(printer: &mut Printer<W>, answer: &WatchResponse) -> Result<(), Failure> {
+pub fn show(printer: &mut Printer<'_>, answer: &WatchResponse) -> Result<(), Failure> {
     if answer.canceled {
         let reason = match answer.compact_revision {
             0 => answer.cancel_reason.as_str(),
             _ => "etcdserver: mvcc: required revision has been compacted",
         };
-        note(format_args!("watch was canceled ({reason})"));
+        note!("watch was canceled ({reason})");
     }
     if is_progress(answer) {
         let revision = answer.header.as_ref().map_or(0, |header| header.revision);
@@ -58,8 +37,7 @@ pub async fn run_for_each(command: &[String], answer: &WatchResponse) -> Result<
             Ok(status) => status.to_string(),
             Err(error) => error.to_string(),
         };
-        let message = format!("command {command:?} error ({problem})");
-        return Err(Failure { exit: Exit::Bad, message: Some(message) });
+        return Err(Failure::refused(format!("command {command:?} error ({problem})")));
     }
     Ok(())
 }

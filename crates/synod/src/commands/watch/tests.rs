@@ -10,7 +10,7 @@ use super::session::Session;
 use crate::client::fake::{self, Behaviour, FakeServer};
 use crate::client::{Client, Options};
 use crate::failure::{Exit, Failure};
-use crate::format::watch::is_progress;
+use crate::format::keys::is_progress;
 
 fn client(servers: &[&FakeServer]) -> Client {
     let endpoints = servers.iter().map(|server| server.endpoint.clone());

@@ -20,24 +20,30 @@ const fn ignored(flag: RefusedFlag) -> RefusedFlag {
 }
 
 const DISCOVERY: &str = "there is no discovery service yet; list the members in --initial-cluster, or in DNS with --discovery-srv";
-const V2: &str = "the API of etcd 2 does not exist here; remove the flag";
-const PROXY: &str = "the proxy of etcd 2 does not exist here; remove the flag";
-const TRACING: &str = "spans are not exported yet; `/metrics` and the log tell how requests fare";
-const BBOLT: &str = "it tunes etcd's storage engine, which is not used here; remove the flag";
-const OWN_CLIENT: &str = "a member is no client of its own; remove the flag";
-const CORRUPTION: &str =
-    "what is read from a disk is always checked, and members are compared every ten minutes";
+const V2: &str = "Synod does not have the etcd v2 API; remove the flag";
+const PROXY: &str = "Synod does not have the etcd v2 proxy; remove the flag";
+const TRACING: &str = "Synod does not export traces yet; use `/metrics` and the log";
+const BBOLT: &str = "Synod does not use etcd's storage engine; remove the flag";
+const OWN_CLIENT: &str = "a member never connects to its own client port; remove the flag";
+const CORRUPTION: &str = "Synod always verifies data from disk, and compares the members every ten minutes";
 const CHECKPOINT: &str = "the remaining time of long leases is always recorded; remove the flag";
 const KEEPALIVE: &str = "the server's keep-alive times are fixed; remove the flag";
-const DOWNGRADE: &str = "a cluster is not downgraded by a request; remove the flag";
+const DOWNGRADE: &str = "Synod does not downgrade a cluster on request; remove the flag";
+const PEER_TIMEOUT: &str = "connections between members use the election timeout; remove the flag";
+const DEFRAGMENTATION: &str = "Synod keeps serving while it defragments; remove the flag";
+const THRESHOLD: &str = "the threshold for warnings about slow requests is fixed; remove the flag";
 const OBSOLETE: &str = "etcd ignores it too; remove the flag";
-const COMPACTION: &str = "compaction paces itself; remove the flag";
+const COMPACTION: &str = "compaction limits its speed automatically; remove the flag";
 
 /// The refused flags, in the order of etcd's help.
 pub const FLAGS: &[RefusedFlag] = &[
-    ignored(value("max-snapshots", "5", "no snapshot files are kept beside the store; remove the flag")),
-    ignored(value("max-wals", "5", "the log keeps what recovery needs and no more; remove the flag")),
-    ignored(switch("initial-election-tick-advance", "true", "nothing ticks here; remove the flag")),
+    ignored(value("max-snapshots", "5", "Synod keeps no separate snapshot files; remove the flag")),
+    ignored(value("max-wals", "5", "old log files are deleted automatically; remove the flag")),
+    ignored(switch(
+        "initial-election-tick-advance",
+        "true",
+        "Synod's election timer has no ticks; remove the flag",
+    )),
     ignored(value("backend-bbolt-freelist-type", "map", BBOLT)),
     ignored(value("backend-batch-interval", "0s|100ms", BBOLT)),
     ignored(value("backend-batch-limit", "0|10000", BBOLT)),
@@ -45,16 +51,8 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("grpc-keepalive-interval", "2h", KEEPALIVE)),
     ignored(value("grpc-keepalive-timeout", "20s", KEEPALIVE)),
     ignored(switch("socket-reuse-address", "false|true", "ports are always bound with SO_REUSEADDR")),
-    ignored(value(
-        "raft-read-timeout",
-        "5s",
-        "links between members time out by the election timeout; remove the flag",
-    )),
-    ignored(value(
-        "raft-write-timeout",
-        "5s",
-        "links between members time out by the election timeout; remove the flag",
-    )),
+    ignored(value("raft-read-timeout", "5s", PEER_TIMEOUT)),
+    ignored(value("raft-write-timeout", "5s", PEER_TIMEOUT)),
     // Clustering.
     value("discovery", "", DISCOVERY),
     value("discovery-endpoints", "", DISCOVERY),
@@ -72,19 +70,11 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("discovery-cacert", "", DISCOVERY)),
     ignored(value("discovery-user", "", DISCOVERY)),
     ignored(value("discovery-password", "", DISCOVERY)),
-    ignored(value("experimental-max-learners", "1", "a cluster has one learner at a time")),
-    ignored(value(
-        "force-new-cluster-bump-amount",
-        "0",
-        "the revision stays as it is; `synod snapshot restore --bump-revision` raises it",
-    )),
+    ignored(value("experimental-max-learners", "1", "a cluster can have only one learner at a time")),
+    ignored(value("force-new-cluster-bump-amount", "0", "use `synod snapshot restore --bump-revision`")),
     ignored(switch("next-cluster-version-compatible", "false", DOWNGRADE)),
     ignored(switch("strict-reconfig-check", "true", "changes that would lose the quorum are always refused")),
-    ignored(switch(
-        "pre-vote",
-        "true",
-        "elections always begin with a pre-vote, so that a returning member disturbs nobody",
-    )),
+    ignored(switch("pre-vote", "true", "elections always begin with a pre-vote")),
     ignored(switch("enable-v2", "false", V2)),
     ignored(value("experimental-enable-v2v3", "", V2)),
     ignored(value("v2-deprecation", "not-yet|write-only", V2)),
@@ -100,12 +90,12 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(switch(
         "experimental-peer-skip-client-san-verification",
         "false",
-        "names are compared where a member is dialed, and not where it dials",
+        "Synod checks host names only on outgoing connections",
     )),
     // Observation.
-    ignored(switch("enable-pprof", "false", "profiles of a Go program do not exist here; use perf")),
+    ignored(switch("enable-pprof", "false", "Synod is not a Go program; use perf to profile it")),
     ignored(value("log-output", "default", "use --log-outputs")),
-    ignored(value("log-package-levels", "", "one level holds for all parts; use --log-level")),
+    ignored(value("log-package-levels", "", "all components share one log level; use --log-level")),
     ignored(switch("debug", "false", "use --log-level=debug")),
     ignored(switch("experimental-enable-distributed-tracing", "false", TRACING)),
     ignored(value("experimental-distributed-tracing-address", "localhost:4317", TRACING)),
@@ -116,13 +106,9 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value(
         "feature-gates",
         "",
-        "checks for corruption and lease checkpoints are always on, and other gates do not exist here",
+        "corruption checks and lease checkpoints are always on, and Synod has no other gates",
     )),
-    ignored(value(
-        "experimental-warning-unary-request-duration",
-        "300ms|0s",
-        "the threshold of slow requests is fixed; remove the flag",
-    )),
+    ignored(value("experimental-warning-unary-request-duration", "300ms|0s", THRESHOLD)),
     ignored(switch("experimental-initial-corrupt-check", "false", CORRUPTION)),
     ignored(value("experimental-corrupt-check-time", "0s", CORRUPTION)),
     ignored(switch("experimental-compact-hash-check-enabled", "false", CORRUPTION)),
@@ -132,28 +118,16 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("experimental-compaction-batch-limit", "1000|0", COMPACTION)),
     ignored(value("experimental-compaction-sleep-interval", "0s|10ms", COMPACTION)),
     ignored(value("experimental-downgrade-check-time", "5s", DOWNGRADE)),
-    ignored(value(
-        "experimental-warning-apply-duration",
-        "100ms",
-        "the threshold of slow applies is fixed; remove the flag",
-    )),
+    ignored(value("experimental-warning-apply-duration", "100ms", THRESHOLD)),
     ignored(switch(
         "experimental-memory-mlock",
         "false",
-        "memory is not locked yet; switch swap off for the service",
+        "Synod cannot lock memory yet; disable swap instead",
     )),
     ignored(switch("experimental-txn-mode-write-with-shared-buffer", "true", BBOLT)),
-    ignored(switch(
-        "experimental-stop-grpc-service-on-defrag",
-        "false",
-        "the store never stops to defragment; remove the flag",
-    )),
-    ignored(value(
-        "experimental-bootstrap-defrag-threshold-megabytes",
-        "0",
-        "the store never stops to defragment; remove the flag",
-    )),
-    // Of etcd 0.4.
+    ignored(switch("experimental-stop-grpc-service-on-defrag", "false", DEFRAGMENTATION)),
+    ignored(value("experimental-bootstrap-defrag-threshold-megabytes", "0", DEFRAGMENTATION)),
+    // Flags of etcd 0.4.
     ignored(switch("cluster-active-size", "false", OBSOLETE)),
     ignored(switch("cluster-remove-delay", "false", OBSOLETE)),
     ignored(switch("cluster-sync-interval", "false", OBSOLETE)),
@@ -168,9 +142,5 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(switch("v", "false", OBSOLETE)),
     ignored(switch("vv", "false", OBSOLETE)),
     // Unsafe.
-    ignored(switch(
-        "unsafe-no-fsync",
-        "false",
-        "an acknowledged write is durable, always; use a faster disk",
-    )),
+    ignored(switch("unsafe-no-fsync", "false", "Synod syncs every write; use a faster disk")),
 ];

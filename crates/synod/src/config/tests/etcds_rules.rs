@@ -97,7 +97,7 @@ fn only_clients_share_a_port_between_http_and_https() {
     let clients = format!("--listen-client-urls={both}");
     assert!(from_flags(&[&clients, "--advertise-client-urls=", "--auto-tls"]).is_ok());
     let error = from_flags(&[&format!("--listen-peer-urls={both}"), "--peer-auto-tls"]).expect_err("shared");
-    assert!(error.contains("a socket of its own"), "{error}");
+    assert!(error.contains("different ports"), "{error}");
 }
 
 #[test]

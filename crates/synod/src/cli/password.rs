@@ -24,8 +24,8 @@ pub fn ask(prompt: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         return Some(read_line()?).filter(|password| !password.is_empty()).ok_or_else(|| {
             Failure::usage(
-                "there is no terminal to ask for the password: give it as NAME:PASSWORD, in its flag \
-                 or variable, or as a line of standard input",
+                "cannot prompt for the password without a terminal: pass it as NAME:PASSWORD, in its \
+                 flag or variable, or as a line of standard input",
             )
         });
     }
@@ -74,7 +74,7 @@ impl Hidden {
 
 impl Drop for Hidden {
     fn drop(&mut self) {
-        // There is nobody to tell that the terminal is gone.
+        // This fails only if the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }

@@ -3,9 +3,8 @@
 use std::os::unix::ffi::OsStringExt as _;
 use std::time::Duration;
 
-use clap::CommandFactory as _;
-
 use super::*;
+use crate::commands::Command;
 
 fn words(line: &str) -> Vec<OsString> {
     line.split(' ').map(Into::into).collect()
@@ -20,7 +19,7 @@ fn rewritten(line: &str, variables: &[(&str, &str)]) -> String {
     let variable = |name: &str| variables.iter().find(|pair| pair.0 == name).map(|pair| pair.1.into());
     let mut words = words(line);
     let program = Program::at(&words.remove(0));
-    let words = rewrite(program, &program.command(), words, variable).expect(line);
+    let words = rewrite(program, &CommandLine::of(program), words, variable).expect(line);
     words.join(" ".as_ref()).into_string().expect("text")
 }
 
@@ -33,7 +32,7 @@ fn assert_rewritten(table: &[(&str, &str)]) {
 #[test]
 fn the_command_line_is_consistent() {
     for program in [Program::Synod, Program::Etcdctl, Program::Etcdutl] {
-        program.command().debug_assert();
+        CommandLine::of(program).debug_assert();
     }
 }
 
@@ -144,13 +143,9 @@ fn missing_commands_are_refused_with_the_reason() {
 
 #[test]
 fn a_password_is_read_without_a_terminal_if_that_is_asked_for() {
-    for (flag, expected) in
-        [("--interactive=false", false), ("--interactive", true), ("--detail=false", true)]
-    {
-        let command = if flag.contains("detail") { "get" } else { "add" };
-        let line = format!("synod user {command} ann {flag}");
-        let Command::User(command) = parsed(&line).command else { panic!("{line} is about a user") };
-        assert_eq!(command.is_interactive(), expected, "{line}");
+    for (flag, expected) in [("--interactive=false", false), ("--interactive", true), ("-wjson", true)] {
+        let command = format!("{:?}", parsed(&format!("synod user add ann {flag}")).command);
+        assert!(command.contains(&format!("interactive: {expected}")), "{flag}: {command}");
     }
 }
 
@@ -192,7 +187,7 @@ fn a_dial_timeout_of_zero_leaves_the_limit_to_the_command_timeout() {
 
 #[test]
 fn help_fits_into_eighty_columns_and_shows_examples_first() {
-    let mut command = CommandLine::command();
+    let mut command = CommandLine::of(Program::Synod);
     command.build();
     check_help(&mut command);
 }
@@ -203,7 +198,7 @@ fn check_help(command: &mut clap::Command) {
         assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
     }
     let is_group = command.has_subcommands() && command.get_name() != "synod";
-    let is_left_out = command.get_name() == "lab" && !cfg!(feature = "lab");
+    let is_left_out = command.get_name() == "help" || command.get_name() == "lab" && !cfg!(feature = "lab");
     if !is_group && !is_left_out {
         let example = help.find("Example").unwrap_or_else(|| panic!("{} has no example", command.get_name()));
         assert!(example < help.find("Usage").unwrap_or(usize::MAX), "{}", command.get_name());

@@ -12,12 +12,12 @@ use crate::failure::Failure;
 pub struct RangeArguments {
     /// The key
     key: OsString,
-    /// The key after the last one of a range
+    /// The end of a range of keys. The end itself is not included
     range_end: Option<OsString>,
-    /// All keys that begin with the key
+    /// Select all keys that begin with KEY
     #[arg(long)]
     prefix: bool,
-    /// All keys from the key on
+    /// Select KEY and all keys after it
     #[arg(long)]
     from_key: bool,
 }
@@ -43,7 +43,7 @@ pub struct KeyRange {
 }
 
 /// As an end it means no upper bound, as a start the smallest key.
-const OPEN: &[u8] = b"\0";
+pub const OPEN: &[u8] = b"\0";
 
 impl KeyRange {
     /// The range for a command's arguments.

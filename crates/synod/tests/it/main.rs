@@ -1,0 +1,8 @@
+//! Tests that run the program as a process.
+
+mod check;
+mod etcdctl;
+mod machine;
+mod process;
+mod serving;
+mod setups;
