@@ -51,3 +51,9 @@ pub use synod_machine::BrokenInvariant;
 /// The former name of [`BrokenInvariant`].
 #[deprecated(note = "renamed to BrokenInvariant")]
 pub type Broken = BrokenInvariant;
+
+/// Turns the sentence of a failed check into the violation of `property`.
+#[cfg(feature = "all")]
+fn broken(property: &'static str) -> impl Fn(alloc::string::String) -> BrokenInvariant {
+    move |sentence| BrokenInvariant::new(property, sentence)
+}

@@ -8,8 +8,6 @@ use crate::clocks::{Dot, Siblings};
 use crate::commit::invariants::{CommitNode, History};
 use crate::commit::{self, paxos_commit, three_phase, two_phase};
 use crate::mutex::{Command, Reply, central, lamport, maekawa, ricart_agrawala, token_ring};
-use crate::replication::quorum;
-use crate::routing::hash_ring::{self, HashRing};
 use bytes::Bytes;
 use synod_machine::*;
 
@@ -51,31 +49,7 @@ impl<B: Fields> Fields for commit::Message<B> {
         body.visit(to);
     }
 }
-impl Fields for Siblings<Bytes> {
-    // Its inside is its own: what can be wrong of it is what it includes.
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut context = self.context().clone();
-        context.visit(to);
-        if context != *self.context() {
-            let mut other = Siblings::default();
-            other.put(NodeId(12_345), &context, Bytes::from("from nowhere"));
-            *self = other;
-        }
-    }
-}
 crate::fields!(Dot: { replica, counter });
-crate::fields!(quorum::Key: (number));
-crate::fields!(quorum::Serial: (number));
-crate::fields!(quorum::Tag: { counter, node, nonce });
-crate::fields!(quorum::VersionedValue { Nothing {} Tagged { tag, value } Siblings(siblings) });
-crate::fields!(quorum::Message {
-    Fetch { serial, key }
-    Fetched { serial, copy }
-    Store { serial, key, copy, owner }
-    Stored { serial }
-    Offer { key, copy }
-    Taken { key, copy }
-});
 crate::fields!(central::Message { Request {} Grant {} Release {} });
 crate::fields!(lamport::Message { Request(stamp) Acknowledge(stamp) Release(stamp) });
 crate::fields!(maekawa::Request: { stamp, node });

@@ -9,27 +9,12 @@ use crate::clocks::{
     DifferentialClock, HybridClock, HybridTimestamp, LamportClock, LogicalClock, ReplicatedLog, Stamped,
     StampedMessage, VectorClock, VersionVector,
 };
-use crate::failure::swim;
 use crate::gossip::{anti_entropy, epidemic, replica, rumor};
 use crate::merkle;
 use crate::mutex::{Reply, central};
 use crate::snapshot::{chandy_lamport, lai_yang, stable_property, transfers};
-use crate::time_sync::ntp;
 use synod_machine::*;
 
-crate::fields!(swim::Incarnation: (number));
-crate::fields!(swim::State { Alive {} Suspect {} Failed {} Left {} });
-crate::fields!(swim::Member: { node, state, incarnation, metadata });
-crate::fields!(swim::Rumour: { node, incarnation, claim });
-crate::fields!(swim::Claim { Alive { metadata } Suspect { by } Failed { by } Left {} });
-crate::fields!(swim::Message {
-    Ping { probe, rumours }
-    PingRequest { probe, target, patience, rumours }
-    Ack { probe, rumours }
-    Nack { probe }
-    Gossip { rumours }
-    Sync { members, reply }
-});
 impl Fields for HybridTimestamp {
     fn visit(&mut self, to: &mut dyn Visitor) {
         *self = HybridTimestamp::from_bits(to.number(self.bits(), u64::MAX));
@@ -62,17 +47,6 @@ crate::fields!(epidemic::Message<u64, u64> {
     Heard { needed, known }
     Ask {}
     Exchange(message)
-});
-impl Fields for ntp::Timestamp {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut nanoseconds = self.nanoseconds();
-        nanoseconds.visit(to);
-        *self = ntp::Timestamp::default() + ntp::Offset::from_nanoseconds(nanoseconds);
-    }
-}
-crate::fields!(ntp::Mode { Client {} Server {} });
-crate::fields!(ntp::Packet: {
-    mode, stratum, precision, root_delay, root_dispersion, reference, origin, receive, transmit,
 });
 impl<S: Fields, T: Fields> Fields for StampedMessage<S, T> {
     fn visit(&mut self, to: &mut dyn Visitor) {

@@ -6,18 +6,14 @@
 mod agreement;
 mod consensus;
 mod gossip_and_clocks;
-mod heartbeats;
 mod requests;
-mod shared_memory;
-mod time_sync;
-mod view_service;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use synod_machine::NodeId;
+use synod_machine::{Mono, NodeId, RequestId};
 
 use crate::clocks::VersionVector;
 
@@ -105,6 +101,20 @@ impl Fields for Duration {
         let seconds = to.number(self.as_secs(), u64::MAX);
         let nanos = if seconds == u64::MAX { 999_999_999 } else { self.subsec_nanos() };
         *self = Duration::new(seconds, nanos);
+    }
+}
+
+impl Fields for Mono {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let mut time = self.since_start();
+        time.visit(to);
+        *self = Mono::from_start(time);
+    }
+}
+
+impl Fields for RequestId {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        self.0.visit(to);
     }
 }
 

@@ -85,6 +85,7 @@
 
 mod config;
 mod cost;
+mod describe;
 mod invariants;
 mod peer;
 mod quality;

@@ -1,7 +1,6 @@
-//! The types of a detector's interface. They print as a paper would write them.
+//! The types of a detector's interface.
 
 use alloc::collections::BTreeSet;
-use core::fmt;
 
 use synod_machine::NodeId;
 
@@ -44,33 +43,4 @@ pub enum Event {
     Trusted(NodeId),
     /// Enough processes suspect this one.
     Failed(NodeId),
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "heartbeat {}", self.number)?;
-        if !self.suspects.is_empty() {
-            f.write_str(", suspects")?;
-        }
-        self.suspects.iter().try_for_each(|node| write!(f, " {node}"))
-    }
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Timer::Heartbeat => f.write_str("heartbeat"),
-            Timer::Freshness(node) => write!(f, "freshness {node}"),
-        }
-    }
-}
-
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Suspected(node) => write!(f, "suspects {node}"),
-            Event::Trusted(node) => write!(f, "trusts {node}"),
-            Event::Failed(node) => write!(f, "{node} has failed"),
-        }
-    }
 }

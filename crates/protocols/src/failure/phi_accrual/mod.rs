@@ -64,6 +64,7 @@
 
 mod config;
 mod cost;
+mod describe;
 mod fit;
 mod gaps;
 mod invariants;
@@ -248,7 +249,8 @@ impl Machine for Detector {
             let (mean, deviation) = self.config.estimate(&peer.gaps);
             let reached = self.reached(*node).map_or(0.0, Phi::value);
             let (mean, deviation) = (mean * 1e3, deviation * 1e3);
-            let line = format!("phi {reached} reached, gaps of {mean:.1} ± {deviation:.1} ms");
+            let line =
+                format!("phi {reached} reached, {} gaps of {mean:.1} ± {deviation:.1} ms", peer.gaps.len());
             view.show(&format!("{node}"), format_args!("{line}"));
         }
     }

@@ -1,6 +1,4 @@
-//! The types of a detector's interface. They print as a paper would write them.
-
-use core::fmt;
+//! The types of a detector's interface.
 
 use synod_machine::NodeId;
 
@@ -22,12 +20,6 @@ impl Phi {
     /// The level as a number.
     pub fn value(self) -> f64 {
         f64::from(self.0) / 1_000.0
-    }
-}
-
-impl fmt::Debug for Phi {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.value())
     }
 }
 
@@ -56,31 +48,4 @@ pub enum Event {
     Reached(NodeId, Phi),
     /// A heartbeat has arrived from a process whose level had reached a threshold.
     Trusted(NodeId),
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Message::Start => "start",
-            Message::Heartbeat => "heartbeat",
-        })
-    }
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Timer::Heartbeat => f.write_str("heartbeat"),
-            Timer::Threshold(node) => write!(f, "threshold {node}"),
-        }
-    }
-}
-
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Reached(node, phi) => write!(f, "{node} at phi {phi:?}"),
-            Event::Trusted(node) => write!(f, "trusts {node}"),
-        }
-    }
 }

@@ -122,7 +122,7 @@
 
 mod config;
 pub mod cost;
-mod debug;
+mod describe;
 mod health;
 pub mod invariants;
 mod membership;
@@ -144,6 +144,7 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Requ
 #[doc(hidden)]
 pub use config::Flaws;
 pub use config::{Config, Gossip, Lifeguard, ProbeOrder};
+pub use describe::Setup;
 pub use health::LocalHealth;
 pub use rumours::Rumours;
 pub use suspicion::Suspicion;

@@ -16,12 +16,6 @@ pub struct Principal(pub u16);
 /// The ticket-granting service (`krbtgt`).
 pub const TICKET_GRANTING: Principal = Principal(0);
 
-impl fmt::Debug for Principal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == TICKET_GRANTING { f.write_str("krbtgt") } else { write!(f, "p{}", self.0) }
-    }
-}
-
 /// A key. A party that has this value knows the key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
@@ -35,16 +29,6 @@ pub enum Key {
     },
     /// Created by the key distribution centre for a client and a server.
     Session(u64),
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Key::LongTerm { owner, version: 1 } => write!(f, "K({owner:?})"),
-            Key::LongTerm { owner, version } => write!(f, "K({owner:?} v{version})"),
-            Key::Session(number) => write!(f, "S{:04x}", number & 0xffff),
-        }
-    }
 }
 
 /// What a key is used for (RFC 4120, section 7.5.1). Data encrypted for one usage cannot be

@@ -84,7 +84,7 @@ mod acceptor;
 mod adversary;
 mod client;
 pub mod cost;
-mod debug;
+mod describe;
 mod encryption;
 pub mod invariants;
 mod servers;
@@ -95,6 +95,7 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, View};
 pub use acceptor::{Accepted, Acceptor, ReplayCache, SEEN_MAX, SKEW};
 pub use adversary::{Adversary, AdversaryConfig, Attack, HELD_BACK_MAX, RECORDED_MAX};
 pub use client::{ACCESSES_MAX, Client, ClientConfig};
+pub use describe::Realm;
 pub use encryption::{Address, IntegrityError, Key, Principal, Sealed, TICKET_GRANTING, Usage};
 pub use servers::{Entry, Kdc, SEEN_WRITES_MAX, Service};
 pub use types::{

@@ -161,15 +161,7 @@ pub struct Packet {
 impl Packet {
     /// The name of its kind.
     pub fn name(&self) -> &'static str {
-        match self.body {
-            Body::AsRequest { .. } => "as-req",
-            Body::AsReply { .. } => "as-rep",
-            Body::TgsRequest { .. } => "tgs-req",
-            Body::TgsReply { .. } => "tgs-rep",
-            Body::ApRequest { .. } => "ap-req",
-            Body::ApReply { .. } => "ap-rep",
-            Body::Error(_) => "error",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }
 

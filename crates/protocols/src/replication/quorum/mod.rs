@@ -93,7 +93,7 @@
 mod config;
 mod coordinator;
 pub mod cost;
-mod debug;
+mod describe;
 mod hints;
 pub mod invariants;
 mod replica;

@@ -160,15 +160,6 @@ pub enum Record {
 impl Message {
     /// The name of its kind in diagrams and fault lines.
     pub fn name(&self) -> &'static str {
-        match self {
-            Message::Fetch { .. } => "fetch",
-            Message::Fetched { .. } => "fetched",
-            Message::Store { serial: None, .. } => "repair",
-            Message::Store { owner: Some(_), .. } => "hint",
-            Message::Store { .. } => "store",
-            Message::Stored { .. } => "stored",
-            Message::Offer { .. } => "offer",
-            Message::Taken { .. } => "taken",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }

@@ -37,12 +37,6 @@ impl fmt::Display for Level {
     }
 }
 
-impl fmt::Debug for Level {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
 /// Options of a replica. All replicas must have the same.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {

@@ -106,6 +106,7 @@ mod causal;
 mod channel;
 mod config;
 pub mod cost;
+mod describe;
 mod eventual;
 pub mod invariants;
 mod total_order;

@@ -120,14 +120,7 @@ impl Command {
 impl Message {
     /// Its kind, with which its text begins.
     pub fn kind(&self) -> &'static str {
-        match self {
-            Message::Packet { body: Body::Request(_), .. } => "request",
-            Message::Packet { body: Body::Order { .. }, .. } => "order",
-            Message::Packet { body: Body::Update { .. }, .. } => "update",
-            Message::Received(_) => "received",
-            Message::Mail { .. } => "mail",
-            Message::Copies(_) => "copies",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }
 
@@ -138,83 +131,6 @@ impl fmt::Display for Key {
             1 => f.write_str("y"),
             2 => f.write_str("z"),
             number => write!(f, "k{number}"),
-        }
-    }
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl fmt::Debug for Stamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.counter, self.writer)
-    }
-}
-
-impl fmt::Debug for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.stamp.counter {
-            0 => write!(f, "{}", self.value),
-            _ => write!(f, "{} at {:?}", self.value, self.stamp),
-        }
-    }
-}
-
-impl fmt::Debug for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Command::Read(key) => write!(f, "read {key}"),
-            Command::Write(key, value) => write!(f, "write {key}={value}"),
-        }
-    }
-}
-
-impl fmt::Debug for Reply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Reply::Value(value) => write!(f, "{value}"),
-            Reply::Written => f.write_str("written"),
-            Reply::Unavailable => f.write_str("unavailable"),
-        }
-    }
-}
-
-impl fmt::Debug for Body {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Body::Request(command) => write!(f, "request {command:?}"),
-            Body::Order { origin, command: Command::Read(key) } => write!(f, "order read {key} of {origin}"),
-            Body::Order { origin, command: Command::Write(key, value) } => {
-                write!(f, "order {key}={value} of {origin}")
-            }
-            Body::Update { key, value, seen } if seen.is_empty() => write!(f, "update {key}={value}"),
-            Body::Update { key, value, seen } => write!(f, "update {key}={value} {seen}"),
-        }
-    }
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Message::Packet { body, .. } => body.fmt(f),
-            Message::Received(count) => write!(f, "received {count}"),
-            Message::Mail { key, version } => write!(f, "mail {key}={version:?}"),
-            Message::Copies(copies) => {
-                f.write_str("copies")?;
-                copies.iter().try_for_each(|(key, version)| write!(f, " {key}={}", version.value))
-            }
-        }
-    }
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Timer::Exchange => f.write_str("exchange"),
-            Timer::GiveUp(serial) => write!(f, "give up {serial}"),
         }
     }
 }

@@ -59,12 +59,12 @@
 //! adding servers that are not in the configuration.
 
 mod config;
+mod describe;
 pub mod invariants;
 mod log;
 mod server;
 mod service;
 mod types;
-mod words;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View as Inspection};
 

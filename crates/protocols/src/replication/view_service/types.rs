@@ -160,17 +160,7 @@ pub enum Message {
 impl Message {
     /// The kind of the message in one word.
     pub fn kind(&self) -> &'static str {
-        match self {
-            Message::Alive { restarted: false, .. } => "alive",
-            Message::Alive { restarted: true, .. } => "restarted",
-            Message::View { .. } => "view",
-            Message::Follow { .. } => "follow",
-            Message::Transfer { .. } => "transfer",
-            Message::Replicate { .. } => "replicate",
-            Message::Ack { .. } => "ack",
-            Message::Ready { .. } => "ready",
-            Message::Query { .. } => "query",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }
 

@@ -113,7 +113,7 @@
 
 mod config;
 pub mod cost;
-mod debug;
+mod describe;
 mod identifier;
 pub mod invariants;
 mod keys;
@@ -130,6 +130,7 @@ use bytes::Bytes;
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
 
 pub use config::{Config, Flaws, SUCCESSORS_MAX};
+pub use describe::Setup;
 pub use identifier::{Identifier, Peer, Ring};
 pub use lookup::{ALTERNATIVES_MAX, Advice, Next, Routes, STEPS_MAX, Search, advise};
 pub use table::Table;

@@ -70,19 +70,17 @@
 mod average;
 mod config;
 mod cost;
+mod describe;
 pub mod invariants;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
 
 use super::cristian::{AdjustableClock, estimate};
 use super::ntp::{Offset, Timestamp};
-use super::time_of_day;
-use crate::words::debug_words;
 pub use average::fault_tolerant_average;
 pub use config::Config;
 pub use cost::{messages_per_election, messages_per_round, precision};
@@ -155,35 +153,6 @@ pub enum Event {
     Set(Offset),
     /// The clock is being corrected by this offset.
     Corrected(Offset),
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Message::Ask { .. } => f.write_str("ask"),
-            Message::Clock { time, .. } => write!(f, "clock {}", time_of_day(*time)),
-            Message::Correct { by, .. } => write!(f, "correct {by}"),
-            Message::Candidate => f.write_str("candidate"),
-            Message::Accept => f.write_str("accept"),
-            Message::Refuse => f.write_str("refuse"),
-            Message::Quit => f.write_str("quit"),
-        }
-    }
-}
-
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Master => f.write_str("master"),
-            Event::Quit => f.write_str("quit"),
-            Event::Set(by) => write!(f, "set by {by}"),
-            Event::Corrected(by) => write!(f, "corrected by {by}"),
-        }
-    }
-}
-
-debug_words! {
-    Timer { Round: "round", Average: "average", Election: "election", Elected: "elected" }
 }
 
 /// The role of a member.

@@ -67,16 +67,14 @@
 mod clock;
 mod config;
 mod cost;
+mod describe;
 mod estimate;
 
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
 
 use super::ntp::{Offset, Reading, STRATUM_MAX, Timestamp};
-use super::time_of_day;
-use crate::words::debug_words;
 pub(super) use clock::offset;
 pub use clock::{AdjustableClock, SLEW_ONE_IN};
 pub use config::{Config, READING_INTERVAL_MAX};
@@ -122,29 +120,6 @@ pub enum Event {
     /// The clock was set by this offset, because it never was before, or because the reading
     /// contradicts the one before.
     Set(Offset),
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Message::Ask { .. } => f.write_str("ask"),
-            Message::Time { time, .. } => write!(f, "time {}", time_of_day(*time)),
-        }
-    }
-}
-
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Rapport => f.write_str("rapport"),
-            Event::Lost => f.write_str("lost"),
-            Event::Set(by) => write!(f, "set by {by}"),
-        }
-    }
-}
-
-debug_words! {
-    Timer { Attempt: "attempt" }
 }
 
 /// The last reading that was good enough.

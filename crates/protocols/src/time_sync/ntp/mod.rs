@@ -127,7 +127,7 @@
 mod association;
 mod clock;
 mod config;
-mod debug;
+mod describe;
 pub mod discipline;
 mod exchange;
 mod filter;
@@ -146,6 +146,8 @@ pub use clock::{Oscillator, SoftwareClock};
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Flaws;
+pub use describe::Setup;
+pub(super) use describe::{correction, time_of_day};
 pub use exchange::Exchange;
 pub use filter::{ClockFilter, DISPERSION_MAX, Filtered, STAGES, Sample};
 pub use types::*;

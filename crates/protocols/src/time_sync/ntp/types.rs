@@ -11,7 +11,7 @@ const NANOSECONDS_A_SECOND: f64 = 1e9;
 /// A signed duration: how far one clock is ahead of another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Offset {
-    nanoseconds: i64,
+    pub(super) nanoseconds: i64,
 }
 
 impl Offset {
@@ -80,7 +80,7 @@ impl fmt::Display for Offset {
 /// The time of a clock since 1970-01-01T00:00:00Z.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp {
-    nanoseconds: i64,
+    pub(super) nanoseconds: i64,
 }
 
 impl Timestamp {
@@ -144,10 +144,7 @@ pub struct Packet {
 impl Packet {
     /// The name of its kind in diagrams and fault lines.
     pub fn name(&self) -> &'static str {
-        match self.mode {
-            Mode::Client => "ask",
-            Mode::Server => "time",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }
 

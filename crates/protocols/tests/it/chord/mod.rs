@@ -1,44 +1,82 @@
-//! Chord against its invariants, with the survey's ring as a script.
+//! Chord: a script with the ring of a textbook, changes of its members, and extreme messages.
 
-mod figure;
 mod membership;
 mod values;
 
-use std::time::Duration;
-
-use synod_machine::NodeId;
+use synod_machine::{Arguments, Mono, NodeId};
+use synod_protocols::routing::chord::invariants::Members;
 use synod_protocols::routing::chord::*;
-use synod_sim::Delay;
-use synod_sim::manual::Cluster;
+use synod_sim::manual::{Cluster, Environment};
 
-/// Nodes whose ids are their identifiers: `n14` is at 14.
+use crate::extremes::{Trial, World};
+use crate::steered::{self, Described, Extras, Outcome, Script, boot, run_all};
+
+/// Nodes whose numbers are their identifiers: `n14` is at 14.
+struct Numbered;
+type Nodes = steered::World<Described<Chord, Numbered>>;
+
 fn peer(id: u64) -> Peer {
     Peer { id: Identifier(id), node: NodeId(id) }
 }
 
-fn config(id: u64, bits: u32, successors: usize) -> Config {
-    Config { ring: Ring::of_bits(bits), id: Identifier(id), successors, ..Config::default() }
+fn members(nodes: &Cluster<Chord, impl Environment<Chord>>) -> Members<'_> {
+    Members::of(nodes.machines().map(|(_, chord)| chord))
 }
 
-/// A ring of these founders, settled.
-fn founded(seed: u64, bits: u32, successors: usize, ids: &[u64]) -> Cluster<Chord> {
-    let mut world = Cluster::new().seeded(seed);
-    world.delay = Delay::micros(500, 4_000);
-    let founders: Vec<Peer> = ids.iter().copied().map(peer).collect();
-    for id in ids {
-        let config = Config { founders: founders.clone(), ..config(*id, bits, successors) };
-        world.start(NodeId(*id), Chord::new(NodeId(*id), config));
+impl Extras<Chord> for Numbered {
+    const OPTIONS: &str = "ids=numbers";
+    const COMMANDS: &[&str] = &["start", "ideal", "fingers"];
+
+    /// `start n48` starts a node that joins, `ideal` checks the ring, `fingers n8` lists fingers.
+    fn run(nodes: &mut Nodes, name: &str, args: &Arguments<'_>) -> Outcome<String> {
+        match name {
+            "start" => boot(nodes, args.at(0)?),
+            "ideal" => {
+                return Ok(
+                    members(nodes).ideal().map_or_else(|found| found.sentence, |()| "yes".into()) + "\n"
+                );
+            }
+            _ => return Ok(fingers(nodes.machine(args.at(0)?).ok_or("the node is down")?)),
+        }
+        Ok(String::new())
     }
-    world.run(Duration::from_millis(1), |_| ());
-    world
+
+    fn founded(nodes: &mut Nodes) -> Outcome<()> {
+        nodes.environment.lines = Some(Vec::new());
+        Ok(())
+    }
 }
 
-fn join(world: &mut Cluster<Chord>, id: u64, bits: u32, successors: usize, contacts: &[u64], flaws: Flaws) {
-    let contacts = contacts.iter().copied().map(peer).collect();
-    let config = Config { contacts, flaws, ..config(id, bits, successors) };
-    world.start(NodeId(id), Chord::new(NodeId(id), config));
+fn fingers(chord: &Chord) -> String {
+    let (ring, id) = (chord.config().ring, chord.me().id);
+    let line = |(finger, index): (&Option<Peer>, u32)| {
+        let name = finger.map_or("-".to_owned(), |peer| peer.node.to_string());
+        format!("{id} + 2^{index} = {}: {name}\n", ring.finger_start(id, index))
+    };
+    chord.table().fingers().iter().zip(0..).map(line).collect()
 }
 
-fn members(world: &Cluster<Chord>) -> invariants::Members<'_> {
-    invariants::Members::of(world.machines().map(|(_, chord)| chord))
+#[test]
+fn scripts_read_as_they_did() {
+    run_all::<Script<Described<Chord, Numbered>>>("chord/scripts", 1);
+}
+
+fn operate(world: &mut World<Chord>, number: u64) {
+    let key = Identifier(number * 9_473 % (1 << 16));
+    let command = match number % 4 {
+        0 => Command::Put { key, value: "x".into() },
+        1 => Command::Get { key },
+        2 => Command::Lookup { key, manner: LookupMode::Recursive },
+        _ => Command::Lookup { key, manner: LookupMode::Iterative },
+    };
+    world.command(NodeId(1 + number % 5), command);
+}
+
+fn is_stored(world: &World<Chord>, since: Mono) -> bool {
+    world.replies.iter().any(|(at, .., reply)| *at > since && *reply == Reply::Stored)
+}
+
+// False identifiers of peers can send recursive lookups round the ring for ever.
+crate::trials! { "routing/chord" =>
+    trial: Trial { may_storm: true, ..Trial::new(5, "bits=16 founders=n1..n4", operate, is_stored) };
 }

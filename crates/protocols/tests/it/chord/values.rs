@@ -33,7 +33,7 @@ proptest! {
         }).collect();
         prop_assume!(live.len() > 1);
         let table = |peer: Peer| {
-            let config = Config { founders: peers.clone(), ..config(peer.id.0, 8, 7) };
+            let config = Config { ring, id: peer.id, successors: 7, founders: peers.clone(), ..Config::default() };
             Chord::founded(peer.node, config)
         };
         let asking = *from.get(&live);

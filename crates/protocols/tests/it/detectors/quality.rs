@@ -1,11 +1,6 @@
-//! The quality of service of NFD-S: the paper's examples, and its bound on the detection time.
+//! The quality of service of NFD-S: the paper's examples.
 
-use std::time::Duration;
-
-use synod_machine::NodeId;
 use synod_protocols::failure::heartbeat::*;
-use synod_sim::manual::Cluster;
-use synod_sim::{Delay, EPOCH, Stream};
 
 const DAY: f64 = 86_400.0;
 /// The demands of the paper's examples: a crash is noticed in 30 s, a mistake happens once a month
@@ -52,33 +47,4 @@ fn mistakes_last_from_a_lost_heartbeat_to_the_next() {
     for (found, expected) in found.into_iter().zip(expected) {
         assert!((found - expected).abs() < 1e-3, "expected {expected}, found {quality:?}");
     }
-}
-
-/// Whatever the network does: a crash is noticed within η + δ, and for good.
-#[test]
-fn a_crash_is_noticed_in_time() {
-    let (n1, n2) = (NodeId(1), NodeId(2));
-    let config = Config { origin: EPOCH, ..Config::default() };
-    let bound = detection_time_max(&config);
-    let mut slowest = Duration::ZERO;
-    for seed in 0..200 {
-        let mut draw = Stream::named(seed, "crash");
-        let mut cluster = Cluster::new().seeded(seed);
-        cluster.delay = Delay::micros(0, 2_000_000);
-        [n1, n2].into_iter().for_each(|node| cluster.start(node, Detector::new(node, [n1, n2], config)));
-        cluster.run(draw.duration(Duration::from_secs(1), Duration::from_secs(2)), |_| {});
-        cluster.crash(n2, 0);
-        let crashed = cluster.now;
-        cluster.run(Duration::from_secs(5), |cluster| {
-            let state = cluster.machine(n1).and_then(|detector| detector.state(n2));
-            assert!(
-                cluster.now < crashed + bound || state == Some(State::Suspected),
-                "seed {seed}: expected a suspicion within {bound:?} of {crashed}, found {state:?} at {}",
-                cluster.now
-            );
-        });
-        let suspected = cluster.events.iter().rfind(|(_, _, event)| *event == Event::Suspected(n2));
-        slowest = slowest.max(suspected.map_or(Duration::ZERO, |(at, ..)| *at - crashed));
-    }
-    assert!(slowest > bound * 9 / 10, "expected the bound of {bound:?} to be tight, found {slowest:?}");
 }

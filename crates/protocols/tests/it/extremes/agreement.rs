@@ -4,17 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use synod_machine::*;
-use synod_protocols::clocks::{Dot, Siblings};
 use synod_protocols::commit::invariants::{CommitNode, History};
 use synod_protocols::commit::{self, paxos_commit, three_phase, two_phase};
 use synod_protocols::mutex::{Command, Reply, central, lamport, maekawa, ricart_agrawala, token_ring};
-use synod_protocols::replication::quorum;
-use synod_protocols::routing::hash_ring::{self, HashRing};
 
 use crate::extremes::trial::{Trial, World};
-use synod_protocols::fields::Fields;
 
 /// Transactions of three nodes. Now and then one is refused.
 fn transact<M>(world: &mut World<M>, number: u64)
@@ -85,55 +80,6 @@ commit_trials! {
         |node| three_phase::ThreePhase::new(node, Arc::new(three_phase::Config::default()));
     PaxosCommit: paxos_commit::PaxosCommit<commit::Accounts> =
         |node| paxos_commit::PaxosCommit::new(node, Arc::new(paxos_commit::Config::new([1, 2, 3].map(NodeId))));
-}
-
-/// A replicated key, as a register or with siblings.
-pub struct Quorum<const SIBLINGS: bool>;
-
-const KEY: quorum::Key = quorum::Key(1);
-
-impl<const SIBLINGS: bool> Trial for Quorum<SIBLINGS> {
-    type Machine = quorum::Quorum;
-    type Past = ();
-    const NODES: u64 = 4;
-
-    fn boot(node: NodeId) -> quorum::Quorum {
-        let mut ring = HashRing::new(hash_ring::Config::default());
-        for node in (1..=Self::NODES).map(NodeId) {
-            ring.insert(node, hash_ring::Member { weight: 1, zone: node.0 });
-        }
-        let versions = if SIBLINGS { quorum::Versions::Vectors } else { quorum::Versions::Tags };
-        let config = quorum::Config { versions, sloppy: true, ..quorum::Config::default() };
-        quorum::Quorum::new(node, ring, config)
-    }
-
-    /// A write of the present time, or a read.
-    fn ask(world: &mut World<quorum::Quorum>, number: u64) {
-        let preference = world.machine(NodeId(1)).expect("it is up").preference(KEY);
-        let node = preference[number as usize / 2 % preference.len()];
-        let seen = world.replies.iter().rev().find_map(|(.., reply)| match reply {
-            quorum::Reply::Values { context, .. } => Some(context.clone()),
-            _ => None,
-        });
-        let value = Bytes::from(world.now.since_start().as_millis().to_string());
-        let command = match number % 2 {
-            0 => quorum::Command::Read { key: KEY },
-            _ => quorum::Command::Write { key: KEY, value, seen: seen.unwrap_or_default() },
-        };
-        world.command(node, command);
-    }
-
-    /// What is read was written since.
-    fn is_done(world: &World<quorum::Quorum>, since: Mono) -> bool {
-        let is_new = |value: &Bytes| {
-            let text = std::str::from_utf8(value).unwrap_or_default();
-            text.parse::<u128>().is_ok_and(|written| written > since.since_start().as_millis())
-        };
-        world.replies.iter().any(|(.., reply)| match reply {
-            quorum::Reply::Values { values, .. } => values.iter().any(is_new),
-            _ => false,
-        })
-    }
 }
 
 /// Who is inside leaves, the next asks.

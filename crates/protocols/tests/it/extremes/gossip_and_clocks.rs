@@ -3,60 +3,16 @@
 use std::time::Duration;
 
 use synod_machine::*;
-use synod_protocols::clocks::matrix::Update;
 use synod_protocols::clocks::{
-    DifferentialClock, HybridClock, HybridTimestamp, LamportClock, LogicalClock, ReplicatedLog, Stamped,
-    StampedMessage, VectorClock, VersionVector,
+    DifferentialClock, HybridClock, LamportClock, LogicalClock, ReplicatedLog, Stamped, VectorClock,
+    VersionVector,
 };
-use synod_protocols::failure::swim;
+use synod_protocols::fields::Fields;
 use synod_protocols::gossip::{anti_entropy, epidemic, replica, rumor};
-use synod_protocols::merkle;
 use synod_protocols::mutex::{Reply, central};
 use synod_protocols::snapshot::{chandy_lamport, lai_yang, stable_property, transfers};
-use synod_protocols::time_sync::ntp;
 
 use crate::extremes::trial::{Trial, World};
-use synod_protocols::fields::Fields;
-
-pub struct Swim;
-
-impl Trial for Swim {
-    type Machine = swim::Swim;
-    type Past = swim::invariants::History;
-    const PACE: Duration = Duration::from_secs(5);
-    const SHOWN: Duration = Duration::from_secs(60);
-    const PATIENCE: Duration = Duration::from_secs(1_200);
-
-    fn boot(node: NodeId) -> swim::Swim {
-        let members = [1, 2, 3].map(|node| swim::Member::new(NodeId(node)));
-        swim::Swim::new(node, swim::Config::default(), swim::Table::new(members.into()), Vec::new())
-    }
-
-    /// Each says what time it is, in turn.
-    fn ask(world: &mut World<swim::Swim>, number: u64) {
-        let now = world.now.since_start().as_millis().to_string();
-        world.command(NodeId(1 + number % 3), swim::Command::SetMetadata(now.into()));
-    }
-
-    /// All know of all that they are there, and what each has said since.
-    fn is_done(world: &World<swim::Swim>, since: Mono) -> bool {
-        world.machines().all(|(_, viewer)| {
-            [1, 2, 3].map(NodeId).iter().all(|node| {
-                let member = viewer.table().get(*node).filter(|member| member.state == swim::State::Alive);
-                let said = member
-                    .and_then(|member| std::str::from_utf8(&member.metadata).ok()?.parse::<u128>().ok());
-                said.is_some_and(|said| said > since.since_start().as_millis())
-            })
-        })
-    }
-
-    fn look(past: &mut swim::invariants::History, world: &World<swim::Swim>) -> Result<(), String> {
-        world
-            .machines()
-            .try_for_each(|(_, swim)| past.observe(swim))
-            .map_err(|(property, sentence)| format!("{property}: {sentence}"))
-    }
-}
 
 pub struct Gossip;
 
@@ -109,48 +65,6 @@ impl Trial for Gossip {
         };
         (0..KEYS).filter(|key| world.machines().all(|(_, site)| is_new(site, *key))).count()
             >= KEYS as usize * 3 / 4
-    }
-}
-
-pub struct Ntp;
-
-impl Trial for Ntp {
-    type Machine = ntp::Ntp;
-    type Past = ();
-    const NODES: u64 = 4;
-    const PACE: Duration = Duration::from_secs(60);
-    const SHOWN: Duration = Duration::from_secs(600);
-    const PATIENCE: Duration = Duration::from_secs(50_000);
-
-    /// Three servers that know the time, and a client that is behind.
-    fn boot(node: NodeId) -> ntp::Ntp {
-        match node {
-            NodeId(4) => ntp::Ntp::secondary(node, ntp::Config::default(), [1, 2, 3].map(NodeId))
-                .starting_at(ntp::Offset::from_nanoseconds(-50_000_000)),
-            _ => ntp::Ntp::primary(node, ntp::Config::default()),
-        }
-    }
-
-    fn ask(world: &mut World<ntp::Ntp>, _: u64) {
-        world.command(NodeId(4), ntp::Command::Read);
-    }
-
-    /// It knows the time to a millisecond or two.
-    fn is_done(world: &World<ntp::Ntp>, since: Mono) -> bool {
-        let known =
-            |reading: &ntp::Reading| reading.error.is_some_and(|error| error < Duration::from_millis(100));
-        let mut read = world.replies.iter().filter(|(at, ..)| *at > since);
-        read.any(|(at, _, _, ntp::Reply::Time(reading))| {
-            let off = reading.time - ntp::Timestamp::since_epoch(synod_sim::EPOCH + at.since_start());
-            known(reading) && off.magnitude() < Duration::from_millis(3)
-        })
-    }
-
-    /// One of three may say what it likes: the bound holds.
-    fn look((): &mut (), world: &World<ntp::Ntp>) -> Result<(), String> {
-        let Some((at, node, _, ntp::Reply::Time(reading))) = world.replies.last() else { return Ok(()) };
-        let true_time = ntp::Timestamp::since_epoch(synod_sim::EPOCH + at.since_start());
-        ntp::invariants::within_its_bound(*node, reading, true_time)
     }
 }
 

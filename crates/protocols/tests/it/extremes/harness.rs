@@ -52,6 +52,8 @@ pub struct Trial<M: Describe> {
     pub may_storm: bool,
     /// A check after every event, in addition to the invariants of the description.
     pub look: fn(&World<M>) -> Result<(), String>,
+    /// Changes the world before the nodes start.
+    pub prepare: fn(&mut World<M>),
     /// The worker of a machine that has jobs.
     pub work: fn(M::Job) -> Option<M::Done>,
 }
@@ -118,6 +120,7 @@ impl<M: Describe<Message: Fields> + Clone> Trial<M> {
             survives_lies: true,
             may_storm: false,
             look: |_| Ok(()),
+            prepare: |_| {},
             work: |_| None,
         }
     }
@@ -195,6 +198,7 @@ impl<'a, M: Describe + Clone> Run<'a, M> {
         let checks = Checks { group: Group::new(trial.config.clone()), lied: false, work: trial.work };
         let mut world = Cluster::with(checks).seeded(seed);
         world.delay = Delay::micros(500, 4_000);
+        (trial.prepare)(&mut world);
         for node in (1..=trial.nodes).map(NodeId) {
             world.start(node, M::boot(&trial.config, node));
         }
@@ -236,9 +240,10 @@ impl<'a, M: Describe + Clone> Run<'a, M> {
         }
     }
 
-    /// Whether lies have caused a storm of messages that the trial allows.
+    /// Whether lies have begun a storm of messages that the trial allows. The run ends early,
+    /// because each event takes time in proportion to the messages in flight.
     fn is_over(&self) -> bool {
-        self.trial.may_storm && self.world.environment.lied && self.world.network.len() > STORM
+        self.trial.may_storm && self.world.environment.lied && self.world.network.len() > STORM / 10
     }
 
     /// Runs until honest work is done again. After a fatal lie it only checks that nothing panics.

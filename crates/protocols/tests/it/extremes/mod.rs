@@ -12,12 +12,8 @@ mod alteration;
 mod consensus;
 mod gossip_and_clocks;
 mod harness;
-mod heartbeats;
 mod requests;
-mod shared_memory;
-mod time_sync;
 mod trial;
-mod view_service;
 
 pub use harness::{Trial, World};
 
@@ -69,28 +65,13 @@ old_trials! {
     two_phase: crate::extremes::agreement::TwoPhase, "commit/two_phase/mod.rs";
     three_phase: crate::extremes::agreement::ThreePhase, "commit/three_phase/mod.rs";
     paxos_commit: crate::extremes::agreement::PaxosCommit, "commit/paxos_commit/mod.rs";
-    register: crate::extremes::agreement::Quorum<false>, "replication/quorum/mod.rs";
-    siblings: crate::extremes::agreement::Quorum<true>, "replication/quorum/mod.rs";
-    primary_backup: crate::extremes::view_service::Servers<false>, "replication/view_service/mod.rs";
-    chain: crate::extremes::view_service::Servers<true>, "replication/view_service/mod.rs";
-    linearizable_memory: crate::extremes::shared_memory::Memory<0>, "replication/shared_memory/mod.rs";
-    sequential_memory: crate::extremes::shared_memory::Memory<1>, "replication/shared_memory/mod.rs";
-    causal_memory: crate::extremes::shared_memory::Memory<2>, "replication/shared_memory/mod.rs";
-    eventual_memory: crate::extremes::shared_memory::Memory<3>, "replication/shared_memory/mod.rs";
     central: crate::extremes::agreement::Central, "mutex/central/mod.rs";
     lamport: crate::extremes::agreement::Lamport, "mutex/lamport/mod.rs";
     maekawa: crate::extremes::agreement::Maekawa, "mutex/maekawa/mod.rs";
     ricart_agrawala: crate::extremes::agreement::RicartAgrawala<false>, "mutex/ricart_agrawala/mod.rs";
     carvalho_roucairol: crate::extremes::agreement::RicartAgrawala<true>, "mutex/ricart_agrawala/mod.rs";
     token_ring: crate::extremes::agreement::TokenRing, "mutex/token_ring/mod.rs";
-    heartbeat: crate::extremes::heartbeats::Heartbeat<true>, "failure/heartbeat/mod.rs";
-    estimated_heartbeat: crate::extremes::heartbeats::Heartbeat<false>, "failure/heartbeat/mod.rs";
-    phi_accrual: crate::extremes::heartbeats::PhiAccrual, "failure/phi_accrual/mod.rs";
-    swim: crate::extremes::gossip_and_clocks::Swim, "failure/swim/mod.rs";
     gossip: crate::extremes::gossip_and_clocks::Gossip, "gossip/epidemic/mod.rs";
-    ntp: crate::extremes::gossip_and_clocks::Ntp, "time_sync/ntp/mod.rs";
-    cristian: crate::extremes::time_sync::Cristian, "time_sync/cristian/mod.rs";
-    berkeley: crate::extremes::time_sync::Berkeley, "time_sync/berkeley/mod.rs";
     lamport_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::LamportClock>, "clocks/stamped.rs";
     vector_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::VectorClock>, "clocks/stamped.rs";
     differential_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::DifferentialClock>, "clocks/stamped.rs";
@@ -98,9 +79,7 @@ old_trials! {
     hybrid_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::HybridClock>, "clocks/stamped.rs";
     snapshots: crate::extremes::gossip_and_clocks::Snapshots, "snapshot/stable_property/mod.rs";
     colours: crate::extremes::gossip_and_clocks::Coloured, "snapshot/lai_yang/mod.rs";
-    chord: crate::extremes::requests::Chord, "routing/chord/mod.rs";
     rpc: crate::extremes::requests::Rpc, "rpc/call/mod.rs";
-    kerberos: crate::extremes::requests::Kerberos, "kerberos/exchanges/mod.rs";
 }
 
 /// The folders of machines that are tried as parts of others.

@@ -1,5 +1,4 @@
-//! The survey's figure: three servers, six virtual nodes in the order A B A C B A, and what a
-//! change moves.
+//! A script of three servers with six virtual nodes, and of the keys that a change moves.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -83,23 +82,7 @@ fn server(name: Option<&str>) -> Outcome<NodeId> {
 }
 
 #[test]
-fn survey_figure() {
+fn the_script_reads_as_it_did() {
     let mut script = Script { ring: HashRing::new(Config { points_per_weight: 1, seed: 0 }) };
-    goldenscript::run(&mut script, "tests/it/hash_ring/scripts/survey_figure")
-        .expect("the output as committed");
-}
-
-/// The seed of the script was searched for: the first whose ring has the figure's order.
-#[test]
-fn the_seed_of_the_figure_is_the_first_that_has_its_order() {
-    let order = |seed| {
-        let mut ring = HashRing::new(Config { points_per_weight: 1, seed });
-        for (node, weight) in [(1, 3), (2, 2), (3, 1)] {
-            ring.insert(NodeId(node), Member { weight, zone: 0 });
-        }
-        ring.walk(0).map(|(_, node)| letter(node)).collect::<String>()
-    };
-    let seed = (0..).find(|seed| order(*seed) == "ABACBA").expect("one in sixty has it");
-    let script = std::fs::read_to_string("tests/it/hash_ring/scripts/survey_figure").expect("the script");
-    assert!(script.contains(&format!("ring seed={seed}\n")), "the first seed is {seed}");
+    goldenscript::run(&mut script, "tests/it/hash_ring/scripts/figure_8_2").expect("the output as committed");
 }

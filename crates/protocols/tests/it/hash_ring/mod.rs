@@ -1,4 +1,4 @@
-//! The hash ring against its invariants, its formulas, and the survey's figure.
+//! The hash ring against its invariants, its formulas, and a script.
 
 mod bounded;
 mod figure;

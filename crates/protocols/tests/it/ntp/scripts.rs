@@ -1,142 +1,124 @@
-//! Golden scripts: clocks, servers and paths in words. Run the tests with `UPDATE_GOLDENFILES=1` to
-//! write their output anew, and read what changed.
+//! Scripts with drifting clocks and paths of known delay. Offsets are in milliseconds.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use goldenscript::{ArgumentConsumer, Command as Line, Context};
+use synod_machine::{Arguments, Input, NodeId};
 use synod_protocols::time_sync::ntp::invariants::within_its_bound;
 use synod_protocols::time_sync::ntp::selection::marzullo;
 use synod_protocols::time_sync::ntp::*;
-use synod_sim::{Delay, EPOCH};
+use synod_sim::Delay;
+use synod_sim::manual::Deadline;
 
-use crate::ntp::world::{self, World};
-use crate::steered::{Outcome, node, parse, run_all};
+use super::true_time;
+use crate::steered::{Described, Extras, Outcome, Script, World, run_all};
 
-struct Script {
-    world: World,
-}
+/// Nodes that the script adds one by one, each with its own servers.
+struct Hierarchy;
+type Nodes = World<Described<Ntp, Hierarchy>>;
 
-impl Default for Script {
-    fn default() -> Self {
-        Script { world: world::new() }
+impl Extras<Ntp> for Hierarchy {
+    const COMMANDS: &[&str] = &["primary", "secondary", "path", "pass", "status", "exchange", "marzullo"];
+
+    fn run(nodes: &mut Nodes, name: &str, args: &Arguments<'_>) -> Outcome<String> {
+        match name {
+            "primary" | "secondary" => add(nodes, args, name == "primary")?,
+            "path" => _ = nodes.delays.insert((args.at(0)?, args.at(1)?), Delay::Constant(args.at(2)?)),
+            "pass" => return pass(nodes, args.at(0)?),
+            "status" => return status(nodes),
+            "exchange" => return exchange(args),
+            _ => return intersection(args),
+        }
+        Ok(String::new())
     }
 }
 
-impl goldenscript::Runner for Script {
-    type Command = Line;
-
-    fn run(&mut self, line: &Line, _: &Context) -> Outcome<String> {
-        let mut out = String::new();
-        let mut args = line.consume_args();
-        match line.name.as_str() {
-            "primary" => self.node(&mut args, true)?,
-            "secondary" => self.node(&mut args, false)?,
-            "path" => {
-                let (from, to) = (node(&mut args)?, node(&mut args)?);
-                let delay = milliseconds(args.next_pos().ok_or("expected milliseconds")?)?;
-                let delay = Delay::Constant(Duration::from_secs_f64(delay / 1e3));
-                self.world.delays.insert((from, to), delay);
-            }
-            "exchange" => exchange(&mut args, &mut out)?,
-            "marzullo" => intervals(&mut args, &mut out)?,
-            "pass" => {
-                let seconds = args.next_pos().ok_or("expected seconds")?.parse()?;
-                world::pass(&mut self.world, Duration::from_secs(seconds));
-            }
-            "status" => self.status(&mut out)?,
-            other => return Err(format!("no such command: {other}").into()),
-        }
-        args.reject_next()?;
-        for (at, id, event) in self.world.events.drain(..) {
-            writeln!(out, "    {:.0} s: {id} {event:?}", at.since_start().as_secs_f64())?;
-        }
-        Ok(out)
-    }
+/// An argument such as `ahead=-90ms` in milliseconds; 0 if it is missing.
+fn milliseconds(args: &Arguments<'_>, key: &str) -> Outcome<f64> {
+    Ok(args.get::<String>(key)?.map_or(Ok(0.0), |text| text.trim_end_matches("ms").parse())?)
 }
 
-impl Script {
-    fn node(&mut self, args: &mut ArgumentConsumer, is_primary: bool) -> Outcome<()> {
-        let (mut ahead, mut drift, mut config) = (0.0, 0, Config::default());
-        while let Some((key, value)) = args.next_key() {
-            match key {
-                "ahead" => ahead = milliseconds(value)?,
-                "drift" => drift = value.trim_end_matches("ppm").parse()?,
-                "flaw" if value == "trust_anybody" => config.flaws.trust_anybody = true,
-                other => return Err(format!("no such option: {other}").into()),
-            }
-        }
-        let id = node(args)?;
-        let mut servers = Vec::new();
-        while let Some(text) = args.next_pos() {
-            servers.push(parse(text)?);
-        }
-        let ntp = if is_primary { Ntp::primary(id, config) } else { Ntp::secondary(id, config, servers) };
-        world::add(&mut self.world, ntp, Offset::from_seconds(ahead / 1e3), drift);
-        Ok(())
-    }
-
-    fn status(&self, out: &mut String) -> Outcome<()> {
-        for (id, ntp) in self.world.machines() {
-            let (reading, true_time) = (ntp.reading(), world::true_time(&self.world));
-            let off = reading.time - true_time;
-            let follows = ntp.follows().map_or(String::new(), |server| format!(" follows {server},"));
-            let verdict = match (reading.error, within_its_bound(id, &reading, true_time)) {
-                (None, _) => "says that it does not know".to_owned(),
-                (Some(error), Ok(())) => format!("says ±{:.3} ms", error.as_secs_f64() * 1e3),
-                (Some(error), Err(_)) => format!("WRONGLY says ±{:.3} ms", error.as_secs_f64() * 1e3),
-            };
-            writeln!(out, "{id} stratum {},{follows} is off by {off}, {verdict}", reading.stratum)?;
-        }
-        Ok(())
-    }
-}
-
-/// One exchange over two ways of given length with a server that is so far ahead.
-fn exchange(args: &mut ArgumentConsumer, out: &mut String) -> Outcome<()> {
-    let (mut ahead, mut there, mut server, mut back) = (0.0, 0.0, 0.0, 0.0);
-    while let Some((key, value)) = args.next_key() {
-        match key {
-            "ahead" => ahead = milliseconds(value)?,
-            "there" => there = milliseconds(value)?,
-            "server" => server = milliseconds(value)?,
-            "back" => back = milliseconds(value)?,
-            other => return Err(format!("no such option: {other}").into()),
-        }
-    }
-    let at = |ms: f64| Timestamp::since_epoch(EPOCH) + Offset::from_seconds(ms / 1e3);
-    let exchange = Exchange {
-        origin: at(0.0),
-        receive: at(there + ahead),
-        transmit: at(there + server + ahead),
-        destination: at(there + server + back),
-    };
-    let show = |time: Timestamp| (time - at(0.0)).seconds() * 1e3;
-    writeln!(out, "client ─T1 {:.3}─▶ server T2 {:.3}", show(exchange.origin), show(exchange.receive))?;
-    writeln!(out, "server ─T3 {:.3}─▶ client T4 {:.3}", show(exchange.transmit), show(exchange.destination))?;
-    let error = exchange.offset().seconds() * 1e3 - ahead;
-    writeln!(out, "θ {}, δ {}; off by {error:+.3} ms", exchange.offset(), exchange.delay())?;
+/// `secondary n3 n1 n2 ahead=40ms ppm=9`: starts a node with these servers and this clock.
+fn add(nodes: &mut Nodes, args: &Arguments<'_>, is_primary: bool) -> Outcome<()> {
+    let (id, mut config): (NodeId, _) = (args.at(0)?, Config::default());
+    config.flaws.trust_anybody = args.get("selection")? == Some(false);
+    let servers = (1..).map_while(|index| args.at::<NodeId>(index).ok());
+    let ntp = if is_primary { Ntp::primary(id, config) } else { Ntp::secondary(id, config, servers) };
+    nodes.delay = Delay::Constant(Duration::from_millis(1));
+    let node = nodes.node(id);
+    node.drift_ppm = args.get("ppm")?.unwrap_or(0);
+    node.wall_offset_nanos = (milliseconds(args, "ahead")? * 1e6) as i64;
+    node.wall_error = Duration::from_micros(10);
+    nodes.start(id, ntp);
     Ok(())
 }
 
-fn intervals(args: &mut ArgumentConsumer, out: &mut String) -> Outcome<()> {
-    let mut all = Vec::new();
-    while let Some(text) = args.next_pos() {
-        let (low, high) = text.split_once('-').ok_or("expected low-high")?;
-        all.push((low.parse()?, high.parse()?));
+/// Lets time pass, with polls in the middle of their range. Returns the events with their times.
+fn pass(nodes: &mut Nodes, lasts: Duration) -> Outcome<String> {
+    let (end, mut out) = (nodes.now + lasts, String::new());
+    loop {
+        for node in nodes.nodes.values_mut() {
+            for (timer, Deadline { least, most, .. }) in node.timers.clone() {
+                node.set_due(&timer, least + (most - least) / 2);
+            }
+        }
+        if nodes.next_due().is_none_or(|(at, _)| at > end) {
+            break;
+        }
+        nodes.advance();
     }
-    let (low, high, count) = marzullo(&all).ok_or("expected an interval")?;
-    writeln!(out, "[{low}, {high}], {count} of {}", all.len())?;
-    Ok(())
+    nodes.now = end;
+    // This step has no effect but that the node reads its clock.
+    for id in nodes.nodes.keys().copied().collect::<Vec<_>>() {
+        nodes.step(id, Input::Link { peer: id, up: true });
+    }
+    nodes.environment.lines = Some(Vec::new());
+    for (at, id, event) in nodes.events.drain(..) {
+        writeln!(out, "    {:.0} s: {id} {event:?}", at.since_start().as_secs_f64())?;
+    }
+    nodes.violation.take().map_or(Ok(out), |sentence| Err(sentence.into()))
 }
 
-fn milliseconds(text: &str) -> Outcome<f64> {
-    let number =
-        text.strip_suffix("ms").ok_or_else(|| format!("expected milliseconds such as 5ms, found {text}"))?;
-    Ok(number.parse()?)
+fn status(nodes: &Nodes) -> Outcome<String> {
+    let mut out = String::new();
+    for (id, ntp) in nodes.machines() {
+        let (reading, true_time) = (ntp.reading(), true_time(nodes.now));
+        let off = reading.time - true_time;
+        let follows = ntp.follows().map_or(String::new(), |server| format!(" follows {server},"));
+        let verdict = match (reading.error, within_its_bound(id, &reading, true_time)) {
+            (None, _) => "says that it does not know".to_owned(),
+            (Some(error), Ok(())) => format!("says ±{:.3} ms", error.as_secs_f64() * 1e3),
+            (Some(error), Err(_)) => format!("WRONGLY says ±{:.3} ms", error.as_secs_f64() * 1e3),
+        };
+        writeln!(out, "{id} stratum {},{follows} is off by {off}, {verdict}", reading.stratum)?;
+    }
+    Ok(out)
+}
+
+/// `exchange ahead=50ms there=10ms server=5ms back=10ms`: the calculation of one exchange.
+fn exchange(args: &Arguments<'_>) -> Outcome<String> {
+    let ms = |key| milliseconds(args, key);
+    let (ahead, there, server, back) = (ms("ahead")?, ms("there")?, ms("server")?, ms("back")?);
+    let times @ [t1, t2, t3, t4] = [0.0, there + ahead, there + server + ahead, there + server + back];
+    let [origin, receive, transmit, destination] =
+        times.map(|ms| Timestamp::default() + Offset::from_seconds(ms / 1e3));
+    let exchange = Exchange { origin, receive, transmit, destination };
+    let (offset, delay) = (exchange.offset(), exchange.delay());
+    let mut out = format!("client ─T1 {t1:.3}─▶ server T2 {t2:.3}\nserver ─T3 {t3:.3}─▶ client T4 {t4:.3}\n");
+    writeln!(out, "θ {offset}, δ {delay}; off by {:+.3} ms", offset.seconds() * 1e3 - ahead)?;
+    Ok(out)
+}
+
+/// `marzullo 8-12 11-13`: the interval that most of these have in common.
+fn intersection(args: &Arguments<'_>) -> Outcome<String> {
+    let interval =
+        |text: &str| Some((text.split_once('-')?.0.parse().ok()?, text.split_once('-')?.1.parse().ok()?));
+    let all: Option<Vec<(f64, f64)>> = args.0.iter().map(|(_, text)| interval(text)).collect();
+    let (low, high, count) = all.and_then(|all| marzullo(&all)).ok_or("expected intervals such as 8-12")?;
+    Ok(format!("[{low}, {high}], {count} of {}\n", args.0.len()))
 }
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script>("ntp/scripts", 5);
+    run_all::<Script<Described<Ntp, Hierarchy>>>("ntp/scripts", 5);
 }

@@ -1,4 +1,44 @@
-//! Quorum replication: the survey's figure as a script, and what copies are as values.
+//! Quorum replication: scripts, extreme messages, and the merging of copies.
 
-mod scripts;
 mod values;
+
+use bytes::Bytes;
+use synod_machine::{Mono, NodeId};
+use synod_protocols::replication::quorum::{Command, Key, Quorum, Reply};
+
+use crate::extremes::{Trial, World};
+use crate::steered::{Described, Script, run_all};
+
+#[test]
+fn scripts_read_as_they_did() {
+    run_all::<Script<Described<Quorum>>>("quorum/scripts", 6);
+}
+
+const KEY: Key = Key(1);
+
+/// Writes the current time, or reads, at one of the key's nodes.
+fn write_or_read(world: &mut World<Quorum>, number: u64) {
+    let preference = world.machine(NodeId(1)).expect("it is up").preference(KEY);
+    let seen = world.replies.iter().rev().find_map(|(.., reply)| match reply {
+        Reply::Values { context, .. } => Some(context.clone()),
+        _ => None,
+    });
+    let value = world.now.since_start().as_millis().to_string().into();
+    let write = Command::Write { key: KEY, value, seen: seen.unwrap_or_default() };
+    let command = if number.is_multiple_of(2) { Command::Read { key: KEY } } else { write };
+    world.command(preference[number as usize / 2 % preference.len()], command);
+}
+
+fn reads_a_new_value(world: &World<Quorum>, since: Mono) -> bool {
+    let since = since.since_start().as_millis();
+    let is_new = |value: &Bytes| String::from_utf8_lossy(value).parse().is_ok_and(|time: u128| time > since);
+    world
+        .replies
+        .iter()
+        .any(|(.., reply)| matches!(reply, Reply::Values { values, .. } if values.iter().any(is_new)))
+}
+
+crate::trials! { "replication/quorum" =>
+    register: Trial::new(4, "sloppy=true versions=tags", write_or_read, reads_a_new_value);
+    siblings: Trial::new(4, "sloppy=true versions=vectors", write_or_read, reads_a_new_value);
+}

@@ -1,3 +1,67 @@
-//! Primary-backup and chain replication: the survey's figure and all failures as scripts.
+//! Primary-backup and chain replication: scripts of every failure, and extreme messages. n1 is the
+//! view service.
 
-mod scripts;
+use std::time::Duration;
+
+use synod_machine::{Arguments, Mono, NodeId};
+use synod_protocols::replication::view_service::*;
+
+use crate::extremes::{Trial, World};
+use crate::steered::{self, Described, Extras, Outcome, Script, run_all, run_for};
+
+/// Servers whose first view has begun.
+struct Serving;
+type Servers = steered::World<Described<Node, Serving>>;
+
+impl Extras<Node> for Serving {
+    const COMMANDS: &[&str] = &["fill"];
+
+    /// `fill n2 41`: a client makes this many updates, which are not shown.
+    fn run(servers: &mut Servers, _: &str, args: &Arguments<'_>) -> Outcome<String> {
+        for value in 1..=args.at(1)? {
+            servers.command(args.at(0)?, Command::Write(Key('x'), value));
+            Self::founded(servers)?;
+        }
+        Ok(String::new())
+    }
+
+    fn founded(servers: &mut Servers) -> Outcome<()> {
+        run_for(servers, Duration::ZERO)?;
+        servers.sent = 0;
+        Ok(())
+    }
+
+    /// Regular heartbeats and their answers are left out.
+    fn is_shown(message: &Message) -> bool {
+        !matches!(message, Message::Alive { restarted: false, .. } | Message::View { at: Some(_), .. })
+    }
+}
+
+#[test]
+fn scripts_read_as_they_did() {
+    run_all::<Script<Described<Node, Serving>>>("view_service/primary_backup", 5);
+    run_all::<Script<Described<Node, Serving>>>("view_service/chain", 5);
+}
+
+fn trial(options: &str) -> Trial<Node> {
+    let write_and_read = |world: &mut World<Node>, number| {
+        let first = world.machine(NodeId(1)).and_then(|service| service.view().servers.first().copied());
+        world.command(first.unwrap_or(NodeId(2)), Command::Write(Key('x'), number));
+        world.command(NodeId(2 + number % 3), Command::Read(Key('x')));
+    };
+    let are_written = |world: &World<Node>, since: Mono| {
+        world
+            .replies
+            .iter()
+            .filter(|(at, .., reply)| *at > since && matches!(reply, Reply::Written(_)))
+            .count()
+            > 5
+    };
+    // Servers trust the view service, and never go back from a view that it announced.
+    Trial { survives_lies: false, ..Trial::new(4, options, write_and_read, are_written) }
+}
+
+crate::trials! { "replication/view_service" =>
+    primary_backup: trial("");
+    chain: trial("reads=everywhere");
+}

@@ -154,7 +154,7 @@ static ABOUT: About = About {
         "Chen, Toueg, Aguilera: On the Quality of Service of Failure Detectors. IEEE Transactions on Computers 51(5), 2002",
         "Chandra, Toueg: Unreliable Failure Detectors for Reliable Distributed Systems. Journal of the ACM 43(2), 1996",
     ],
-    figures: &[figure!("9.1 Heartbeat-Based Detectors", "detectors/heartbeat_scripts/survey_9_1")],
+    figures: &[figure!("9.1 Heartbeat-Based Detectors", "detectors/heartbeat_scripts/figure_9_1")],
     weaknesses: WEAKNESSES,
     explorations: &explore::EXPLORATIONS,
     experiments: &[measure::QUALITY, measure::CONFIGURATOR],

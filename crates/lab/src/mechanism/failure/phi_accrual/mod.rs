@@ -170,7 +170,7 @@ static ABOUT: About = About {
         "Hayashibara, Defago, Yared, Katayama: The Phi Accrual Failure Detector. SRDS 2004",
         "Lakshman, Malik: Cassandra - A Decentralized Structured Storage System. LADIS 2009",
     ],
-    figures: &[figure!("9.1 Phi-Accrual Failure Detector", "detectors/phi_accrual_scripts/survey_9_1")],
+    figures: &[figure!("9.1 Phi-Accrual Failure Detector", "detectors/phi_accrual_scripts/figure_9_1")],
     weaknesses: &[
         Weakness {
             name: "like-clockwork",

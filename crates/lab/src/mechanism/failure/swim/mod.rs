@@ -161,7 +161,7 @@ static ABOUT: About = About {
         "Das, Gupta, Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol. DSN 2002",
         "Dadgar, Phillips, Currey: Lifeguard: Local Health Awareness for More Accurate Failure Detection. DSN-W 2018",
     ],
-    figures: &[figure!("9.2 SWIM", "swim/scripts/survey_9_2")],
+    figures: &[figure!("9.2 SWIM", "swim/scripts/figure_9_2")],
     weaknesses: WEAKNESSES,
     explorations: &[],
     experiments: &[

@@ -153,7 +153,7 @@ static ABOUT: About = About {
         "DeCandia et al.: Dynamo. SOSP 2007",
         "Bailis, Venkataraman, Franklin, Hellerstein, Stoica: Probabilistically Bounded Staleness. VLDB 2012",
     ],
-    figures: &[figure!("7.3 Five copies, W = 3, R = 3", "quorum/scripts/survey_figure")],
+    figures: &[figure!("7.3 Five copies, W = 3, R = 3", "quorum/scripts/figure_7_3")],
     weaknesses: &[
         Weakness {
             name: "quorums-that-miss",

@@ -165,8 +165,8 @@ static ABOUT: About = About {
         "Mirrokni, Thorup, Zadimoghaddam: Consistent Hashing with Bounded Loads. SODA 2018",
     ],
     figures: &[
-        figure!("8.1 The ring 8, 14, 21, 42, 56 and key 50", "chord/scripts/survey_figure"),
-        figure!("8.2 Virtual nodes", "hash_ring/scripts/survey_figure"),
+        figure!("8.1 The ring 8, 14, 21, 42, 56 and key 50", "chord/scripts/figure_8_1"),
+        figure!("8.2 Virtual nodes", "hash_ring/scripts/figure_8_2"),
     ],
     weaknesses: &[
         Weakness {

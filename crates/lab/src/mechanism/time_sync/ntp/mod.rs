@@ -122,8 +122,8 @@ static ABOUT: About = About {
         "Marzullo: Maintaining the Time in a Distributed System. PhD thesis, Stanford, 1984",
     ],
     figures: &[
-        figure!("10.1 Offset and delay", "ntp/scripts/survey_10_1"),
-        figure!("10.2 Hierarchy", "ntp/scripts/survey_10_2"),
+        figure!("10.1 Offset and delay", "ntp/scripts/figure_10_1"),
+        figure!("10.2 Hierarchy", "ntp/scripts/figure_10_2"),
     ],
     weaknesses: WEAKNESSES,
     explorations: &[],

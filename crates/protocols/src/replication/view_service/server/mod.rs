@@ -18,7 +18,7 @@ use neighbours::Follower;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Server {
     me: NodeId,
-    config: Config,
+    pub(super) config: Config,
     log: Log,
     /// The newest view that it knows.
     view: View,

@@ -1,0 +1,216 @@
+//! The description of Chord: its options, texts and fields. A question and its answer share a
+//! number, such as `#7`.
+//!
+//! The invariants hold only once all founders have started, which no set of machines shows. So
+//! harnesses call [`Members`](super::invariants::Members) themselves.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt::Display;
+
+use synod_machine::{Arguments, Describe, NodeId, TextError, messages, parse, words};
+
+use super::*;
+use crate::words::{few, text};
+
+/// The configuration of a whole ring.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    /// The nodes that a joining node may ask.
+    pub nodes: Vec<NodeId>,
+    /// The nodes that found the ring.
+    pub founders: Vec<NodeId>,
+    /// The nodes that have run before. They join at once, even if they were founders.
+    pub restarted: Vec<NodeId>,
+    /// Whether a node's identifier is its number, as in the papers' figures, instead of a hash.
+    pub ids_are_numbers: bool,
+    /// The options of every node, without its identifier, founders and contacts.
+    pub config: Config,
+}
+
+impl Describe for Chord {
+    type Config = Setup;
+    type History = ();
+
+    const ROLES: &'static [(char, &'static str)] =
+        &[('j', "joining"), ('m', "joined"), ('M', "member"), ('l', "leaving")];
+
+    fn default_config(nodes: &[NodeId]) -> Setup {
+        let (founders, config) = (nodes.into(), Config::default());
+        Setup { nodes: nodes.into(), founders, restarted: Vec::new(), ids_are_numbers: false, config }
+    }
+
+    fn set_option(setup: &mut Setup, name: &str, value: &str) -> Result<(), TextError> {
+        match (name, value) {
+            ("founders", _) => setup.founders = parse(value)?,
+            ("ids", "numbers") => setup.ids_are_numbers = true,
+            ("bits", _) => setup.config.ring = Ring::of_bits(parse(value)?),
+            ("successors", _) => setup.config.successors = parse(value)?,
+            ("original-join", _) => setup.config.flaws.original_join = parse(value)?,
+            ("serve-at-once", _) => setup.config.flaws.serve_at_once = parse(value)?,
+            _ => return Err(TextError::Unknown),
+        }
+        Ok(())
+    }
+
+    fn boot(setup: &Setup, node: NodeId) -> Self {
+        let id = |node: NodeId| {
+            if setup.ids_are_numbers { Identifier(node.0) } else { setup.config.ring.of_node(node) }
+        };
+        let peer = |node: &NodeId| Peer { id: id(*node), node: *node };
+        let contacts = setup.nodes.iter().filter(|other| **other != node).map(peer).collect();
+        let mut config = Config { id: id(node), contacts, ..setup.config.clone() };
+        if setup.restarted.contains(&node) {
+            config.join_after = core::time::Duration::ZERO;
+        } else if setup.founders.contains(&node) {
+            config.founders = setup.founders.iter().map(peer).collect();
+        }
+        Chord::new(node, config)
+    }
+
+    fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
+        let key = || arguments.at(0).map(Identifier);
+        match name {
+            "lookup" if arguments.get("recursive")? == Some(true) => {
+                Ok(Command::Lookup { key: key()?, manner: LookupMode::Recursive })
+            }
+            "lookup" => Ok(Command::Lookup { key: key()?, manner: LookupMode::Iterative }),
+            "put" => Ok(Command::Put { key: key()?, value: arguments.at::<String>(1)?.into() }),
+            "get" => Ok(Command::Get { key: key()? }),
+            "leave" => Ok(Command::Leave),
+            "join" => Ok(Command::Join),
+            _ => Err(TextError::Unknown),
+        }
+    }
+
+    fn role_letter(&self) -> char {
+        match self.membership() {
+            Membership::Outside { .. } => '·',
+            Membership::Joining => 'j',
+            Membership::Member if self.owned_after().is_some() => 'M',
+            Membership::Member => 'm',
+            Membership::Leaving { .. } => 'l',
+        }
+    }
+
+    fn summary(&self) -> String {
+        if !self.is_member() {
+            return "is no member".into();
+        }
+        let table = self.table();
+        let neighbours =
+            Answer::Neighbours { predecessor: table.predecessor, successors: table.successors.clone() };
+        format!("{neighbours:?}, keys [{}]", few(self.store().keys(), usize::MAX))
+    }
+}
+
+/// The number of nodes or keys that a message shows; the others are counted.
+const SHOWN_MAX: usize = 3;
+
+fn nodes(peers: &[Peer]) -> impl Display {
+    few(peers.iter().map(|peer| peer.node), SHOWN_MAX)
+}
+
+fn ids<T>(keys: &[(Identifier, T)]) -> impl Display {
+    few(keys.iter().map(|(key, _)| key), SHOWN_MAX)
+}
+
+messages! {
+    Message {
+        Self::Ask { call, question: Question::Neighbours } => "neighbours {call:?}";
+        Self::Ask { call, question: Question::Route { key, joining: Some(_) } } => "join {call:?} at {key}";
+        Self::Ask { call, question: Question::Route { key, .. } } => "route {call:?} to {key}";
+        Self::Ask { question: Question::Forward { lookup, key, hops, .. }, .. } => "forward {lookup:?} to {key}, hop {hops}";
+        Self::Ask { call, question: Question::Put { key, value } } => "put {call:?} {key}={}", text(value);
+        Self::Ask { call, question: Question::Get { key } } => "get {call:?} {key}";
+        Self::Ask { call, question: Question::Take { keys, leaving: Some(leaving), .. } } =>
+            "take {call:?} of {} [{}]", leaving.peer.node, ids(keys);
+        Self::Ask { call, question: Question::Take { keys, .. } } => "take {call:?} [{}]", ids(keys);
+        Self::Answer { call, answer } => "answer {call:?}: {answer:?}";
+        Self::Notify { peer, wants_keys: true } => "notify {}, wants keys", peer.id;
+        Self::Notify { peer, .. } => "notify {}", peer.id;
+        Self::Arrived { lookup, found } => "arrived {lookup:?}: {found:?}";
+    }
+}
+
+words! {
+    Identifier { Self(number) => "{number}"; }
+    Peer { peer => "{peer}"; }
+    Call { Self(number) => "#{number}"; }
+    Question { question => "{:?}", Message::Ask { call: Call::default(), question: question.clone() }; }
+    Answer {
+        Self::Neighbours { predecessor: Some(peer), successors } => "pred {}, succ {}", peer.node, nodes(successors);
+        Self::Advice(Advice { preceding, successors, .. }) if !preceding.is_empty() =>
+            "nearer {}, succ {}", preceding[0].node, nodes(successors);
+        Self::Neighbours { successors, .. } | Self::Advice(Advice { successors, .. }) => "succ {}", nodes(successors);
+        Self::Accepted => "accepted";
+        Self::Stored => "stored";
+        Self::Value(Some(value)) => "{}", text(value);
+        Self::Value(None) => "no such key";
+        Self::Taken => "taken";
+        Self::NotMine(Some(nearer)) => "ask {}", nearer.node;
+        Self::NotMine(None) => "not mine";
+        Self::NotAMember { left: true } => "has left";
+        Self::NotAMember { left: false } => "no member";
+    }
+    Found { Self { owner, key, hops, .. } => "{} has {key}, {hops} hops", owner.node; }
+    LookupMode { Self::Iterative => "iterative"; Self::Recursive => "recursive"; }
+    Command {
+        Self::Lookup { key, manner } => "lookup {key}, {manner:?}";
+        Self::Put { key, value } => "put {key}={}", text(value);
+        Self::Get { key } => "get {key}";
+        Self::Leave => "leave";
+        Self::Join => "join";
+    }
+    Reply {
+        Self::Found(found) => "{found:?}";
+        Self::Stored => "stored";
+        Self::Value(Some(value)) => "{}", text(value);
+        Self::Value(None) => "no such key";
+        Self::Left => "left";
+        Self::Joining => "joining";
+        Self::Unavailable => "unavailable";
+        Self::NotAMember => "no member";
+    }
+    Event { Self::Joined => "joined"; Self::Left => "left"; Self::Isolated => "isolated"; }
+    Timer {
+        Self::Stabilize => "stabilize";
+        Self::FixFinger => "fix-finger";
+        Self::Join => "join";
+        Self::Answer(call) => "answer {call:?}";
+        Self::Retry(call) => "retry {call:?}";
+        Self::Leave => "leave";
+    }
+}
+
+crate::fields!(Identifier: (number));
+crate::fields!(Call: (number));
+crate::fields!(Peer: { id, node });
+crate::fields!(Departure: { peer, predecessor });
+crate::fields!(Found: { key, owner, predecessor, hops, timeouts });
+crate::fields!(Advice: { from, successors, preceding });
+crate::fields!(Question {
+    Neighbours {}
+    Route { key, joining }
+    Forward { origin, lookup, key, hops, timeouts }
+    Put { key, value }
+    Get { key }
+    Take { keys, after, leaving }
+});
+crate::fields!(Answer {
+    Neighbours { predecessor, successors }
+    Advice(advice)
+    Accepted {}
+    Stored {}
+    Value(value)
+    Taken {}
+    NotMine(nearer)
+    NotAMember { left }
+});
+crate::fields!(Message {
+    Ask { call, question }
+    Answer { call, answer }
+    Notify { peer, wants_keys }
+    Arrived { lookup, found }
+});
