@@ -3,20 +3,6 @@
 
 use core::fmt::{self, Debug, Display};
 
-/// Implements `Debug` for enums without fields: a word for each variant.
-#[cfg(feature = "all")]
-macro_rules! debug_words {
-    ($($type:ident { $($variant:ident: $word:literal),+ $(,)? })+) => {$(
-        impl core::fmt::Debug for $type {
-            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-                f.write_str(match self { $($type::$variant => $word),+ })
-            }
-        }
-    )+};
-}
-#[cfg(feature = "all")]
-pub(crate) use debug_words;
-
 /// The first `shown_max` items with spaces between them, and a count of the others: `a b +12`.
 pub fn few<I>(items: I, shown_max: usize) -> impl Display + Debug
 where

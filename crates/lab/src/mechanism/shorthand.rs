@@ -137,7 +137,9 @@ impl Exploration {
 /// Makes [`Exploration::run`] from a closure that builds a small world from the settings.
 macro_rules! explorer {
     (|$settings:pat_param| $world:expr) => {
-        |$settings, explore, progress| explore.run_with(&synod_sim::explore::BoxedWorld::new($world), progress)
+        |$settings, explore, progress| {
+            explore.run_with(&synod_sim::explore::BoxedWorld::new($world), progress)
+        }
     };
 }
 pub(crate) use explorer;

@@ -8,6 +8,7 @@
 //! [`VersionVector`] counts updates of replicas instead of events, and [`Siblings`] are the
 //! concurrent versions of a key.
 
+mod describe;
 pub mod differential;
 pub mod dotted;
 pub mod happens_before;
@@ -18,6 +19,7 @@ pub mod stamped;
 pub mod vector;
 pub mod version_vector;
 
+pub use describe::FirstClock;
 pub use differential::DifferentialClock;
 pub use dotted::{Siblings, Version};
 pub use happens_before::{EventId, Execution};

@@ -38,7 +38,6 @@
 //! all nodes.
 
 use alloc::vec::Vec;
-use core::fmt;
 use core::hash::Hash;
 
 use synod_machine::{
@@ -74,12 +73,6 @@ pub struct StampedMessage<S, T> {
     pub stamp: S,
     /// The message.
     pub message: T,
-}
-
-impl<S: fmt::Debug, T: fmt::Debug> fmt::Debug for StampedMessage<S, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {:?}", self.message, self.stamp)
-    }
 }
 
 /// A machine with a clock.

@@ -4,6 +4,7 @@ mod common {
     //! The common parts of the protocols: commands and outcomes, the data that transactions change,
     //! the participant's log, and the conditions that must hold.
 
+    pub(super) mod describe;
     pub mod invariants;
     pub(super) mod journal;
     mod log_state;

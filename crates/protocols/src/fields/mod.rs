@@ -3,10 +3,7 @@
 //! A mechanism names the fields of its messages once, with `fields!`. Patterns are whole, so a
 //! field that is added later and not named does not compile.
 
-mod agreement;
 mod consensus;
-mod gossip_and_clocks;
-mod requests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

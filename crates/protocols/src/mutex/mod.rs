@@ -5,12 +5,13 @@
 //! algorithms here have the same [`Command`] and [`Reply`], so one workload can drive them all.
 
 pub mod central;
+mod describe;
 pub mod lamport;
 pub mod maekawa;
 pub mod ricart_agrawala;
 pub mod token_ring;
 
-use core::fmt;
+pub use describe::{is_inside, waits};
 
 /// A request of a client to its process.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -28,22 +29,4 @@ pub enum Reply {
     Entered,
     /// The command has no effect: the client already waits, is already inside, or was not inside.
     Refused,
-}
-
-impl fmt::Debug for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Command::Enter => "enter",
-            Command::Leave => "leave",
-        })
-    }
-}
-
-impl fmt::Debug for Reply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Reply::Entered => "entered",
-            Reply::Refused => "refused",
-        })
-    }
 }

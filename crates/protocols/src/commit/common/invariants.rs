@@ -8,7 +8,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
-use synod_machine::NodeId;
+use synod_machine::{Machine, NodeId, Observed};
 
 use crate::BrokenInvariant;
 
@@ -47,16 +47,31 @@ impl History {
         for (transaction, participants) in node.voting() {
             self.participants.entry(transaction).or_insert(participants);
         }
-        for event in events {
-            match event {
-                Event::Voted(transaction, vote) => self.note_vote(*transaction, node.id(), *vote)?,
-                Event::Decided(transaction, outcome) => {
-                    self.note_decision(*transaction, node.id(), *outcome)?;
-                }
-                Event::InDoubt(_) => {}
-            }
+        events.into_iter().try_for_each(|event| self.note(node.id(), event))
+    }
+
+    /// Observes an event or a step for a description.
+    pub(in crate::commit) fn see<N>(
+        &mut self,
+        id: NodeId,
+        seen: Observed<'_, N>,
+    ) -> Result<(), BrokenInvariant>
+    where
+        N: Machine<Event = Event> + CommitNode,
+    {
+        match seen {
+            Observed::Event(event) => self.note(id, event),
+            Observed::Step(node) => self.observe(node, []),
+            _ => Ok(()),
         }
-        Ok(())
+    }
+
+    fn note(&mut self, node: NodeId, event: &Event) -> Result<(), BrokenInvariant> {
+        match *event {
+            Event::Voted(transaction, vote) => self.note_vote(transaction, node, vote),
+            Event::Decided(transaction, outcome) => self.note_decision(transaction, node, outcome),
+            Event::InDoubt(_) => Ok(()),
+        }
     }
 
     /// The outcome of a transaction, if some node has decided.

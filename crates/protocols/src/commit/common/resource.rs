@@ -3,7 +3,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::fmt;
 
 use synod_machine::Data;
 
@@ -41,16 +40,6 @@ pub enum Operation {
     Read(char),
     /// Adds an amount, which may be negative.
     Add(char, i64),
-}
-
-impl fmt::Debug for Operation {
-    /// `a?`, or `a+5`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Operation::Read(account) => write!(f, "{account}?"),
-            Operation::Add(account, amount) => write!(f, "{account}{amount:+}"),
-        }
-    }
 }
 
 impl Operation {

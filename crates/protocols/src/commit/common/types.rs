@@ -2,7 +2,6 @@
 //! outcomes, commands, replies and events.
 
 use alloc::collections::BTreeMap;
-use alloc::format;
 use core::fmt;
 
 use synod_machine::NodeId;
@@ -20,12 +19,6 @@ pub struct TransactionId {
 impl fmt::Display for TransactionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.coordinator, self.number)
-    }
-}
-
-impl fmt::Debug for TransactionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 
@@ -81,17 +74,6 @@ pub struct Message<B> {
     pub body: B,
 }
 
-impl<B: fmt::Debug> fmt::Debug for Message<B> {
-    /// The kind, the transaction, and the rest: `prepare n1.7 [a+5]`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let body = format!("{:?}", self.body);
-        match body.split_once(' ') {
-            Some((kind, rest)) => write!(f, "{kind} {} {rest}", self.transaction),
-            None => write!(f, "{body} {}", self.transaction),
-        }
-    }
-}
-
 /// A request to a node.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Command<W> {
@@ -102,14 +84,6 @@ pub enum Command<W> {
         /// Each participant's part; not empty.
         work: BTreeMap<NodeId, W>,
     },
-}
-
-impl<W: fmt::Debug> fmt::Debug for Command<W> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Command::Commit { number, work } = self;
-        write!(f, "commit {number}")?;
-        work.iter().try_for_each(|(node, part)| write!(f, " {node} {part:?}"))
-    }
 }
 
 impl<W> Command<W> {
@@ -127,16 +101,6 @@ pub enum Reply {
     Decided(Outcome),
     /// The transaction was not started.
     Refused(Refusal),
-}
-
-impl fmt::Debug for Reply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Reply::Decided(outcome) => outcome.name(),
-            Reply::Refused(Refusal::Overloaded) => "refused: overloaded",
-            Reply::Refused(Refusal::Invalid) => "refused: invalid",
-        })
-    }
 }
 
 /// Why a transaction was not started.
@@ -160,16 +124,6 @@ pub enum Event {
     InDoubt(TransactionId),
 }
 
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Voted(transaction, vote) => write!(f, "votes {} on {transaction}", vote.name()),
-            Event::Decided(transaction, outcome) => write!(f, "{}s {transaction}", outcome.name()),
-            Event::InDoubt(transaction) => write!(f, "in doubt about {transaction}"),
-        }
-    }
-}
-
 impl Event {
     /// The transaction.
     pub fn transaction(&self) -> TransactionId {
@@ -183,9 +137,3 @@ impl Event {
 /// has waited long enough for the next message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timeout(pub TransactionId);
-
-impl fmt::Debug for Timeout {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}

@@ -33,17 +33,17 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// Deliberate bugs, to test that the checkers find them. Each is switched in the code that it
-/// breaks.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// A participant votes Yes before its promise is durable.
-    pub vote_before_durable: bool,
-    /// A new leader proposes Yes for a participant whose vote no acceptor knows.
-    pub presume_yes: bool,
-    /// A new leader aborts whatever the acceptors have accepted.
-    pub ignore_accepted: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// A participant votes Yes before its promise is durable, and a crash loses the promise.
+        vote_before_durable,
+        /// A new leader proposes Yes for a participant whose vote no acceptor knows.
+        presume_yes,
+        /// A new leader aborts although the acceptors report that all participants voted Yes.
+        ignore_accepted,
+    }
 }
 
 impl Config {

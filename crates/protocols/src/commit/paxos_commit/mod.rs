@@ -66,6 +66,7 @@
 mod acceptor;
 mod config;
 pub mod cost;
+mod describe;
 mod leader;
 mod participant;
 mod types;

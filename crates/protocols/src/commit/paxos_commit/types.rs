@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
-use core::fmt;
 
 use synod_machine::NodeId;
 
@@ -139,65 +138,6 @@ impl<R: Resource> Record<R> {
 impl<W> Body<W> {
     /// The name of its kind in diagrams and fault lines.
     pub fn name(&self) -> &'static str {
-        match self {
-            Body::Prepare { .. } => "prepare",
-            Body::Phase1a(_) => "1a",
-            Body::Phase1b { .. } => "1b",
-            Body::Phase2a { .. } => "2a",
-            Body::Phase2b { .. } => "2b",
-            Body::Rejected(_) => "rejected",
-            Body::Decision(outcome) => outcome.name(),
-        }
-    }
-}
-
-impl<W: fmt::Debug> fmt::Debug for Body<W> {
-    /// The ballot is left out if it is the participants' own.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())?;
-        match self {
-            Body::Prepare { work, .. } => write!(f, " {work:?}"),
-            Body::Phase1a(ballot) | Body::Rejected(ballot) => write!(f, " {ballot}"),
-            Body::Phase1b { ballot, accepted } => {
-                write!(f, " {ballot}")?;
-                format_votes(accepted.iter().map(|(node, proposal)| (node, &proposal.value)), f)
-            }
-            Body::Phase2a { ballot, votes, .. } | Body::Phase2b { ballot, votes } => {
-                if *ballot != Ballot::default() {
-                    write!(f, " {ballot}")?;
-                }
-                format_votes(votes.iter(), f)
-            }
-            Body::Decision(_) => Ok(()),
-        }
-    }
-}
-
-/// Votes by participant: ` n1:yes n2:no`.
-fn format_votes<'a>(
-    mut votes: impl Iterator<Item = (&'a NodeId, &'a Vote)>,
-    f: &mut fmt::Formatter<'_>,
-) -> fmt::Result {
-    votes.try_for_each(|(node, vote)| write!(f, " {node}:{}", vote.name()))
-}
-
-impl fmt::Debug for Pledge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.promised == Ballot::default() {
-            true => f.write_str("ballot 0")?,
-            false => write!(f, "ballot {}", self.promised)?,
-        }
-        format_votes(self.accepted.iter().map(|(node, proposal)| (node, &proposal.value)), f)
-    }
-}
-
-impl<R: Resource> fmt::Debug for Record<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Record::Prepared { transaction, work, .. } => write!(f, "prepared {transaction} {work:?}"),
-            Record::Pledged { transaction, pledge } => write!(f, "pledged {transaction} {pledge:?}"),
-            Record::Resolved { transaction, outcome } => write!(f, "{} {transaction}", outcome.name()),
-            Record::Checkpoint(_) => f.write_str("checkpoint"),
-        }
+        synod_machine::Kinds::kind(self)
     }
 }

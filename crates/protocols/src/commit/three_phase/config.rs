@@ -27,12 +27,13 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// Deliberate bugs, to test that the checkers find them.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// A participant that times out decides alone: commit in PRECOMMIT, abort in WAIT.
-    pub decide_alone: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// A participant decides alone after a timeout: commit in PRECOMMIT, and abort in WAIT.
+        decide_alone,
+    }
 }
 
 impl Default for Config {

@@ -79,6 +79,7 @@
 mod commitment;
 mod config;
 pub mod cost;
+mod describe;
 mod termination;
 mod types;
 

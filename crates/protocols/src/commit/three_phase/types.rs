@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
-use core::fmt;
 
 use synod_machine::NodeId;
 
@@ -78,44 +77,7 @@ pub enum Record<R: Resource> {
 impl<W> Body<W> {
     /// The name of its kind in diagrams and fault lines.
     pub fn name(&self) -> &'static str {
-        match self {
-            Body::Prepare { .. } => "prepare",
-            Body::Vote(Vote::No) => "vote-abort",
-            Body::Vote(_) => "vote-commit",
-            Body::Precommit => "pre-commit",
-            Body::Ack => "ack",
-            Body::Decision(outcome) => outcome.name(),
-            Body::Inquire => "inquire",
-            Body::State(_) => "state",
-        }
-    }
-}
-
-impl<W: fmt::Debug> fmt::Debug for Body<W> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())?;
-        match self {
-            Body::Prepare { work, .. } => write!(f, " {work:?}"),
-            Body::State(state) => write!(f, " {state:?}"),
-            _ => Ok(()),
-        }
-    }
-}
-
-impl fmt::Debug for State {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl<R: Resource> fmt::Debug for Record<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Record::Prepared { transaction, work, .. } => write!(f, "prepared {transaction} {work:?}"),
-            Record::Precommitted { transaction, .. } => write!(f, "precommitted {transaction}"),
-            Record::Resolved { transaction, outcome } => write!(f, "{} {transaction}", outcome.name()),
-            Record::Checkpoint(_) => f.write_str("checkpoint"),
-        }
+        synod_machine::Kinds::kind(self)
     }
 }
 

@@ -43,24 +43,23 @@ pub enum Presumption {
     Commit,
 }
 
-/// Deliberate bugs, to test that the checkers find them. Each is switched in the code that it
-/// breaks.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// A participant votes Yes before its prepared record is durable.
-    pub vote_before_durable: bool,
-    /// A coordinator sends a decision before its record is durable.
-    pub tell_before_durable: bool,
-    /// A participant that is in doubt for too long aborts.
-    pub abort_in_doubt: bool,
-    /// A coordinator commits when votes are missing at the timeout.
-    pub commit_without_all_votes: bool,
-    /// Read-only participants are asked by those in doubt. One that has forgotten its vote believes
-    /// that it never voted.
-    pub ask_readers: bool,
-    /// Presumed commit without the record before the first message.
-    pub skip_collecting: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// A participant votes Yes before its promise is durable, and a crash loses the promise.
+        vote_before_durable,
+        /// A coordinator sends a decision before it is durable, and presumes another after a crash.
+        tell_before_durable,
+        /// A participant that voted Yes aborts after a timeout.
+        abort_in_doubt,
+        /// A coordinator commits after a timeout, although votes are missing.
+        commit_without_all_votes,
+        /// A read-only participant, which keeps no record, answers an inquiry with abort.
+        ask_readers,
+        /// With commit presumed, a coordinator writes no record before it requests the votes.
+        skip_collecting,
+    }
 }
 
 impl Default for Config {

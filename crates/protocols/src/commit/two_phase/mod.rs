@@ -137,7 +137,7 @@
 mod config;
 mod coordinator;
 pub mod cost;
-mod debug;
+mod describe;
 mod participant;
 mod symmetry;
 mod types;

@@ -105,15 +105,7 @@ pub enum Timer {
 impl<W> Message<W> {
     /// The name of its kind in diagrams and fault lines.
     pub fn name(&self) -> &'static str {
-        match self {
-            Message::Prepare { .. } => "prepare",
-            Message::Vote { vote: Vote::Yes, .. } => "vote-commit",
-            Message::Vote { vote: Vote::No, .. } => "vote-abort",
-            Message::Vote { vote: Vote::ReadOnly, .. } => "vote-read-only",
-            Message::Decision { outcome, .. } => outcome.name(),
-            Message::Ack { .. } => "ack",
-            Message::Inquire { .. } => "inquire",
-        }
+        synod_machine::Kinds::kind(self)
     }
 
     /// The transaction.

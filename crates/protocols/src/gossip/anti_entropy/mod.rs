@@ -101,7 +101,7 @@ impl Terms {
 }
 
 /// A message of an exchange.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message<K, V> {
     /// All entries in a range. If the sender wants updates, the receiver answers with its newer
     /// ones.

@@ -44,7 +44,7 @@
 //!
 //! Membership: the sites are fixed. Preferring near partners (section 3).
 
-mod debug;
+mod describe;
 mod types;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,13 +1,11 @@
 //! The newest known version of a key: a value, or a death certificate.
 
 use alloc::collections::BTreeSet;
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::NodeId;
 
 use crate::clocks::HybridTimestamp;
-use crate::words::few;
 
 /// When and where an update was made. Stamps are unique and totally ordered, and the last writer
 /// wins.
@@ -79,38 +77,5 @@ impl<V> Entry<V> {
             Content::Value(_) => None,
             Content::Death(certificate) => Some(certificate),
         }
-    }
-}
-
-impl fmt::Debug for Stamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}@{}", self.time, self.site)
-    }
-}
-
-impl<V: fmt::Debug> fmt::Debug for Entry<V> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.content, f)
-    }
-}
-
-impl<V: fmt::Debug> fmt::Debug for Content<V> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Content::Value(value) => value.fmt(f),
-            Content::Death(_) => f.write_str("deleted"),
-        }
-    }
-}
-
-impl fmt::Debug for Certificate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "death certificate, kept by {}", few(&self.retention, 4))
-    }
-}
-
-impl fmt::Debug for EntryVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}{}", self.stamp, if self.activated.is_some() { ", deleted" } else { "" })
     }
 }

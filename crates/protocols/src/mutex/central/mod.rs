@@ -61,9 +61,9 @@ use alloc::collections::VecDeque;
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
 
 use super::{Command, Reply};
-use crate::words::debug_words;
 
 mod cost;
+mod describe;
 
 pub use cost::{messages_per_entry, synchronization_delay};
 
@@ -79,10 +79,6 @@ pub enum Message {
     Grant,
     /// The process has left (rule 3).
     Release,
-}
-
-debug_words! {
-    Message { Request: "request", Grant: "grant", Release: "release" }
 }
 
 /// The coordinator's queue.

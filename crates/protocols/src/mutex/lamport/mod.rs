@@ -68,7 +68,6 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::fmt;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
 
@@ -76,10 +75,12 @@ use super::{Command, Reply};
 use crate::credible::credible_max;
 
 mod cost;
-mod invariants;
+mod describe;
 
 pub use cost::{messages_per_entry, synchronization_delay};
-pub use invariants::{exclusion, same_order};
+pub use describe::exclusion;
+
+pub use super::describe::in_order as same_order;
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
@@ -93,16 +94,6 @@ pub enum Message {
     Acknowledge(u64),
     /// The sender has left (rule 3).
     Release(u64),
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Message::Request(stamp) => write!(f, "request {stamp}"),
-            Message::Acknowledge(stamp) => write!(f, "acknowledge {stamp}"),
-            Message::Release(stamp) => write!(f, "release {stamp}"),
-        }
-    }
 }
 
 /// A process.

@@ -24,14 +24,7 @@ pub const BYPASSES_MAX: u64 = 2;
 ///
 /// The two processes that are inside.
 pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Maekawa)>) -> Result<(), String> {
-    let mut inside = processes.into_iter().filter(|(_, process)| process.is_inside());
-    let (Some((one, first)), Some((other, second))) = (inside.next(), inside.next()) else { return Ok(()) };
-    let request = |process: &Maekawa| process.attempt().map(|attempt| attempt.request);
-    Err(format!(
-        "expected at most one inside, found {one} by its request {} and {other} by {}",
-        request(first).map_or_else(String::new, |request| format!("{request}")),
-        request(second).map_or_else(String::new, |request| format!("{request}")),
-    ))
+    crate::mutex::describe::at_most_one_inside(processes)
 }
 
 /// No deadlock (Maekawa 1985, section 3.2). Only for moments when no message is in transit: if a

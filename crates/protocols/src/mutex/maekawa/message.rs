@@ -20,12 +20,6 @@ impl fmt::Display for Request {
     }
 }
 
-impl fmt::Debug for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
 /// A message with its sender's Lamport clock. So a later request has a higher stamp than any
 /// request that its process may know of.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -34,12 +28,6 @@ pub struct Message {
     pub clock: u64,
     /// The content.
     pub body: Body,
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.name(), self.request())
-    }
 }
 
 /// The content of a message, with the request that it refers to.
@@ -62,14 +50,7 @@ pub enum Body {
 impl Message {
     /// The name of its kind.
     pub fn name(&self) -> &'static str {
-        match self.body {
-            Body::Request(_) => "request",
-            Body::Grant(_) => "grant",
-            Body::Failed(_) => "failed",
-            Body::Inquire(_) => "inquire",
-            Body::Yield(_) => "yield",
-            Body::Release(_) => "release",
-        }
+        synod_machine::Kinds::kind(self)
     }
 
     /// The request that it refers to.

@@ -94,13 +94,13 @@
 mod arbiter;
 pub mod cost;
 mod coterie;
+mod describe;
 pub mod invariants;
 mod message;
 mod projective_plane;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
@@ -109,6 +109,7 @@ use super::{Command, Reply};
 use crate::credible::credible_max;
 use arbiter::Arbiter;
 pub use coterie::{Coterie, CoterieError};
+pub use describe::Setup;
 pub use invariants::BYPASSES_MAX;
 pub use message::{Body, Message, Request};
 pub use projective_plane::{ORDER_MAX, difference_set, points};
@@ -168,26 +169,11 @@ pub enum Event {
     Left(Request),
 }
 
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Entered(request) => write!(f, "enters by {request}"),
-            Event::Left(request) => write!(f, "leaves by {request}"),
-        }
-    }
-}
-
 /// The timers of a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     /// The configured time inside has passed.
     Leave,
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("leave")
-    }
 }
 
 /// A request in progress, and the answers of its arbiters.

@@ -14,13 +14,7 @@ use super::Process;
 ///
 /// The two processes that are inside.
 pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>) -> Result<(), String> {
-    let mut inside = processes.into_iter().filter_map(|(id, process)| Some((id, process.inside()?)));
-    match (inside.next(), inside.next()) {
-        (Some((one, stamp)), Some((other, other_stamp))) => Err(format!(
-            "expected one process in the critical section, found {one} (request {stamp}) and {other} (request {other_stamp})"
-        )),
-        _ => Ok(()),
-    }
+    crate::mutex::describe::at_most_one_inside(processes)
 }
 
 /// Of any two processes, at most one has the other's permission. A process needs all permissions to

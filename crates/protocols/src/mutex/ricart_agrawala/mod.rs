@@ -89,7 +89,6 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
@@ -98,9 +97,11 @@ use super::{Command, Reply};
 use crate::credible::credible_max;
 
 mod cost;
+mod describe;
 mod invariants;
 
 pub use cost::{messages_per_entry, messages_with_kept_permissions, synchronization_delay};
+pub use describe::Setup;
 pub use invariants::{exclusion, one_permission_a_pair};
 
 /// This file, for programs that print the text above.
@@ -128,27 +129,6 @@ pub enum Timer {
     Heartbeat,
     /// Nothing has come from this process for too long.
     Suspect(NodeId),
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Message::Request(stamp) => write!(f, "request {stamp}"),
-            Message::Reply(stamp) => write!(f, "reply {stamp}"),
-            Message::Alive => f.write_str("alive"),
-            Message::Join => f.write_str("join"),
-        }
-    }
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Timer::Join => f.write_str("join"),
-            Timer::Heartbeat => f.write_str("heartbeat"),
-            Timer::Suspect(peer) => write!(f, "suspect {peer}"),
-        }
-    }
 }
 
 /// Extensions of the algorithm of 1981. All are off by default.

@@ -13,13 +13,7 @@ use super::Process;
 ///
 /// The two processes that are inside.
 pub fn exclusion<'a>(processes: impl IntoIterator<Item = (NodeId, &'a Process)>) -> Result<(), String> {
-    let mut inside = processes.into_iter().filter(|(_, process)| process.is_inside());
-    match (inside.next(), inside.next()) {
-        (Some((one, _)), Some((other, _))) => {
-            Err(format!("expected one process in the critical section, found {one} and {other}"))
-        }
-        _ => Ok(()),
-    }
+    crate::mutex::describe::at_most_one_inside(processes)
 }
 
 /// Never two tokens in use (Le Lann 1977): at most one process has a token. An outdated one may

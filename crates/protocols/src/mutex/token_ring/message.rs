@@ -5,8 +5,6 @@ use core::fmt;
 
 use synod_machine::NodeId;
 
-use crate::words::few;
-
 /// The number of a token. It is unique, because it names the process that made the token.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Number {
@@ -19,12 +17,6 @@ pub struct Number {
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.count, self.by)
-    }
-}
-
-impl fmt::Debug for Number {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 
@@ -60,28 +52,6 @@ pub enum Message {
 impl Message {
     /// The name of its kind.
     pub fn name(&self) -> &'static str {
-        match self {
-            Message::Token(_) => "token",
-            Message::Inquiry(_) => "inquiry",
-            Message::Consent(_) => "consent",
-            Message::Refusal { .. } => "refusal",
-        }
-    }
-}
-
-impl fmt::Debug for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "token {}, hop {}", self.number, self.hops)?;
-        if self.absent.is_empty() { Ok(()) } else { write!(f, ", without {}", few(&self.absent, 3)) }
-    }
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Message::Token(token) => fmt::Debug::fmt(token, f),
-            Message::Inquiry(number) | Message::Consent(number) => write!(f, "{} {number}", self.name()),
-            Message::Refusal { number, known } => write!(f, "refusal {number}, knows {known}"),
-        }
+        synod_machine::Kinds::kind(self)
     }
 }

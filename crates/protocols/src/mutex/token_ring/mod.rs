@@ -113,10 +113,10 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Requ
 
 use super::{Command, Reply};
 use crate::credible::credible_max;
-use crate::words::debug_words;
 
 mod config;
 mod cost;
+mod describe;
 mod invariants;
 mod message;
 
@@ -142,10 +142,6 @@ pub enum Timer {
     Retry,
     /// The token has rested here long enough.
     Pass,
-}
-
-debug_words! {
-    Timer { Join: "join", Missing: "missing", Retry: "retry", Pass: "pass" }
 }
 
 /// An inquiry of this process. Its number is the highest that the process knows.

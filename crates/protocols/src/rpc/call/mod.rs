@@ -87,7 +87,7 @@
 mod binder;
 mod client;
 pub mod cost;
-mod debug;
+mod describe;
 mod duplicate_table;
 pub mod invariants;
 pub mod ledger;
@@ -99,6 +99,7 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, View};
 
 pub use binder::{Binder, INTERFACES_MAX};
 pub use client::{CALL_WRITES_MAX, Client, ClientConfig, OPEN_CALLS_MAX};
+pub use describe::Setup;
 pub use marshal::{MARSHALED_BYTES_MAX, MarshalError, VALUES_MAX, Value, marshal, unmarshal};
 pub use server::{ACTIVITIES_MAX, EXECUTED_WRITES_MAX, Orphans, RUNNING_MAX, Server, ServerConfig, Service};
 pub use types::*;

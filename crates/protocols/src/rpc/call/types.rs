@@ -126,16 +126,7 @@ pub enum Message {
 impl Message {
     /// The name of its kind.
     pub fn name(&self) -> &'static str {
-        match self {
-            Message::Request(_) => "request",
-            Message::Response { .. } => "response",
-            Message::Refused { .. } => "refused",
-            Message::Working { .. } => "working",
-            Message::Import(_) => "import",
-            Message::Imported(..) => "imported",
-            Message::Export(..) => "export",
-            Message::Exported(..) => "exported",
-        }
+        synod_machine::Kinds::kind(self)
     }
 }
 

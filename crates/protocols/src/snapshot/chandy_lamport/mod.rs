@@ -62,7 +62,6 @@
 //! assert_eq!(SnapshotId { collector: NodeId(2), sequence: 1 }.to_string(), "n2/1");
 //! ```
 
-mod debug;
 pub mod invariants;
 mod types;
 

@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::fmt;
 
 use synod_machine::NodeId;
 
@@ -52,28 +51,5 @@ impl<S, T> Report<S, T> {
     /// Number of messages in its histories.
     pub fn entries(&self) -> usize {
         self.sent.values().map(Vec::len).sum::<usize>() + self.received.values().map(Vec::len).sum::<usize>()
-    }
-}
-
-impl<T: fmt::Debug, S: fmt::Debug> fmt::Debug for Message<T, S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}, colour {}", self.body, self.colour)
-    }
-}
-
-impl<T: fmt::Debug, S: fmt::Debug> fmt::Debug for Body<T, S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Body::Application { message, .. } => message.fmt(f),
-            Body::Announcement => f.write_str("announcement"),
-            Body::Report(report) => write!(f, "part {report:?}"),
-        }
-    }
-}
-
-impl<S: fmt::Debug, T> fmt::Debug for Report<S, T> {
-    /// The state, and the number of messages in the history of channels.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}, history {}", self.state, self.entries())
     }
 }

@@ -70,7 +70,6 @@
 //! assert_eq!(detected.as_deref(), Some("n1/1"));
 //! ```
 
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket, View};
@@ -124,24 +123,6 @@ pub enum Event<E, S, T> {
     Detected(SnapshotId),
     /// An event of a snapshot or of the application.
     Snapshot(SnapshotEvent<E, S, T>),
-}
-
-impl<T: fmt::Debug> fmt::Debug for Timer<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Timer::Snapshot => f.write_str("snapshot"),
-            Timer::Application(timer) => timer.fmt(f),
-        }
-    }
-}
-
-impl<E: fmt::Debug, S, T> fmt::Debug for Event<E, S, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Detected(id) => write!(f, "detected {id}"),
-            Event::Snapshot(event) => fmt::Debug::fmt(event, f),
-        }
-    }
 }
 
 /// An application that is checked for a stable property.

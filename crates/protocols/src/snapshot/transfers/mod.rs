@@ -34,7 +34,6 @@
 //! All other functions of a bank. The database has transactions.
 
 use alloc::vec::Vec;
-use core::fmt;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
@@ -92,26 +91,6 @@ pub struct Account {
     pub balance: u64,
     /// The number of transfers that it still has to make.
     pub tasks: usize,
-}
-
-impl fmt::Debug for Transfer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "money {}", self.amount)?;
-        if self.task.is_some() { f.write_str(" and a task") } else { Ok(()) }
-    }
-}
-
-impl fmt::Debug for Pay {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "pay {} {}{}", self.to, self.amount, if self.logged { ", logged" } else { "" })
-    }
-}
-
-impl fmt::Debug for Account {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.balance)?;
-        if self.tasks == 0 { Ok(()) } else { write!(f, " with {} tasks", self.tasks) }
-    }
 }
 
 impl Activity for Account {

@@ -1,28 +1,26 @@
-//! Golden scripts of the matrix clock and its log, and what they guarantee on random executions.
+//! Golden scripts of the matrix clock and its log.
 //!
 //! `append P1 x` adds a record, `send P1 m1 P2` and `receive P2 m1` carry records to others. Each
 //! line shows the matrix and the log of its process afterwards.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use goldenscript::{Command, Context};
-use proptest::prelude::*;
 use synod_machine::{NodeId, Wall};
 use synod_protocols::clocks::matrix::invariants::{claims_are_true, nothing_is_kept_in_vain};
 use synod_protocols::clocks::matrix::{Matrix, Update};
 use synod_protocols::clocks::*;
 
-use crate::clocks::random::{Act, acts, pairs, play};
-use crate::clocks::scripts::{Outcome, parse, run_all, shown};
+use crate::clocks::scripts::{Outcome, parse, shown};
+use crate::steered::run_all;
 
 type Log = ReplicatedLog<String>;
 
 #[derive(Default)]
 struct Script {
     logs: BTreeMap<NodeId, Log>,
-    under_way: BTreeMap<String, (NodeId, Update<String>)>,
+    in_flight: BTreeMap<String, (NodeId, Update<String>)>,
 }
 
 impl goldenscript::Runner for Script {
@@ -49,12 +47,12 @@ impl goldenscript::Runner for Script {
                 let (id, to) = (parse(process)?, parse(to)?);
                 let update = self.log(id)?.send_to(to);
                 write!(out, "{process} ─{message}─▶ {} with [{}]", shown(to), names(&update.records))?;
-                self.under_way.insert((*message).to_owned(), (id, update));
+                self.in_flight.insert((*message).to_owned(), (id, update));
                 id
             }
             ("receive", [process, message]) => {
                 let id = parse(process)?;
-                let (from, update) = self.under_way.remove(*message).ok_or("no such message is under way")?;
+                let (from, update) = self.in_flight.remove(*message).ok_or("no such message is in flight")?;
                 let log = self.log(id)?;
                 let before = log.records().to_vec();
                 let news = log.receive(from, &update);
@@ -62,7 +60,7 @@ impl goldenscript::Runner for Script {
                 let gone: Vec<_> = all.into_iter().filter(|record| !log.records().contains(record)).collect();
                 write!(
                     out,
-                    "{process} receives {message}: new [{}], lets go of [{}]",
+                    "{process} receives {message}: new [{}], discards [{}]",
                     names(&news),
                     names(&gone)
                 )?;
@@ -100,79 +98,7 @@ fn matrix(rows: &Matrix) -> String {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script>("matrix_scripts", 2);
-}
-
-const NODES: usize = 4;
-
-fn id(node: usize) -> NodeId {
-    NodeId(node as u64 + 1)
-}
-
-fn log(me: NodeId) -> ReplicatedLog<()> {
-    ReplicatedLog::new(me, (0..NODES).map(id))
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
-
-    /// The own row is a vector clock.
-    #[test]
-    fn the_own_row_tells_what_happened_before(acts in acts(NODES, 80)) {
-        let told = play(NODES, &acts, false, log, |_, _| Duration::ZERO);
-        for (e, f) in pairs(&told.execution) {
-            let before = told.execution.happened_before(e, f);
-            prop_assert_eq!(told.readings[e.0] < told.readings[f.0], before);
-        }
-    }
-
-    /// Messages are lost, and overtake each other. Who knows of an event has had its record, once.
-    #[test]
-    fn every_record_arrives_once_and_before_it_is_discarded(acts in acts(NODES, 120)) {
-        let mut processes: Vec<Process> = (0..NODES).map(|node| (log(id(node)), Vec::new())).collect();
-        let mut made: Vec<Dot> = Vec::new();
-        let mut channels: BTreeMap<(usize, usize), Vec<Update<()>>> = BTreeMap::new();
-        for act in acts {
-            exchange(act, &mut processes, &mut made, &mut channels);
-            let logs = processes.iter().enumerate().map(|(node, (log, _))| (id(node), log)).collect();
-            prop_assert_eq!(claims_are_true(&logs), Ok(()));
-            for (node, (log, had)) in processes.iter().enumerate() {
-                prop_assert_eq!(nothing_is_kept_in_vain(id(node), log), Ok(()));
-                let known = made.iter().filter(|event| log.clock().now().contains(event)).count();
-                prop_assert_eq!(had.len(), known, "{:?} of {:?}", had, made);
-            }
-        }
-    }
-}
-
-/// A log, and the records that were ever in it.
-type Process = (ReplicatedLog<()>, Vec<Dot>);
-
-fn exchange(
-    act: Act,
-    processes: &mut [Process],
-    made: &mut Vec<Dot>,
-    channels: &mut BTreeMap<(usize, usize), Vec<Update<()>>>,
-) {
-    match act {
-        Act::Local { node } => {
-            let event = processes[node].0.append(());
-            made.push(event);
-            processes[node].1.push(event);
-        }
-        Act::Send { node, to } if node != to => {
-            channels.entry((node, to)).or_default().push(processes[node].0.send_to(id(to)));
-        }
-        Act::Receive { node, from, place } => {
-            let Some(channel) = channels.get_mut(&(from, node)).filter(|channel| !channel.is_empty()) else {
-                return;
-            };
-            let update = channel.remove(place % channel.len());
-            let (log, had) = &mut processes[node];
-            had.extend(log.receive(id(from), &update).iter().map(|(event, ())| *event));
-        }
-        Act::Send { .. } => {}
-    }
+    run_all::<Script>("clocks/matrix_scripts", 2);
 }
 
 /// A matrix that names impossible numbers changes nothing but the count of events.

@@ -1,4 +1,4 @@
-//! What each clock guarantees, on random executions against the happens-before relation.
+//! The guarantees of clocks that the laboratory does not check, on random executions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,8 +7,11 @@ use proptest::prelude::*;
 use synod_machine::{NodeId, Observer, SendId, Stamp};
 use synod_protocols::clocks::vector::precedes;
 use synod_protocols::clocks::*;
+use synod_protocols::fields::Fields;
+use synod_protocols::mutex::central;
 
 use crate::clocks::random::{Act, acts, pairs, play};
+use crate::extremes::Trial;
 
 const NODES: usize = 4;
 
@@ -20,34 +23,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn vectors_tell_exactly_what_happened_before(acts in acts(NODES, 80)) {
-        let told = play(NODES, &acts, false, VectorClock::new, nowhere);
-        let pasts = told.execution.pasts();
-        for (e, f) in pairs(&told.execution) {
-            let (of_e, of_f) = (&told.readings[e.0], &told.readings[f.0]);
-            let before = told.execution.happened_before(e, f);
+    fn all_ways_to_compare_events_agree(acts in acts(NODES, 80)) {
+        let played = play(NODES, &acts, false, VectorClock::new, nowhere);
+        let pasts = played.execution.pasts();
+        for (e, f) in pairs(&played.execution) {
+            let (of_e, of_f) = (&played.readings[e.0], &played.readings[f.0]);
+            let before = played.execution.happened_before(e, f);
             prop_assert_eq!(pasts.happened_before(e, f), before);
-            prop_assert_eq!(told.execution.past(f).contains(e), before);
+            prop_assert_eq!(played.execution.past(f).contains(e), before);
             prop_assert_eq!(of_e < of_f, before, "{} {:?} and {} {:?}", e, of_e, f, of_f);
-            prop_assert_eq!(precedes(told.execution.node(e), of_e, of_f), before);
+            prop_assert_eq!(precedes(played.execution.node(e), of_e, of_f), before);
         }
-    }
-
-    #[test]
-    fn lamport_never_contradicts_causality(acts in acts(NODES, 80)) {
-        let told = play(NODES, &acts, false, |_| LamportClock::default(), nowhere);
-        for (e, f) in pairs(&told.execution).filter(|(e, f)| told.execution.happened_before(*e, *f)) {
-            prop_assert!(told.readings[e.0] < told.readings[f.0]);
-        }
-    }
-
-    #[test]
-    fn differences_decode_to_full_vectors(acts in acts(NODES, 120)) {
-        let full = play(NODES, &acts, true, VectorClock::new, nowhere);
-        let differential = play(NODES, &acts, true, DifferentialClock::new, nowhere);
-        prop_assert_eq!(full.readings, differential.readings);
-        let entries = |stamps: &[VersionVector]| stamps.iter().map(VersionVector::len).sum::<usize>();
-        prop_assert!(entries(&differential.stamps) <= entries(&full.stamps));
     }
 
     #[test]
@@ -59,13 +45,13 @@ proptest! {
         // process.
         let unit = |count: u64| HybridTimestamp::new(count, 0).logical() + Duration::from_nanos(1);
         let wall = |node: usize, time: usize| unit(1_000_000 + offsets[node] + time as u64);
-        let told = play(NODES, &acts, false, |_| HybridClock::default(), wall);
-        let pasts = told.execution.pasts();
-        for (e, f) in pairs(&told.execution).filter(|(e, f)| pasts.happened_before(*e, *f)) {
-            prop_assert!(told.readings[e.0] < told.readings[f.0]);
+        let played = play(NODES, &acts, false, |_| HybridClock::default(), wall);
+        let pasts = played.execution.pasts();
+        for (e, f) in pairs(&played.execution).filter(|(e, f)| pasts.happened_before(*e, *f)) {
+            prop_assert!(played.readings[e.0] < played.readings[f.0]);
         }
         let epsilon = 400_u64;
-        for reading in &told.readings {
+        for reading in &played.readings {
             let last = acts.len() as u64 + epsilon;
             prop_assert!((1_000_000..=1_000_000 + last).contains(&reading.logical_units()));
             prop_assert!(u64::from(reading.counter()) <= NODES as u64 * (epsilon + 1));
@@ -73,7 +59,7 @@ proptest! {
     }
 
     #[test]
-    fn the_observer_says_the_same(acts in acts(NODES, 80)) {
+    fn the_observer_gives_the_same_stamps(acts in acts(NODES, 80)) {
         let vectors = play(NODES, &acts, true, VectorClock::new, nowhere);
         let lamport = play(NODES, &acts, true, |_| LamportClock::default(), nowhere);
         let stamps = observe(&acts);
@@ -88,12 +74,12 @@ proptest! {
 
     #[test]
     fn a_cut_is_consistent_iff_it_is_closed_downwards(acts in acts(NODES, 40), ends in proptest::collection::vec(0..40_usize, NODES)) {
-        let told = play(NODES, &acts, false, VectorClock::new, nowhere);
-        let cut: BTreeMap<NodeId, EventId> = pairs_of_ends(&told.execution, &ends);
-        let inside = |e: EventId| cut.get(&told.execution.node(e)).is_some_and(|last| e <= *last);
-        let closed = pairs(&told.execution)
-            .all(|(e, f)| !(told.execution.happened_before(e, f) && inside(f) && !inside(e)));
-        prop_assert_eq!(told.execution.check_cut(&cut).is_ok(), closed);
+        let played = play(NODES, &acts, false, VectorClock::new, nowhere);
+        let cut: BTreeMap<NodeId, EventId> = pairs_of_ends(&played.execution, &ends);
+        let inside = |e: EventId| cut.get(&played.execution.node(e)).is_some_and(|last| e <= *last);
+        let closed = pairs(&played.execution)
+            .all(|(e, f)| !(played.execution.happened_before(e, f) && inside(f) && !inside(e)));
+        prop_assert_eq!(played.execution.check_cut(&cut).is_ok(), closed);
     }
 }
 
@@ -135,30 +121,6 @@ fn observe(acts: &[Act]) -> Vec<Stamp> {
 }
 
 #[test]
-fn lamports_converse_fails() {
-    // Two processes that never talk: one is busier.
-    let acts = [Act::Local { node: 0 }, Act::Local { node: 1 }, Act::Local { node: 1 }];
-    let told = play(2, &acts, false, |_| LamportClock::default(), nowhere);
-    assert!(told.readings[0] < told.readings[2]);
-    assert!(told.execution.concurrent(EventId(0), EventId(2)));
-}
-
-#[test]
-fn differences_need_fifo() {
-    // The second message overtakes the first, which had the news of p3.
-    let acts = [
-        Act::Send { node: 2, to: 0 },
-        Act::Receive { node: 0, from: 2, place: 0 },
-        Act::Send { node: 0, to: 1 },
-        Act::Send { node: 0, to: 1 },
-        Act::Receive { node: 1, from: 0, place: 1 },
-    ];
-    let full = play(3, &acts, false, VectorClock::new, nowhere);
-    let differential = play(3, &acts, false, DifferentialClock::new, nowhere);
-    assert!(differential.readings[4] < full.readings[4], "an entry is missing");
-}
-
-#[test]
 fn hybrid_timestamps_pack_and_refuse() {
     let (wall, most) = (Duration::new(1_700_000_000, 999_999_999), Duration::from_millis(250));
     let mut clock = HybridClock::default();
@@ -174,4 +136,27 @@ fn hybrid_timestamps_pack_and_refuse() {
     // An overflowing counter carries.
     let mut full = HybridClock::at(HybridTimestamp::new(7, u16::MAX));
     assert_eq!(full.tick(Duration::ZERO), HybridTimestamp::new(8, 0));
+}
+
+#[test]
+fn a_vector_that_is_full_is_not_believed() {
+    let mut clock = VectorClock::new(NodeId(1));
+    let full: VersionVector = [(NodeId(1), u64::MAX), (NodeId(2), u64::MAX)].into_iter().collect();
+    let before = clock.tick();
+    assert!(before < clock.receive(&full));
+    assert!(clock.tick() > before);
+}
+
+/// A clock on the messages of central mutual exclusion.
+fn stamped<C: FirstClock<Stamp: Fields> + Clone>() -> Trial<Stamped<central::Process, C>> {
+    Trial { knows_members: false, ..crate::mutex::turns("") }
+}
+
+crate::trials! {
+    "clocks" =>
+    lamport_clock: stamped::<LamportClock>();
+    vector_clock: stamped::<VectorClock>();
+    differential_clock: stamped::<DifferentialClock>();
+    matrix_clock: stamped::<ReplicatedLog<()>>();
+    hybrid_clock: stamped::<HybridClock>();
 }

@@ -1,4 +1,4 @@
-//! Random executions: what happened, and what each clock says of it.
+//! Random executions, with the reading of a clock at each event.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,12 +17,11 @@ pub enum Act {
         node: usize,
         to: usize,
     },
-    /// Receives what waits on a channel: the oldest message, or any of them on a channel that is
-    /// not FIFO.
+    /// Receives the oldest message of a channel, or any message if it is not FIFO.
     Receive {
         node: usize,
         from: usize,
-        place: usize,
+        index: usize,
     },
 }
 
@@ -31,17 +30,15 @@ pub fn acts(nodes: usize, most: usize) -> impl Strategy<Value = Vec<Act>> {
     let act = prop_oneof![
         1 => (0..nodes).prop_map(|node| Act::Local { node }),
         3 => (0..nodes, 0..nodes).prop_map(|(node, to)| Act::Send { node, to }),
-        3 => (0..nodes, 0..nodes, 0..4_usize).prop_map(|(node, from, place)| Act::Receive { node, from, place }),
+        3 => (0..nodes, 0..nodes, 0..4_usize).prop_map(|(node, from, index)| Act::Receive { node, from, index }),
     ];
     proptest::collection::vec(act, 0..most)
 }
 
-/// What became of the acts: the graph of events, and the reading of a clock at each.
-pub struct Told<C: LogicalClock> {
+/// The result of the acts: the graph of events, and the reading of a clock at each.
+pub struct Played<C: LogicalClock> {
     pub execution: Execution,
     pub readings: Vec<C::Reading>,
-    /// What each send carried.
-    pub stamps: Vec<C::Stamp>,
 }
 
 /// Plays the acts with a clock at each process. `wall` gives a process's wall clock at the given
@@ -52,39 +49,38 @@ pub fn play<C: LogicalClock>(
     fifo: bool,
     clock: impl Fn(NodeId) -> C,
     wall: impl Fn(usize, usize) -> Duration,
-) -> Told<C> {
+) -> Played<C> {
     let id = |node: usize| NodeId(node as u64 + 1);
     let mut clocks: Vec<C> = (0..nodes).map(|node| clock(id(node))).collect();
     let mut channels: Vec<VecDeque<(EventId, C::Stamp)>> = vec![VecDeque::new(); nodes * nodes];
-    let mut told = Told { execution: Execution::default(), readings: Vec::new(), stamps: Vec::new() };
+    let mut played = Played { execution: Execution::default(), readings: Vec::new() };
     for (time, act) in acts.iter().enumerate() {
         let at = |node| Wall { since_epoch: wall(node, time), error: Duration::ZERO };
         let node = match *act {
             Act::Local { node } => {
                 clocks[node].local(at(node));
-                told.execution.event(id(node), None);
+                played.execution.event(id(node), None);
                 node
             }
             Act::Send { node, to } if node != to => {
                 let stamp = clocks[node].send(id(to), at(node));
-                let event = told.execution.event(id(node), None);
-                told.stamps.push(stamp.clone());
+                let event = played.execution.event(id(node), None);
                 channels[node * nodes + to].push_back((event, stamp));
                 node
             }
-            Act::Receive { node, from, place } => {
+            Act::Receive { node, from, index } => {
                 let channel = &mut channels[from * nodes + node];
-                let place = if fifo || channel.is_empty() { 0 } else { place % channel.len() };
-                let Some((sent, stamp)) = channel.remove(place) else { continue };
+                let index = if fifo || channel.is_empty() { 0 } else { index % channel.len() };
+                let Some((sent, stamp)) = channel.remove(index) else { continue };
                 clocks[node].receive(id(from), &stamp, at(node));
-                told.execution.event(id(node), Some(sent));
+                played.execution.event(id(node), Some(sent));
                 node
             }
             Act::Send { .. } => continue,
         };
-        told.readings.push(clocks[node].reading());
+        played.readings.push(clocks[node].reading());
     }
-    told
+    played
 }
 
 /// All pairs of different events.

@@ -164,20 +164,5 @@ pub fn shown(id: NodeId) -> String {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script>("scripts", 3);
-}
-
-/// Runs every script of a folder beside the tests.
-pub fn run_all<R: goldenscript::Runner + Default>(folder: &str, at_least: usize) {
-    let folder = format!("{}/tests/it/clocks/{folder}", env!("CARGO_MANIFEST_DIR"));
-    let mut paths: Vec<_> = std::fs::read_dir(folder)
-        .expect("the scripts are beside the tests")
-        .map(|file| file.expect("a readable folder").path())
-        .collect();
-    paths.sort();
-    assert!(paths.len() >= at_least, "expected {at_least} scripts, found {}", paths.len());
-    for path in paths {
-        goldenscript::run(&mut R::default(), &path)
-            .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    }
+    crate::steered::run_all::<Script>("clocks/scripts", 3);
 }

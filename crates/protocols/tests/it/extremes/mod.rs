@@ -7,12 +7,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-mod agreement;
 mod alteration;
 mod consensus;
-mod gossip_and_clocks;
 mod harness;
-mod requests;
 mod trial;
 
 pub use harness::{Trial, World};
@@ -62,24 +59,6 @@ old_trials! {
     flp: crate::extremes::consensus::Flp, "consensus/flp/mod.rs";
     two_generals: crate::extremes::consensus::TwoGenerals, "consensus/two_generals/mod.rs";
     multi_paxos: crate::extremes::consensus::MultiPaxos, "consensus/multi_paxos/mod.rs";
-    two_phase: crate::extremes::agreement::TwoPhase, "commit/two_phase/mod.rs";
-    three_phase: crate::extremes::agreement::ThreePhase, "commit/three_phase/mod.rs";
-    paxos_commit: crate::extremes::agreement::PaxosCommit, "commit/paxos_commit/mod.rs";
-    central: crate::extremes::agreement::Central, "mutex/central/mod.rs";
-    lamport: crate::extremes::agreement::Lamport, "mutex/lamport/mod.rs";
-    maekawa: crate::extremes::agreement::Maekawa, "mutex/maekawa/mod.rs";
-    ricart_agrawala: crate::extremes::agreement::RicartAgrawala<false>, "mutex/ricart_agrawala/mod.rs";
-    carvalho_roucairol: crate::extremes::agreement::RicartAgrawala<true>, "mutex/ricart_agrawala/mod.rs";
-    token_ring: crate::extremes::agreement::TokenRing, "mutex/token_ring/mod.rs";
-    gossip: crate::extremes::gossip_and_clocks::Gossip, "gossip/epidemic/mod.rs";
-    lamport_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::LamportClock>, "clocks/stamped.rs";
-    vector_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::VectorClock>, "clocks/stamped.rs";
-    differential_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::DifferentialClock>, "clocks/stamped.rs";
-    matrix_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::ReplicatedLog<()>>, "clocks/stamped.rs";
-    hybrid_clock: crate::extremes::gossip_and_clocks::Clocked<synod_protocols::clocks::HybridClock>, "clocks/stamped.rs";
-    snapshots: crate::extremes::gossip_and_clocks::Snapshots, "snapshot/stable_property/mod.rs";
-    colours: crate::extremes::gossip_and_clocks::Coloured, "snapshot/lai_yang/mod.rs";
-    rpc: crate::extremes::requests::Rpc, "rpc/call/mod.rs";
 }
 
 /// The folders of machines that are tried as parts of others.

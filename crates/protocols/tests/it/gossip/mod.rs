@@ -4,4 +4,3 @@ mod epidemic;
 mod exchange;
 mod merkle;
 mod replica;
-mod scripts;

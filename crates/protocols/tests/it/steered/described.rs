@@ -33,6 +33,21 @@ pub trait Extras<M: Describe>: Sized {
         Ok(())
     }
 
+    /// The text of a message, which begins with its kind.
+    fn message(message: &M::Message) -> String {
+        format!("{message:?}")
+    }
+
+    /// The text of a reply. An empty one is not printed.
+    fn reply(reply: &M::Reply) -> String {
+        format!("{reply:?}")
+    }
+
+    /// The text of an event of this machine. An empty one is not printed.
+    fn event(machine: &M, event: &M::Event) -> String {
+        format!("{event:?}")
+    }
+
     /// Whether the command `run` prints this message.
     fn is_shown(message: &M::Message) -> bool {
         false
@@ -150,6 +165,18 @@ impl<M: Describe, X: Extras<M>> Stage for Described<M, X> {
             _ => return Ok(false),
         };
         Ok(true)
+    }
+
+    fn message(&self, message: &M::Message) -> (String, String) {
+        super::short_words(&format_args!("{}", X::message(message)))
+    }
+
+    fn reply(&self, reply: &M::Reply) -> String {
+        X::reply(reply)
+    }
+
+    fn event_of(&self, machine: &M, event: &M::Event) -> String {
+        X::event(machine, event)
     }
 
     fn status(&self, machine: &M) -> String {

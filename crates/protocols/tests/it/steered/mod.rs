@@ -21,7 +21,6 @@
 #![allow(dead_code)] // Each test takes what it needs.
 
 pub mod chance;
-pub mod commit;
 mod described;
 
 pub use described::{Described, Extras, configured, run_for};

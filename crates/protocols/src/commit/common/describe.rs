@@ -1,0 +1,101 @@
+//! The parts of their descriptions that all protocols share.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use synod_machine::*;
+
+use super::invariants::CommitNode;
+use super::*;
+use crate::fields;
+use crate::fields::{Fields, Visitor};
+
+pub const ROLES: &[(char, &str)] = &[('?', "in doubt"), ('C', "coordinating")];
+
+pub fn role_letter(node: &impl CommitNode, state: &LogState<Accounts>) -> char {
+    match (state.prepared.is_empty(), node.undecided().next()) {
+        (false, _) => '?',
+        (true, Some(_)) => 'C',
+        (true, None) => '·',
+    }
+}
+
+/// Parses a command such as `commit 7 n2=a+5 n3=b-5,c?`.
+pub fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command<Vec<Operation>>, TextError> {
+    if name != "commit" {
+        return Err(TextError::Unknown);
+    }
+    let parts = arguments.0.iter().filter_map(|(node, operations)| Some(((*node)?, operations.split(','))));
+    let work =
+        parts.map(|(node, operations)| Ok((parse(node)?, operations.map(parse).collect::<Result<_, _>>()?)));
+    Ok(Command::Commit { number: arguments.at(0)?, work: work.collect::<Result<_, TextError>>()? })
+}
+
+impl FromText for Operation {
+    const EXPECTED: &'static str = "an operation such as a+5 or a?";
+
+    fn from_text(text: &str) -> Option<Self> {
+        let account = text.chars().next()?;
+        match &text[account.len_utf8()..] {
+            "" | "?" => Some(Operation::Read(account)),
+            amount => Some(Operation::Add(account, amount.parse().ok()?)),
+        }
+    }
+}
+
+/// The state of a node in one line: its balances, and its open transactions.
+pub fn summary(state: &LogState<Accounts>, open: impl Iterator<Item = String>) -> String {
+    let balances = state.resource.balances.iter().map(|(account, balance)| format!("{account}={balance}"));
+    let parts: Vec<String> = balances.chain(open).collect();
+    if parts.is_empty() { "no balance, no open transaction".into() } else { parts.join("; ") }
+}
+
+impl<B: Kinds> Kinds for Message<B> {
+    const KINDS: &'static [&'static str] = B::KINDS;
+
+    fn kind(&self) -> &'static str {
+        self.body.kind()
+    }
+}
+
+words! {
+    Operation { Self::Read(account) => "{account}?"; Self::Add(account, amount) => "{account}{amount:+}"; }
+    TransactionId { transaction => "{transaction}"; }
+    Timeout { Self(transaction) => "{transaction}"; }
+    Message<B> { Self { transaction, body } => "{}", after_kind(&format!("{body:?}"), *transaction); }
+    Command<W> {
+        Self::Commit { number, work } => "commit {number}{}",
+            fmt::from_fn(|f| work.iter().try_for_each(|(node, part)| write!(f, " {node} {part:?}")));
+    }
+    Reply {
+        Self::Decided(outcome) => "{}", outcome.name();
+        Self::Refused(Refusal::Overloaded) => "refused: overloaded";
+        Self::Refused(Refusal::Invalid) => "refused: invalid";
+    }
+    Event {
+        Self::Voted(transaction, vote) => "votes {} on {transaction}", vote.name();
+        Self::Decided(transaction, outcome) => "{}s {transaction}", outcome.name();
+        Self::InDoubt(transaction) => "in doubt about {transaction}";
+    }
+}
+
+/// Puts the transaction after the first word of a message: `prepare n1.7 [a+5]`.
+fn after_kind(body: &str, transaction: TransactionId) -> String {
+    let (kind, rest) = body.split_at(body.find(' ').unwrap_or(body.len()));
+    format!("{kind} {transaction}{rest}")
+}
+
+fields!(TransactionId: { coordinator, number });
+fields!(Operation { Read(account) Add(account, amount) });
+fields!(Outcome { Commit {} Abort {} });
+fields!(Vote { Yes {} No {} ReadOnly {} });
+
+impl<B: Fields> Fields for Message<B> {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let Message { transaction, body } = self;
+        transaction.visit(to);
+        body.visit(to);
+    }
+}

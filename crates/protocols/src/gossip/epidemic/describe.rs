@@ -1,0 +1,203 @@
+//! The description of the epidemic database: its options, texts, fields and invariants.
+
+use alloc::format;
+use alloc::string::String;
+use core::fmt::{self, Debug, Display};
+
+use synod_machine::{
+    Arguments, BrokenInvariant, Describe, FromText, Observed, TextError, messages, parse, words,
+};
+
+use super::*;
+use crate::fields;
+use crate::fields::{Fields, Visitor};
+use crate::gossip::anti_entropy::{Comparison, Terms};
+use crate::gossip::replica::{Certificate, Content, Lifetimes, Stamp};
+use crate::gossip::rumor::Direction;
+use crate::words::few;
+
+impl Describe for Epidemic<u8, u64> {
+    /// The options of every site. `peers` has all sites.
+    type Config = Config;
+    /// For each site and key, the latest version since the site's last start.
+    type History = BTreeMap<(NodeId, u8), EntryVersion>;
+
+    const ROLES: &'static [(char, &'static str)] = &[('I', "infective")];
+
+    fn default_config(nodes: &[NodeId]) -> Config {
+        let day = Duration::from_secs(24 * 3_600);
+        Config {
+            peers: nodes.to_vec(),
+            rumor: Some(Policy::feedback_counter(2)),
+            rumor_cycle: Duration::from_millis(10),
+            anti_entropy: Some(AntiEntropy {
+                direction: Direction::PushPull,
+                comparison: Comparison::Merkle,
+            }),
+            anti_entropy_cycle: Duration::from_millis(100),
+            redistribute: true,
+            lifetimes: Lifetimes { active: day, dormant: 10 * day },
+            retention_sites: 2,
+            levels: 4,
+        }
+    }
+
+    fn set_option(config: &mut Config, name: &str, value: &str) -> Result<(), TextError> {
+        match (name, value, &mut config.rumor, &mut config.anti_entropy) {
+            ("rumor", "false", rumor, _) => *rumor = None,
+            ("direction", _, Some(policy), _) => policy.direction = parse(value)?,
+            ("interest", "feedback" | "blind", Some(policy), _) => policy.feedback = value == "feedback",
+            ("k", _, Some(Policy { removal: Removal::Counter(k) | Removal::Coin(k), .. }), _) => {
+                *k = parse(value)?
+            }
+            ("removal", "coin", Some(Policy { removal, .. }), _) => {
+                let (Removal::Counter(k) | Removal::Coin(k)) = *removal;
+                *removal = Removal::Coin(k);
+            }
+            ("anti-entropy", "none", _, exchange) => *exchange = None,
+            ("anti-entropy", _, _, Some(exchange)) => exchange.direction = parse(value)?,
+            ("comparison", "merkle", _, Some(exchange)) => exchange.comparison = Comparison::Merkle,
+            ("comparison", "digest", _, Some(exchange)) => exchange.comparison = Comparison::Digest,
+            ("comparison", "full", _, Some(exchange)) => exchange.comparison = Comparison::Full,
+            ("rumor-cycle", ..) => config.rumor_cycle = parse(value)?,
+            ("anti-entropy-cycle", ..) => config.anti_entropy_cycle = parse(value)?,
+            ("redistribute", ..) => config.redistribute = parse(value)?,
+            ("active", ..) => config.lifetimes.active = parse(value)?,
+            ("dormant", ..) => config.lifetimes.dormant = parse(value)?,
+            ("retention-sites", ..) => config.retention_sites = parse(value)?,
+            _ => return Err(TextError::Unknown),
+        }
+        Ok(())
+    }
+
+    fn boot(config: &Config, node: NodeId) -> Self {
+        let peers = config.peers.iter().copied().filter(|peer| *peer != node).collect();
+        Epidemic::new(node, Config { peers, ..config.clone() })
+    }
+
+    fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Self::Command, TextError> {
+        match name {
+            "write" => Ok(Command::Write(arguments.at(0)?, arguments.at(1)?)),
+            "delete" => Ok(Command::Delete(arguments.at(0)?)),
+            "read" => Ok(Command::Read(arguments.at(0)?)),
+            _ => Err(TextError::Unknown),
+        }
+    }
+
+    fn role_letter(&self) -> char {
+        if self.hot.is_empty() { '·' } else { 'I' }
+    }
+
+    fn summary(&self) -> String {
+        let all: Vec<_> = self.replica.entries().map(|(key, entry)| (*key, entry.clone())).collect();
+        format!("[{}]{}", entries_text(&all), if self.hot.is_empty() { "" } else { ", infective" })
+    }
+
+    /// No resurrection: the versions of a site never go back while it is up.
+    fn observe(
+        latest: &mut Self::History,
+        node: NodeId,
+        seen: Observed<'_, Self>,
+    ) -> Result<(), BrokenInvariant> {
+        if let Observed::Restart { .. } = seen {
+            // Versions that were not durable may be lost.
+            latest.retain(|(site, _), _| *site != node);
+        }
+        let Observed::Step(site) = seen else { return Ok(()) };
+        for (key, found) in site.replica.entries().map(|(key, entry)| (*key, entry.version())) {
+            if let Some(before) = latest.insert((node, key), found).filter(|before| *before > found) {
+                let sentence = format!("{node} had key {key} at {before:?}, and went back to {found:?}");
+                return Err(BrokenInvariant::new("no resurrection", sentence));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl FromText for Direction {
+    const EXPECTED: &'static str = "push, pull or push-pull";
+
+    fn from_text(text: &str) -> Option<Self> {
+        match text {
+            "push" => Some(Direction::Push),
+            "pull" => Some(Direction::Pull),
+            "push-pull" => Some(Direction::PushPull),
+            _ => None,
+        }
+    }
+}
+
+/// The number of keys that a line shows. The others are counted.
+const SHOWN_MAX: usize = 3;
+
+/// Entries as `1=502 4=deleted`.
+fn entries_text<K: Debug, V: Debug>(entries: &[(K, Entry<V>)]) -> impl Display {
+    let shown = entries.iter().map(|(key, entry)| fmt::from_fn(move |f| write!(f, "{key:?}={entry:?}")));
+    few(shown, SHOWN_MAX)
+}
+
+fn keys<K: Debug>(versions: &[(K, EntryVersion)]) -> impl Display {
+    few(versions.iter().map(|(key, _)| key), SHOWN_MAX)
+}
+
+messages! {
+    Message<K, V> {
+        Self::Rumors { entries, .. } => "rumor {}", entries_text(entries);
+        Self::Heard { needed, known } if known.is_empty() => "heard needed {}", keys(needed);
+        Self::Heard { needed, known } if needed.is_empty() => "heard knew {}", keys(known);
+        Self::Heard { needed, known } => "heard needed {}, knew {}", keys(needed), keys(known);
+        Self::Ask => "ask";
+        Self::Exchange(ExchangeMessage::Root { .. }) => "digests of all";
+        Self::Exchange(ExchangeMessage::Tree { range, children, .. }) =>
+            "digests {} below {range:?}", children.len();
+        Self::Exchange(ExchangeMessage::Versions { versions, .. }) => "versions {}", keys(versions);
+        Self::Exchange(ExchangeMessage::Want(keys)) => "want {}", few(keys, SHOWN_MAX);
+        Self::Exchange(ExchangeMessage::Entries(entries) | ExchangeMessage::Everything { entries, .. }) =>
+            "entries {}", entries_text(entries);
+    }
+}
+
+words! {
+    Command<K, V> {
+        Self::Write(key, value) => "write {key:?}={value:?}";
+        Self::Delete(key) => "delete {key:?}";
+        Self::Read(key) => "read {key:?}";
+    }
+    Reply<V> {
+        Self::Written(_) => "written";
+        Self::Value(Some(value)) => "{value:?}";
+        Self::Value(None) => "no value";
+    }
+    Event<K> { Self::News(key, _) => "news of {key:?}"; Self::Removed(key) => "loses interest in {key:?}"; }
+    Timer { Self::Rumor => "rumor"; Self::AntiEntropy => "anti-entropy"; Self::Expire => "expire"; }
+    Stamp { Self { time, site } => "{time:?}@{site}"; }
+    Entry<V> { Self { content, .. } => "{content:?}"; }
+    Content<V> { Self::Value(value) => "{value:?}"; Self::Death(_) => "deleted"; }
+    Certificate { Self { retention, .. } => "death certificate, kept by {}", few(retention, 4); }
+    EntryVersion { Self { stamp, activated: None } => "{stamp:?}"; Self { stamp, .. } => "{stamp:?}, deleted"; }
+}
+
+impl Fields for Range {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let (mut level, mut position) = (self.level(), self.bounds().0);
+        level.visit(to);
+        position.visit(to);
+        *self = Range::around(position, level);
+    }
+}
+
+fields!(Stamp: { time, site });
+fields!(Content<u64> { Value(value) Death(certificate) });
+fields!(Certificate: { activated, retention });
+fields!(Entry<u64>: { stamp, content });
+fields!(EntryVersion: { stamp, activated });
+fields!(Terms: { gives, wants });
+fields!(ExchangeMessage<u8, u64> {
+    Everything { terms, range, entries }
+    Versions { terms, range, versions }
+    Tree { terms, range, children }
+    Root { terms, digest }
+    Want(keys)
+    Entries(entries)
+});
+fields!(Message<u8, u64> { Rumors { entries, feedback } Heard { needed, known } Ask {} Exchange(message) });

@@ -1,0 +1,90 @@
+//! The parts of their descriptions that all algorithms share.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use synod_machine::{BrokenInvariant, Describe, NodeId, StateInvariant, TextError, words};
+
+use super::{Command, Reply};
+
+const INSIDE: char = 'I';
+const WAITING: char = 'w';
+
+pub(super) const ROLES: &[(char, &str)] = &[(INSIDE, "inside"), (WAITING, "waiting")];
+
+pub(super) fn role_letter(is_inside: bool, waits: bool) -> char {
+    match (is_inside, waits) {
+        (true, _) => INSIDE,
+        (false, true) => WAITING,
+        (false, false) => '·',
+    }
+}
+
+/// Whether a process of any of these algorithms is in its critical section.
+pub fn is_inside(process: &impl Describe<Command = Command>) -> bool {
+    process.role_letter() == INSIDE
+}
+
+/// Whether the client of a process waits to enter.
+pub fn waits(process: &impl Describe<Command = Command>) -> bool {
+    process.role_letter() == WAITING
+}
+
+pub(super) fn parse_command(name: &str) -> Result<Command, TextError> {
+    match name {
+        "enter" => Ok(Command::Enter),
+        "leave" => Ok(Command::Leave),
+        _ => Err(TextError::Unknown),
+    }
+}
+
+/// Mutual exclusion: at most one process is in its critical section.
+pub(super) const fn exclusion<P: Describe<Command = Command>>() -> StateInvariant<P> {
+    StateInvariant { property: "exclusion", holds: |processes| at_most_one_inside(processes.iter().copied()) }
+}
+
+pub(super) fn at_most_one_inside<'a, P: Describe<Command = Command>>(
+    processes: impl IntoIterator<Item = (NodeId, &'a P)>,
+) -> Result<(), String> {
+    let mut inside = processes.into_iter().filter(|(_, process)| is_inside(*process));
+    let (Some((one, _)), Some((other, _))) = (inside.next(), inside.next()) else { return Ok(()) };
+    Err(format!("{one} and {other} are in the critical section together"))
+}
+
+/// The stamp and the process of the last entry.
+pub(super) type LastEntry = Option<(u64, NodeId)>;
+
+/// Order: entries are in the order of (stamp, process). `inside` is the stamp of the process's
+/// request if it is in its critical section.
+pub(super) fn check_order(
+    last: &mut LastEntry,
+    node: NodeId,
+    inside: Option<u64>,
+) -> Result<(), BrokenInvariant> {
+    let Some(entered) = inside.map(|stamp| (stamp, node)) else { return Ok(()) };
+    match last.replace(entered).filter(|last| *last != entered) {
+        Some(last) => in_order(last, entered).map_err(|sentence| BrokenInvariant::new("order", sentence)),
+        None => Ok(()),
+    }
+}
+
+/// Order (Lamport 1978, condition II): entries are granted in the order of (stamp, process). `last`
+/// is the previous entry.
+pub fn in_order(last: (u64, NodeId), entered: (u64, NodeId)) -> Result<(), String> {
+    if last < entered {
+        return Ok(());
+    }
+    let ((before, first), (stamp, next)) = (last, entered);
+    Err(format!("{next} entered with request {stamp} after {first} with the later request {before}"))
+}
+
+/// Processes as `[n1+n3]`.
+pub(super) fn list<'a>(processes: impl IntoIterator<Item = &'a NodeId>) -> String {
+    format!("[{}]", processes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join("+"))
+}
+
+words! {
+    Command { Self::Enter => "enter"; Self::Leave => "leave"; }
+    Reply { Self::Entered => "entered"; Self::Refused => "refused"; }
+}

@@ -1,4 +1,0 @@
-//! Ricart and Agrawala's algorithm: golden scripts, and properties under random orders of delivery.
-
-mod properties;
-mod scripts;
