@@ -20,8 +20,7 @@ use std::{fs, process};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-
-use crate::repository;
+use synod_harness::repository;
 
 /// Runs everything that must hold before a change is merged.
 #[derive(Args)]
@@ -32,7 +31,7 @@ pub struct Ci {
     /// All steps but these.
     #[arg(long, value_delimiter = ',', value_name = "STEP")]
     skip: Vec<String>,
-    /// Says what the steps are, and runs none.
+    /// List the steps without running them
     #[arg(long)]
     list: bool,
 }
@@ -42,12 +41,20 @@ struct Step {
     name: &'static str,
     /// Shown in the log.
     what: &'static str,
-    /// `cargo …`, `xtask …` or `synod …`; the last two are the programs that the step `test` built.
-    /// [`PROGRAM`] stands for the path of `synod`.
-    command: &'static [&'static str],
+    /// The command line. The programs `xtask`, `torture` and `synod` are those that the step `test`
+    /// has built, and [`PROGRAM`] stands for the path of `synod`.
+    command: &'static str,
     minutes_max: u64,
     /// Skipped once the run has taken longer than [`EXTRA_UNTIL`].
     is_extra: bool,
+}
+
+const fn step(name: &'static str, minutes_max: u64, command: &'static str, what: &'static str) -> Step {
+    Step { name, what, command, minutes_max, is_extra: false }
+}
+
+const fn extra(name: &'static str, minutes_max: u64, command: &'static str, what: &'static str) -> Step {
+    Step { is_extra: true, ..step(name, minutes_max, command, what) }
 }
 
 /// After this time no extra step is started.
@@ -60,83 +67,17 @@ const LONGEST: usize = 15;
 const PROGRAM: &str = "<synod>";
 
 const STEPS: &[Step] = &[
-    Step {
-        name: "format",
-        what: "rustfmt has nothing to change",
-        command: &["cargo", "fmt", "--all", "--check"],
-        minutes_max: 1,
-        is_extra: false,
-    },
-    Step {
-        name: "test",
-        what: "every test, the tidy rules and the planted bugs among them",
-        command: &["cargo", "test", "--workspace"],
-        minutes_max: 52,
-        is_extra: false,
-    },
-    Step {
-        name: "lint",
-        what: "clippy has nothing to say",
-        command: &["cargo", "clippy", "--workspace", "--all-targets", "--", "-D", "warnings"],
-        minutes_max: 9,
-        is_extra: false,
-    },
-    Step {
-        name: "small",
-        what: "the program can do without the laboratory",
-        command: &["cargo", "clippy", "--package", "synod", "--no-default-features", "--", "-D", "warnings"],
-        minutes_max: 4,
-        is_extra: false,
-    },
-    Step {
-        name: "simulate",
-        what: "a short campaign of seeded faults against the database finds nothing",
-        command: &["synod", "lab", "hunt", "database", "--runs", "200"],
-        minutes_max: 4,
-        is_extra: false,
-    },
-    Step {
-        name: "released",
-        what: "every released command and flag is there",
-        command: &["xtask", "released", "--commands-only", "--program", PROGRAM],
-        minutes_max: 1,
-        is_extra: false,
-    },
-    Step {
-        name: "interop",
-        what: "etcdctl gets what it expects, and so do the test suites of public clients",
-        command: &["xtask", "interop", "--short", "--program", PROGRAM],
-        minutes_max: 8,
-        is_extra: false,
-    },
-    Step {
-        name: "etcdctl",
-        what: "the program takes the commands and flags of etcd's programs, and prints as etcdctl does",
-        command: &["xtask", "compare-cli", PROGRAM],
-        minutes_max: 8,
-        is_extra: true,
-    },
-    Step {
-        name: "torture",
-        what: "killed and cut-off members lose no acknowledged write",
-        command: &["xtask", "torture", "--short", "--program", PROGRAM],
-        minutes_max: 5,
-        is_extra: true,
-    },
-    Step {
-        name: "browser",
-        what: "the page of a verdict can be read, driven by keys, and asks nobody for anything",
-        command: &["xtask", "browser"],
-        minutes_max: 4,
-        is_extra: true,
-    },
-    Step {
-        name: "generate",
-        what: "the API's Rust code is what its protocol files say",
-        command: &["xtask", "generate", "--check"],
-        minutes_max: 5,
-        is_extra: true,
-    },
+    step("format", 1, "cargo fmt --all --check", "the code is formatted"),
+    step("test", 52, "cargo test --workspace", "all tests pass, including the tidy rules"),
+    step("lint", 9, "cargo clippy --workspace --all-targets -- -D warnings", "clippy has no warnings"),
+    step("small", 4, "cargo clippy -p synod --no-default-features -- -D warnings", "the lab is optional"),
+    step("simulate", 4, "synod lab hunt database --runs 200", "simulated faults reveal no bug"),
+    step("released", 1, "xtask released --commands-only --program <synod>", "all released flags exist"),
+    step("interop", 8, "xtask interop --short --program <synod>", "public etcd clients work"),
+    extra("etcdctl", 8, "xtask compare-cli <synod>", "flags and output match etcd's programs"),
+    extra("torture", 5, "torture torture --short --program <synod>", "real faults lose no write"),
+    extra("browser", 4, "xtask browser --program <synod>", "the checker's pages work in a browser"),
+    extra("generate", 5, "xtask generate --check", "the API's code matches its protocol files"),
 ];
 
 /// The result of a step.
@@ -185,7 +126,7 @@ impl Ci {
 
 fn perform(step: &'static Step) -> Outcome {
     println!("\n=== {}: {}", step.name, step.what);
-    println!("    {}", step.command.join(" "));
+    println!("    {}", step.command);
     let begin = Instant::now();
     let failure = run_step(step).err().map(|error| format!("{error:#}"));
     let took = begin.elapsed();
@@ -196,32 +137,24 @@ fn perform(step: &'static Step) -> Outcome {
 
 /// Runs the command under its time limit; prints its output and writes it to the step's log.
 fn run_step(step: &Step) -> anyhow::Result<()> {
-    let [program, arguments @ ..] = step.command else { bail!("a step without a command") };
-    let synod = repository::target().join("debug/synod");
-    let program: PathBuf = match *program {
-        // Not through cargo, which would rebuild the dependencies with the features of this package
-        // alone.
-        "xtask" => repository::target().join("debug/xtask"),
-        "synod" => synod.clone(),
-        other => other.into(),
+    let built = |name: &str| {
+        let path = repository::target().join("debug").join(name);
+        ensure!(path.exists(), "FAILED: {} is missing; the step `test` builds it", path.display());
+        Ok(path)
     };
-    let needs_synod = program == synod || arguments.contains(&PROGRAM);
-    ensure!(
-        !needs_synod || synod.exists(),
-        "FAILED: {} is missing; the step `test` builds it",
-        synod.display()
-    );
-    let arguments = arguments.iter().map(|word| match *word {
-        PROGRAM => synod.as_os_str(),
-        word => word.as_ref(),
-    });
+    // Cargo would build these programs again, with the features of their own packages alone.
+    let word = |(index, word)| match word {
+        "xtask" | "torture" | "synod" if index == 0 => built(word),
+        PROGRAM => built("synod"),
+        _ => Ok(word.into()),
+    };
+    let words: Vec<PathBuf> = step.command.split(' ').enumerate().map(word).collect::<anyhow::Result<_>>()?;
     // Both streams in one, so that messages stay in order.
     let mut child = Command::new("sh")
         .args(["-c", "exec timeout \"$@\" 2>&1", "sh"])
         .arg("--kill-after=10")
         .arg(format!("{}m", step.minutes_max))
-        .arg(program)
-        .args(arguments)
+        .args(words)
         .current_dir(repository::root())
         .env("CARGO_TERM_COLOR", "never")
         .stdin(Stdio::null())

@@ -3,54 +3,35 @@
 //! The measurements are in the example `compare` of the crate `synod-check`. It is built in release
 //! mode and without the dependencies of this program, so that nothing else is measured.
 
-use std::process::Command;
+use synod_harness::command::{cargo, run};
 
-use anyhow::{Context as _, ensure};
-
-/// Measures the checkers of consistency beside others.
+/// Measure our consistency checkers beside others
 #[derive(clap::Args)]
 pub struct CompareCheckers {
-    /// Another checker, measured beside ours: a command that is given a file, and exits with 0 if
-    /// the history in it is linearizable and with 1 if it is not. May be given several times.
+    /// Another checker: a command that gets a file, and exits with 0 if the history in it is
+    /// linearizable and with 1 if it is not. This flag may be repeated
     #[arg(long = "peer", value_name = "NAME=COMMAND {file}")]
     peers: Vec<String>,
-    /// Leaves out what takes long: at most 10,000 operations, and two seconds a history.
+    /// Use at most 10,000 operations and two seconds for each history
     #[arg(long)]
     quick: bool,
-    /// How long a checker may take for a history, in seconds; 20 if nothing is said.
+    /// The time limit for each history, in seconds [default: 20]
     #[arg(long, value_name = "N")]
     seconds: Option<u64>,
-    /// Prints a table in Markdown.
+    /// Print a table in Markdown
     #[arg(long)]
     markdown: bool,
-    /// Measures only the rows whose name contains this.
+    /// Measure only the rows whose name contains this text
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
 }
 
 impl CompareCheckers {
     pub fn run(self) -> anyhow::Result<()> {
-        let mut command = Command::new("cargo");
-        command.args([
-            "run",
-            "--quiet",
-            "--release",
-            "--package",
-            "synod-check",
-            "--example",
-            "compare",
-            "--",
-        ]);
-        let flags = [("--quick", self.quick), ("--markdown", self.markdown)];
-        command.args(flags.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag));
-        let peers = self.peers.into_iter().map(|peer| ("--peer", peer));
-        let only = self.only.into_iter().map(|only| ("--only", only));
-        let seconds = self.seconds.into_iter().map(|seconds| ("--seconds", seconds.to_string()));
-        for (flag, value) in peers.chain(only).chain(seconds) {
-            command.args([flag, value.as_str()]);
-        }
-        let status = command.status().context("cannot run cargo")?;
-        ensure!(status.success(), "the comparison ended with {status}");
-        Ok(())
+        let mut command = cargo("run --quiet --release --package synod-check --example compare --");
+        command.args(self.quick.then_some("--quick")).args(self.markdown.then_some("--markdown"));
+        command.args(self.peers.iter().flat_map(|peer| ["--peer", peer]));
+        command.args(self.only.iter().flat_map(|only| ["--only", only]));
+        run(command.args(self.seconds.iter().flat_map(|seconds| ["--seconds".into(), seconds.to_string()])))
     }
 }

@@ -1,16 +1,15 @@
 //! `cargo xtask deb`: makes the Debian package.
 //!
-//! `crates/synod/Cargo.toml` lists what is in it, and `cargo deb` puts it together. Manual pages and
-//! completions are the program's own words, so it writes them first.
+//! `crates/synod/Cargo.toml` lists its files, and `cargo deb` puts it together. The program itself
+//! writes the manual pages and the completion scripts first.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context as _, ensure};
-
-use crate::cluster::{Program, ServerKind};
-use crate::repository;
+use anyhow::Context as _;
+use synod_harness::command::{cargo, output, run, words};
+use synod_harness::{Program, ServerKind, repository};
 
 /// The scripts' names, by shell.
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "synod.bash"), ("zsh", "_synod"), ("fish", "synod.fish")];
@@ -26,11 +25,7 @@ pub struct Deb {
 impl Deb {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        let installed = Command::new("cargo").args(["deb", "--version"]).stderr(Stdio::null()).output();
-        ensure!(
-            installed.is_ok_and(|output| output.status.success()),
-            "`cargo deb` is missing: `cargo install cargo-deb`"
-        );
+        output(&mut cargo("deb --version")).context("`cargo deb` is missing: `cargo install cargo-deb`")?;
         let program = Program::find(ServerKind::Synod, self.program)?;
         // The manifest says `target/release`, which `cargo deb` takes for the real folder.
         let folder = repository::target().join("release/package");
@@ -38,10 +33,8 @@ impl Deb {
             fs::remove_dir_all(&folder)?;
         }
         fs::create_dir_all(&folder)?;
-        write_files(program.path(), &folder)?;
-        run(Command::new("cargo")
-            .args(["deb", "--no-build", "--package", "synod"])
-            .current_dir(repository::root()))
+        write_files(&program.path, &folder)?;
+        run(&mut cargo("deb --no-build --package synod"))
     }
 }
 
@@ -50,16 +43,10 @@ fn write_files(program: &Path, folder: &Path) -> anyhow::Result<()> {
     fs::copy(program, folder.join("synod"))?;
     let pages = folder.join("man");
     run(Command::new(program).arg("man").arg(&pages))?;
-    run(Command::new("gzip").args(["-9", "--no-name", "--recursive"]).arg(&pages))?;
+    run(words("gzip -9 --no-name --recursive").arg(&pages))?;
     for (shell, name) in COMPLETIONS {
         let script = fs::File::create(folder.join(name))?;
         run(Command::new(program).args(["completions", shell]).stdout(script))?;
     }
-    Ok(())
-}
-
-fn run(command: &mut Command) -> anyhow::Result<()> {
-    let status = command.status().with_context(|| format!("{command:?} does not run"))?;
-    ensure!(status.success(), "{command:?} failed: see above");
     Ok(())
 }

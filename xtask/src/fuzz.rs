@@ -27,7 +27,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use clap::Args;
 
-/// Fuzzes the decoders of everything that comes from outside.
+/// Fuzz the decoders of all input from outside
 #[derive(Args)]
 pub struct Fuzz {
     /// The targets; all of them if none is named.
@@ -35,16 +35,16 @@ pub struct Fuzz {
     /// How long each target runs.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Names the targets, and runs none.
+    /// List the targets without running them
     #[arg(long)]
     list: bool,
     /// Runs one target once, with this input.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "keep"])]
     reproduce: Option<PathBuf>,
-    /// Keeps this input of one target in the repository, to be run first for ever after.
+    /// Add this input of one target to the repository, so that every later run begins with it
     #[arg(long, value_name = "FILE", requires = "because")]
     keep: Option<PathBuf>,
-    /// What the input is kept for, in a few words.
+    /// The reason for keeping the input, in a few words
     #[arg(long, value_name = "TEXT", requires = "keep")]
     because: Option<String>,
 }

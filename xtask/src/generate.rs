@@ -1,10 +1,7 @@
 //! `cargo xtask generate`: runs the package `generate/`, which is built for it alone.
 
-use std::process::Command;
-
-use anyhow::{Context as _, ensure};
-
-use crate::repository;
+use synod_harness::command::{cargo, run};
+use synod_harness::repository;
 
 /// Write the API's Rust code after a change of its protocol files
 #[derive(clap::Args)]
@@ -17,14 +14,10 @@ pub struct Generate {
 impl Generate {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        let status = Command::new("cargo")
-            .args(["run", "--quiet", "--manifest-path", "generate/Cargo.toml", "--"])
-            .args(self.check.then_some("--check"))
+        let mut command = cargo("run --quiet --manifest-path generate/Cargo.toml --");
+        command
             .current_dir(repository::root())
-            .env("CARGO_TARGET_DIR", repository::target().join("generate"))
-            .status()
-            .context("cannot run cargo")?;
-        ensure!(status.success(), "the generator ended with {status}");
-        Ok(())
+            .env("CARGO_TARGET_DIR", repository::target().join("generate"));
+        run(command.args(self.check.then_some("--check")))
     }
 }

@@ -1,16 +1,19 @@
 //! Commands for the developers of Synod: `cargo xtask --help` lists them.
 //!
-//! Each command has a file or folder. The rules for every line of the repository are an ordinary
-//! test, `tests/tidy`.
+//! Each command has a file or folder. The commands that need a gRPC client are in `crates/torture`,
+//! which is built only when one of them runs. The rules for every line of the repository are an
+//! ordinary test, `tests/tidy`.
 
-use clap::{Parser, Subcommand};
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt as _;
+
+use clap::Parser;
+use synod_harness::command::cargo;
 
 mod browser;
 mod ci;
-mod cluster;
 mod compare_checkers;
 mod compare_cli;
-mod compare_etcd;
 mod deb;
 mod etcdctl;
 mod fuzz;
@@ -19,24 +22,17 @@ mod interop;
 mod mermaid;
 mod model_tests;
 mod released;
-mod repository;
-mod torture;
 
-/// Helpers for those who work on Synod.
+/// Commands for the developers of Synod
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask")]
-struct Arguments {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Subcommand)]
 enum Command {
     Browser(browser::Arguments),
     Ci(ci::Ci),
     CompareCheckers(compare_checkers::CompareCheckers),
     CompareCli(compare_cli::CompareCli),
-    CompareEtcd(compare_etcd::CompareEtcd),
+    /// Measure Synod and etcd side by side
+    CompareEtcd(Forwarded),
     CrossCheck(model_tests::CrossCheck),
     Deb(deb::Deb),
     Engine(model_tests::Engine),
@@ -45,17 +41,27 @@ enum Command {
     Interop(interop::Interop),
     Mermaid(mermaid::Mermaid),
     Released(released::Released),
-    Torture(torture::Torture),
-    Upgrade(torture::Upgrade),
+    /// Inject faults into a real cluster under load, and check what its clients saw
+    Torture(Forwarded),
+    /// Upgrade a released cluster under load, one member at a time
+    Upgrade(Forwarded),
+}
+
+/// The arguments of a command of `crates/torture`, which parses them itself.
+#[derive(clap::Args)]
+#[command(disable_help_flag = true)]
+struct Forwarded {
+    /// The flags that --help lists
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    flags: Vec<OsString>,
 }
 
 fn main() -> anyhow::Result<()> {
-    match Arguments::parse().command {
+    match Command::parse() {
         Command::Browser(command) => command.run(),
         Command::Ci(command) => command.run(),
         Command::CompareCheckers(command) => command.run(),
         Command::CompareCli(command) => command.run(),
-        Command::CompareEtcd(command) => command.run(),
         Command::CrossCheck(command) => command.run(),
         Command::Deb(command) => command.run(),
         Command::Engine(command) => command.run(),
@@ -64,8 +70,12 @@ fn main() -> anyhow::Result<()> {
         Command::Interop(command) => command.run(),
         Command::Mermaid(command) => command.run(),
         Command::Released(command) => command.run(),
-        Command::Torture(command) => command.run(),
-        Command::Upgrade(command) => command.run(),
+        Command::CompareEtcd(_) | Command::Torture(_) | Command::Upgrade(_) => {
+            Err(cargo("run --quiet --package synod-torture --")
+                .args(std::env::args_os().skip(1))
+                .exec()
+                .into())
+        }
     }
 }
 
@@ -75,6 +85,6 @@ mod tests {
 
     #[test]
     fn the_command_line_is_consistent() {
-        super::Arguments::command().debug_assert();
+        super::Command::command().debug_assert();
     }
 }

@@ -6,15 +6,15 @@
 //! dropped, blocked and in flight, and nodes that crash.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use clap::Args;
+use synod_harness::command::{output, words};
+use synod_harness::{Program, ServerKind, repository};
 
-use crate::repository;
-
-const PACKAGES: &[&str] = &["mermaid@11", "jsdom@26"];
+const INSTALL: &str = "npm install --no-audit --no-fund --silent mermaid@11 jsdom@26";
 
 /// Parses a file and prints the kind of diagram.
 const PARSE: &str = r#"import { readFileSync } from "node:fs";
@@ -45,10 +45,10 @@ const RUNS: &[&[&str]] = &[
     ],
 ];
 
-/// Has mermaid's own parser read what the laboratory exports.
+/// Check the diagrams that the laboratory exports with mermaid's own parser
 #[derive(Args)]
 pub struct Mermaid {
-    /// The program [built here]
+    /// The program; by default it is built from this tree
     #[arg(long, value_name = "FILE")]
     synod: Option<PathBuf>,
 }
@@ -58,46 +58,20 @@ impl Mermaid {
     pub fn run(self) -> anyhow::Result<()> {
         let folder = repository::target().join("mermaid");
         fs::create_dir_all(&folder)?;
-        install(&folder)?;
+        output(words(INSTALL).current_dir(&folder)).context("this needs Node.js with npm")?;
+        let synod = Program::find_or_build(ServerKind::Synod, self.synod, "")?;
         fs::write(folder.join("parse.mjs"), PARSE)?;
         for (number, run) in RUNS.iter().enumerate() {
             let file = folder.join(format!("run-{number}.mmd"));
-            let mut made = self.synod();
+            let mut made = Command::new(&synod.path);
             made.args(["lab", "run"]).args(*run).args(["--export", "mermaid"]).arg(&file);
-            let output = made.output().context("synod cannot be run")?;
+            let made = made.output().context("cannot run synod")?;
             // A run with faults may violate a property, which is no failure here.
-            ensure!(
-                matches!(output.status.code(), Some(0..=2)),
-                "{run:?}: {}",
-                String::from_utf8_lossy(&output.stderr)
-            );
-            let parsed = Command::new("node").arg("parse.mjs").arg(&file).current_dir(&folder).output()?;
-            let kind = String::from_utf8_lossy(&parsed.stdout);
-            if !parsed.status.success() || kind.trim() != "sequence" {
-                bail!("{} is not taken: {}", file.display(), String::from_utf8_lossy(&parsed.stderr));
-            }
+            ensure!(matches!(made.status.code(), Some(0..=2)), "{run:?}: {made:?}");
+            let kind = output(words("node parse.mjs").arg(&file).current_dir(&folder))?;
+            ensure!(kind.trim() == "sequence", "{} is a diagram of the kind {kind}", file.display());
             println!("✓ {}", run.join(" "));
         }
         Ok(())
     }
-
-    fn synod(&self) -> Command {
-        if let Some(program) = &self.synod {
-            return Command::new(program);
-        }
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["run", "--quiet", "--package", "synod", "--"]).current_dir(repository::root());
-        cargo
-    }
-}
-
-fn install(folder: &Path) -> anyhow::Result<()> {
-    let installed = Command::new("npm")
-        .args(["install", "--no-audit", "--no-fund", "--silent"])
-        .args(PACKAGES)
-        .current_dir(folder)
-        .status();
-    let status = installed.context("npm cannot be run: install Node.js with npm")?;
-    ensure!(status.success(), "npm could not install {}", PACKAGES.join(" and "));
-    Ok(())
 }

@@ -1,9 +1,7 @@
 //! Tests that compare an implementation with a model on random input, with more cases than
 //! `cargo test` runs.
 
-use std::process::Command;
-
-use anyhow::{Context as _, ensure};
+use synod_harness::command::{cargo, run};
 
 /// Compare the checkers with brute force, on more random histories than the plain tests do
 #[derive(clap::Args)]
@@ -16,8 +14,8 @@ pub struct CrossCheck {
 impl CrossCheck {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        let tests = ["cross_check", "objects", "read_write_cross_check", "transactions", "views"];
-        run_tests("synod-check", &tests, "CROSS_CHECK_CASES", self.cases)
+        let tests = "test --package synod-check --test it -- cross_check:: objects:: transactions:: views::";
+        run(cargo(tests).env("CROSS_CHECK_CASES", self.cases.to_string()))
     }
 }
 
@@ -32,19 +30,7 @@ pub struct Engine {
 impl Engine {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        run_tests("synod-storage", &["engine"], "ENGINE_CASES", self.cases)
+        let tests = "test --package synod-storage --test it -- engine::";
+        run(cargo(tests).env("ENGINE_CASES", self.cases.to_string()))
     }
-}
-
-/// Runs tests of a package, which read the number of cases from an environment variable.
-fn run_tests(package: &str, tests: &[&str], variable: &str, cases: u32) -> anyhow::Result<()> {
-    let status = Command::new("cargo")
-        .args(["test", "--package", package])
-        .args(["--test", "it", "--"])
-        .args(tests)
-        .env(variable, cases.to_string())
-        .status()
-        .context("cannot run cargo")?;
-    ensure!(status.success(), "the comparison ended with {status}");
-    Ok(())
 }

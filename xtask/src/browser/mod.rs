@@ -6,23 +6,26 @@
 //! loads nothing from elsewhere. Chromium prints the resulting DOM with the script's findings.
 //! Screenshots are in `target/browser`. Chromium is installed if it is missing.
 
-mod pages;
-
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
+use synod_harness::{Program, ServerKind, command, repository};
 
-use crate::repository;
-
-/// Look at the pages of `synod check --html` with headless Chromium.
+/// Check the pages of `synod check --html` in headless Chromium
 #[derive(clap::Args)]
-pub struct Arguments {}
+pub struct Arguments {
+    /// The program; by default it is built from this tree
+    #[arg(long, value_name = "PROGRAM")]
+    program: Option<PathBuf>,
+}
 
 /// Numbers of operations on the pages.
 const SIZES: [usize; 3] = [10, 1_000, 100_000];
+/// Up to this many operations the checker must find an order, whose points are drawn.
+const ORDERED_MAX: usize = 1_000;
 /// The most bars that are drawn at the scale at which a problem is shown.
 const VISIBLE_MAX: usize = 2_000;
 /// How long drawing all operations may take.
@@ -36,12 +39,14 @@ const SECONDS_MAX: &str = "60";
 impl Arguments {
     /// Runs the command.
     pub fn run(&self) -> anyhow::Result<()> {
-        let program = find_chromium()?;
+        let installed = ["chromium-browser", "google-chrome"].into_iter().find_map(command::find);
+        let program = installed.map_or_else(|| command::install("chromium", "chromium"), Ok)?;
+        let synod = Program::find_or_build(ServerKind::Synod, self.program.clone(), "--no-default-features")?;
         let folder = repository::root().join("target/browser");
         std::fs::create_dir_all(&folder)?;
         for size in SIZES {
             let began = Instant::now();
-            let (page, problem) = pages::page(size)?;
+            let (page, problem) = page(&synod.path, &folder, size)?;
             println!("{size} operations: {:.1} MB, made in {:.1?}", page.len() as f64 / 1e6, began.elapsed());
             for theme in ["light", "dark"] {
                 let expected = json!({
@@ -60,27 +65,37 @@ impl Arguments {
     }
 }
 
-/// The path of Chromium, which is installed if it is missing.
-fn find_chromium() -> anyhow::Result<PathBuf> {
-    let find = || {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
-        let names = ["chromium", "chromium-browser", "google-chrome"];
-        names
-            .iter()
-            .flat_map(|name| folders.iter().map(move |folder| folder.join(name)))
-            .find(|file| file.is_file())
-    };
-    if let Some(program) = find() {
-        return Ok(program);
+/// The page for a register's history with a fault and a stale read, and the index of that read.
+/// The operations of several clients overlap, and one write in a hundred has no answer.
+fn page(synod: &Path, folder: &Path, size: usize) -> anyhow::Result<(String, usize)> {
+    let (clients, stale) = (if size < 100 { 3 } else { 8 }, size - size / 4);
+    let mut events = vec![
+        json!({ "t": size * 3_000, "type": "fault", "id": 1, "what": "n1 is cut off from n2 and n3" }),
+        json!({ "t": size * 5_000, "type": "fault end", "id": 1 }),
+    ];
+    for index in 0..size {
+        let (t, client, written) = (index * 10_000, index % clients, index - index % 3);
+        let is_write = index == written && index != stale;
+        let (f, value) = if is_write { ("write", Some(index)) } else { ("read", None) };
+        events.push(json!({ "t": t, "client": client, "type": "invoke", "f": f, "value": value }));
+        // The stale read takes the place of a write if it must, so later reads see the one before.
+        let read = if index == stale { 0 } else { written - if written == stale { 3 } else { 0 } };
+        let end = if index % 300 == 30 { "info" } else { "ok" };
+        let value = (!is_write).then_some(read);
+        events.push(json!({ "t": t + 25_000, "client": client, "type": end, "value": value }));
     }
-    println!("Chromium is missing; installing it with apt-get");
-    for words in [&["update"][..], &["install", "-y", "--no-install-recommends", "chromium"]] {
-        let status = Command::new("apt-get").args(words).env("DEBIAN_FRONTEND", "noninteractive").status();
-        let status = status.context("Chromium is missing, and so is apt-get; install it by hand")?;
-        ensure!(status.success(), "apt-get {} failed; install Chromium by hand", words.join(" "));
-    }
-    find().context("apt-get installed Chromium, but it is not on the PATH")
+    events.sort_by_key(|event| event["t"].as_u64());
+    let lines: String = events.iter().map(|event| format!("{event}\n")).collect();
+    let [history, page] = ["jsonl", "html"].map(|extension| folder.join(format!("{size}.{extension}")));
+    std::fs::write(&history, format!("{{\"synod_history\":1,\"spec\":\"register\"}}\n{lines}"))?;
+    let checked = Command::new(synod).arg("check").arg(history).arg("--html").arg(&page).output()?;
+    let report = String::from_utf8_lossy(&checked.stdout);
+    ensure!(checked.status.code() == Some(1), "expected the stale read to be found: {checked:?}");
+    ensure!(
+        size > ORDERED_MAX || report.contains("order"),
+        "expected an order before the stale read: {report}"
+    );
+    Ok((std::fs::read_to_string(page)?, stale))
 }
 
 /// Opens a page with `check.js` in it, and returns what the script found. The screenshot is beside
@@ -89,20 +104,23 @@ fn check(program: &Path, file: &Path, page: &str, expected: &Value) -> anyhow::R
     let script =
         format!("<head>\n<script>\nconst expected = {expected};\n{}</script>", include_str!("check.js"));
     std::fs::write(file, page.replacen("<head>", &script, 1))?;
-    let output = Command::new("timeout")
-        .arg(SECONDS_MAX)
-        .arg(program)
-        .args(["--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--window-size=1400,900"])
-        .args(["--no-first-run", "--disable-background-networking", "--disable-component-update"])
-        .arg(format!("--user-data-dir={}", file.with_file_name("profile").display()))
-        .arg(format!("--screenshot={}", file.with_extension("png").display()))
-        .arg("--dump-dom")
-        .arg(format!("file://{}", file.display()))
-        .stderr(Stdio::null())
-        .output()
-        .context("timeout does not run")?;
-    ensure!(output.status.success(), "{} ended with {}", program.display(), output.status);
-    let dom = String::from_utf8_lossy(&output.stdout);
+    let dom = command::output(
+        Command::new("timeout")
+            .arg(SECONDS_MAX)
+            .arg(program)
+            .args([
+                "--headless",
+                "--no-sandbox",
+                "--disable-gpu",
+                "--hide-scrollbars",
+                "--window-size=1400,900",
+            ])
+            .args(["--no-first-run", "--disable-background-networking", "--disable-component-update"])
+            .arg(format!("--user-data-dir={}", file.with_file_name("profile").display()))
+            .arg(format!("--screenshot={}", file.with_extension("png").display()))
+            .arg("--dump-dom")
+            .arg(format!("file://{}", file.display())),
+    )?;
     let (_, result) = dom
         .split_once("<script type=\"application/json\" id=\"result\">")
         .with_context(|| format!("{}: the page did not load to its end", file.display()))?;

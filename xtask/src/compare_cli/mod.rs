@@ -13,16 +13,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use synod_harness::{Cluster, Place, Program, ServerKind, debian};
 
-use crate::cluster::{Cluster, Place, Program, ServerKind};
-use crate::compare_etcd::debian;
-use crate::etcdctl::{self, Output, Stop};
+use crate::etcdctl::{Etcdctl, Output, Stop};
 use steps::{STEPS, Step};
 
 /// How long a command that does not exit by itself runs.
 const OBSERVATION_TIME: Duration = Duration::from_millis(1200);
-/// Timeout of every other command.
-const COMMAND_MAX: Duration = Duration::from_secs(20);
 
 /// Compare the commands, flags and output of synod with those of etcd's programs.
 #[derive(clap::Args)]
@@ -81,8 +78,8 @@ impl CompareCli {
 fn run_script(program: &Path, etcd: &Path, places: Vec<Place>) -> anyhow::Result<Vec<Output>> {
     let directory = tempfile::Builder::new().prefix("synod-compare-").tempdir()?;
     let etcd = Program::find(ServerKind::Etcd, Some(etcd.to_owned()))?;
-    let mut cluster = Cluster::new(etcd, directory.path(), places)?;
-    cluster.add_arguments(&["--bcrypt-cost=4"]);
+    let mut cluster = Cluster::new(&etcd, directory.path(), places);
+    cluster.flags = "--bcrypt-cost=4";
     cluster.start_all()?;
     let endpoint = &cluster.endpoints()[0];
     let mut lease: Option<String> = None;
@@ -92,9 +89,11 @@ fn run_script(program: &Path, etcd: &Path, places: Vec<Place>) -> anyhow::Result
             let words =
                 step.words.iter().map(|word| word.replace("{lease}", lease.as_deref().unwrap_or("0")));
             let stop = if step.is_endless { Stop::After(OBSERVATION_TIME) } else { Stop::Never };
-            let output =
-                etcdctl::run(program, endpoint, &words.collect::<Vec<_>>(), step.stdin, stop, COMMAND_MAX)
-                    .with_context(|| format!("{} {}", program.display(), step.words.join(" ")))?;
+            let output = Etcdctl { program, ..Etcdctl::stock(endpoint) }.run(
+                &words.collect::<Vec<_>>(),
+                step.stdin,
+                stop,
+            )?;
             if step.words.starts_with(&["lease", "grant"]) && output.stdout.starts_with("lease ") {
                 lease = output.stdout.split(' ').nth(1).map(ToOwned::to_owned);
             }

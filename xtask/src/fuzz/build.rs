@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
-use anyhow::{Context as _, ensure};
-
-use crate::repository;
+use anyhow::Context as _;
+use synod_harness::command::{cargo, output, run, words};
+use synod_harness::repository;
 
 /// Flags of the stable compiler: edge counters, a table of their places, and traced comparisons.
 const INSTRUMENTATION: &[&str] = &[
@@ -39,18 +38,11 @@ pub fn build(targets: &[String]) -> anyhow::Result<()> {
     let package = repository::root().join("fuzz");
     fs::copy(repository::root().join("Cargo.lock"), package.join("Cargo.lock"))
         .context("cannot copy Cargo.lock to the fuzz targets")?;
-    let status = Command::new("cargo")
-        .args(["build", "--quiet", "--release", "--target", &host()?])
-        .args(targets.iter().flat_map(|target| ["--bin", target]))
-        .current_dir(package)
-        .env("CARGO_TARGET_DIR", folder())
-        // Cargo separates encoded flags by this byte.
-        .env("CARGO_ENCODED_RUSTFLAGS", INSTRUMENTATION.join("\x1f"))
-        .env_remove("RUSTFLAGS")
-        .status()
-        .context("cannot run cargo")?;
-    ensure!(status.success(), "the fuzz targets do not build");
-    Ok(())
+    let mut build = cargo(&format!("build --quiet --release --target {}", host()?));
+    build.args(targets.iter().flat_map(|target| ["--bin", target])).current_dir(package);
+    // Cargo separates encoded flags by this byte.
+    build.env("CARGO_ENCODED_RUSTFLAGS", INSTRUMENTATION.join("\x1f")).env_remove("RUSTFLAGS");
+    run(build.env("CARGO_TARGET_DIR", folder()))
 }
 
 /// The path of a target's program.
@@ -66,9 +58,5 @@ pub fn folder() -> PathBuf {
 /// The host's target triple. With an explicit `--target`, cargo does not use the flags for build
 /// scripts.
 fn host() -> anyhow::Result<String> {
-    let output =
-        Command::new("rustc").arg("--version").arg("--verbose").output().context("cannot run rustc")?;
-    let text = String::from_utf8(output.stdout).context("rustc speaks UTF-8")?;
-    let host = text.lines().find_map(|line| line.strip_prefix("host: "));
-    Ok(host.context("rustc does not say its host")?.to_owned())
+    Ok(output(&mut words("rustc --print host-tuple"))?.trim().to_owned())
 }

@@ -3,14 +3,12 @@
 //!
 //! Text files can be reviewed, and keep binary files out of the repository.
 
-use std::fmt::Write as _;
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-
-use crate::repository;
+use synod_harness::repository;
 
 /// The largest input that is kept, in bytes. Larger ones can be minimized.
 const KEPT_BYTES_MAX: usize = 4096;
@@ -52,10 +50,7 @@ fn path(target: &str) -> PathBuf {
 }
 
 fn to_hexadecimal(input: &[u8]) -> String {
-    input.iter().fold(String::with_capacity(2 * input.len()), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
-        text
-    })
+    input.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The bytes of a line, without the comment behind `#`.

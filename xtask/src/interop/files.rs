@@ -3,14 +3,14 @@
 //! At each station clients must see the same keys at every revision, the same events and leases.
 //! In the end etcd's own hash of all keys and their history must be that of the beginning.
 
-use std::ffi::OsString;
 use std::path::Path;
+use std::process::Command;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
+use synod_harness::{Cluster, Program, command};
 
-use super::{COMMAND_MAX, etcdctl};
-use crate::cluster::{Cluster, Place, Program, ServerKind};
-use crate::etcdctl::{self as tool, Stop};
+use super::report;
+use crate::etcdctl::{Etcdctl, Stop};
 
 /// Keys that were written several times, deleted and made anew, some with leases.
 const WRITES: &[&str] = &[
@@ -35,15 +35,13 @@ const WRITES: &[&str] = &[
 const REVISIONS: std::ops::RangeInclusive<u32> = 7..=14;
 
 /// Runs the move, prints its steps, and returns the number of those that failed.
-pub fn round_trip(synod: &Program, directory: &Path) -> anyhow::Result<usize> {
+pub fn round_trip(etcd: &Program, synod: &Program, directory: &Path) -> anyhow::Result<usize> {
     println!("\nfrom etcd to Synod and back, by snapshots:");
-    let etcd = Program::find(ServerKind::Etcd, None)?;
     // Later versions of etcdctl leave files to etcdutl.
-    let etcd_tool = if tool::is_installed("etcdutl") { "etcdutl" } else { "etcdctl" };
-    let file = |name: &str| directory.join(name).into_os_string();
-    let (there, back) = (file("there.db"), file("back.db"));
+    let etcd_tool = if command::find("etcdutl").is_some() { "etcdutl" } else { "etcdctl" };
+    let (there, back) = (directory.join("there.db"), directory.join("back.db"));
 
-    let old = Station::start(etcd.clone(), &directory.join("old"), None)?;
+    let old = Station::start(etcd, None)?;
     let mut lease = String::new();
     for command in WRITES {
         let output = old.ask(&command.replace("{lease}", &lease))?;
@@ -56,23 +54,17 @@ pub fn round_trip(synod: &Program, directory: &Path) -> anyhow::Result<usize> {
     old.save(&there)?;
     drop(old);
 
-    let mut failures = 0;
-    let mut report = |what: &str, result: anyhow::Result<()>| match result {
-        Ok(()) => println!("  ok    {what}"),
-        Err(error) => {
-            failures += 1;
-            println!("  FAIL  {what}\n        {}", format!("{error:#}").replace('\n', "\n        "));
-        }
-    };
-    let middle = Station::start(synod.clone(), &directory.join("synod"), Some((synod.path(), &there)))?;
-    report("synod snapshot restore, of etcd's snapshot", same(&expected, &middle.seen(&lease)?));
+    let middle = Station::start(synod, Some((&synod.path, &there)))?;
+    let mut failures =
+        report("synod snapshot restore, of etcd's snapshot", same(&expected, &middle.seen(&lease)?));
     middle.save(&back)?;
     drop(middle);
-    let status = ["snapshot".into(), "status".into(), back.clone()];
-    report(&format!("{etcd_tool} snapshot status, of Synod's"), run(Path::new(etcd_tool), &status));
-    let new = Station::start(etcd, &directory.join("new"), Some((Path::new(etcd_tool), &back)))?;
-    report(&format!("{etcd_tool} snapshot restore, of Synod's"), same(&expected, &new.seen(&lease)?));
-    report("etcdctl endpoint hashkv, before and after", same(&[hash], &[new.hash()?]));
+    let status = snapshot(Path::new(etcd_tool), "status", &back, &[]).map_err(|error| format!("{error:#}"));
+    failures += report(&format!("{etcd_tool} snapshot status, of Synod's"), status);
+    let new = Station::start(etcd, Some((Path::new(etcd_tool), &back)))?;
+    failures +=
+        report(&format!("{etcd_tool} snapshot restore, of Synod's"), same(&expected, &new.seen(&lease)?));
+    failures += report("etcdctl endpoint hashkv, before and after", same(&[hash], &[new.hash()?]));
     Ok(failures)
 }
 
@@ -81,23 +73,14 @@ struct Station(Cluster);
 
 impl Station {
     /// Starts a member, with the data of a snapshot that a tool restores before.
-    fn start(
-        program: Program,
-        directory: &Path,
-        snapshot: Option<(&Path, &OsString)>,
-    ) -> anyhow::Result<Self> {
-        let mut cluster = Cluster::new(program, directory, Place::on_loopback(1)?)?;
-        let member = &mut cluster.members[0];
-        if let Some((tool, file)) = snapshot {
-            // The tools create the directory.
-            member.data.push("restored");
-            let url = member.place.peer_url();
-            let peers = format!("{}={url}", member.name);
-            let mut words: Vec<OsString> = vec!["snapshot".into(), "restore".into(), file.clone()];
-            words.extend(["--name", &member.name, "--initial-cluster", &peers].map(OsString::from));
-            words.extend(["--initial-advertise-peer-urls", &url, "--data-dir"].map(OsString::from));
-            words.push(member.data.clone().into());
-            run(tool, &words)?;
+    fn start(program: &Program, restore: Option<(&Path, &Path)>) -> anyhow::Result<Self> {
+        let mut cluster = Cluster::temporary(program, 1)?;
+        if let Some((tool, file)) = restore {
+            let (member, peers) = (&cluster.members[0], cluster.initial_cluster());
+            let own = ["--name", &member.name, "--data-dir", &member.data.to_string_lossy()];
+            let urls =
+                ["--initial-cluster", &peers, "--initial-advertise-peer-urls", &member.place.peer_url()];
+            snapshot(tool, "restore", file, &[own, urls].concat())?;
         }
         cluster.start_all()?;
         Ok(Self(cluster))
@@ -108,8 +91,7 @@ impl Station {
     }
 
     fn ask_until(&self, command: &str, stop: Stop<'_>) -> anyhow::Result<String> {
-        let words: Vec<String> = command.split(' ').map(str::to_owned).collect();
-        let output = etcdctl(&self.0.endpoints()[0], &words, "", stop, COMMAND_MAX)?;
+        let output = Etcdctl::stock(&self.0.endpoints()[0]).line(command, stop)?;
         ensure!(output.succeeded, "etcdctl {command}: {}", output.error);
         Ok(output.stdout)
     }
@@ -137,24 +119,18 @@ impl Station {
         Ok(answer.split(", ").nth(1).context("an answer has a hash")?.trim().to_owned())
     }
 
-    fn save(&self, file: &OsString) -> anyhow::Result<()> {
+    fn save(&self, file: &Path) -> anyhow::Result<()> {
         self.ask(&format!("snapshot save {}", file.display())).map(drop)
     }
 }
 
-fn same(expected: &[String], found: &[String]) -> anyhow::Result<()> {
-    match expected.iter().zip(found).find(|(expected, found)| expected != found) {
-        None => Ok(()),
-        Some((expected, found)) => bail!("expected {expected:?},\nfound    {found:?}"),
-    }
+fn same(expected: &[String], found: &[String]) -> Result<(), String> {
+    let difference = expected.iter().zip(found).find(|(expected, found)| expected != found);
+    difference.map_or(Ok(()), |(expected, found)| Err(format!("expected {expected:?},\nfound    {found:?}")))
 }
 
-/// Runs a tool that needs no server.
-fn run(program: &Path, words: &[OsString]) -> anyhow::Result<()> {
-    let mut command = std::process::Command::new(program);
-    let output = command.args(words).env("ETCDCTL_API", "3").output();
-    let output = output.with_context(|| format!("{} does not run", program.display()))?;
-    let said = || String::from_utf8_lossy(&output.stderr).into_owned();
-    ensure!(output.status.success(), "{}: {}", program.display(), said());
-    Ok(())
+/// Runs a `snapshot` command that needs no server.
+fn snapshot(tool: &Path, action: &str, file: &Path, flags: &[&str]) -> anyhow::Result<()> {
+    let mut tool = Command::new(tool);
+    command::output(tool.args(["snapshot", action]).arg(file).args(flags).env("ETCDCTL_API", "3")).map(drop)
 }

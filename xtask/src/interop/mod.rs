@@ -16,25 +16,21 @@ mod steps;
 mod suites;
 mod tables;
 
-use std::ffi::OsString;
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail};
+use anyhow::{bail, ensure};
 use clap::Args;
+use synod_harness::{Cluster, POLL, Process, Program, READY_LINE, READY_WAIT_MAX, ServerKind, command};
 use synod_testing::free_ports;
 
-use crate::cluster::{Cluster, POLL, Place, Process, Program, READY_WAIT_MAX, ServerKind};
-use crate::etcdctl::{self, Output, Stop};
+use crate::etcdctl::{COMMAND_MAX, Etcdctl, Output, Stop};
 use normalize::Names;
 use steps::{Expected, STEPS, Step};
 use suites::Selection;
 
 /// How long Synod may take from its start until it is ready.
 const READY_PROMISE: Duration = Duration::from_secs(2);
-/// Timeout of one command.
-const COMMAND_MAX: Duration = Duration::from_secs(20);
 /// Timeout of `check`, which measures for a minute.
 const CHECK_MAX: Duration = Duration::from_secs(120);
 
@@ -58,146 +54,130 @@ pub struct Interop {
 impl Interop {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        etcdctl::install(&[etcdctl::CLIENT, etcdctl::SERVER])?;
+        command::install("etcdctl", "etcd-client")?;
+        let oracle = Program::find(ServerKind::Etcd, Some(command::install("etcd", "etcd-server")?))?;
         let program = Program::find(self.server, self.program.clone())?;
         let directory = tempfile::Builder::new().prefix("synod-interop-").tempdir()?;
-        println!("{}", etcdctl::version());
-        let oracle = Program::find(ServerKind::Etcd, None)?;
-        let server = Server::serve(oracle.clone(), &directory.path().join("oracle"), "etcd")?;
-        println!("{}: ready to serve clients after {:.2} s", server.name, server.ready.as_secs_f32());
-        let expected = run_script(&server)?;
-        drop(server);
-
-        let mut failures = 0;
+        print!("{}", Etcdctl::stock("").line("version", Stop::Never)?.stdout);
+        let expected = Server::serve(&oracle, "etcd")?.run_script();
+        let mut failures = self.compare(Server::serve(&program, "synod serve")?, &expected)?;
         if self.server == ServerKind::Synod {
-            let server = Server::dev(&program, &directory.path().join("dev"))?;
-            failures += self.compare(server, &expected)?;
-        }
-        let server = Server::serve(program.clone(), &directory.path().join("serve"), "synod serve")?;
-        failures += self.compare(server, &expected)?;
-        if self.server == ServerKind::Synod {
-            failures += files::round_trip(&program, &directory.path().join("files"))?;
+            failures += self.compare(Server::dev(&program, directory.path())?, &expected)?;
+            failures += files::round_trip(&oracle, &program, directory.path())?;
         }
         failures += suites::compare(self.suites, &oracle, &program, &directory.path().join("suites"))?;
-        if failures > 0 {
-            bail!("{failures} demands of stock clients were not met");
-        }
-        println!("\nStock clients are served as by etcd.");
+        ensure!(failures == 0, "{failures} checks with stock clients have failed");
+        println!("\nStock clients get the same results as from etcd.");
         Ok(())
     }
 
     /// Runs the script on a server, prints the results, and returns the number of failures.
     fn compare(&self, server: Server, expected: &[Output]) -> anyhow::Result<usize> {
-        let Server { name, ready, .. } = server;
-        println!("\n{name}: ready to serve clients after {:.2} s", ready.as_secs_f32());
         let mut failures = 0;
-        if self.server == ServerKind::Synod && ready > READY_PROMISE {
-            failures += 1;
-            println!("  FAIL  it was to be ready within {READY_PROMISE:?}");
+        if self.server == ServerKind::Synod && server.ready > READY_PROMISE {
+            failures += report("start", Err(format!("expected it to be ready within {READY_PROMISE:?}")));
         }
-        let found = run_script(&server)?;
-        for ((step, expected), found) in STEPS.iter().zip(expected).zip(&found) {
-            match judge(step, expected, found) {
-                Ok(()) => println!("  ok    {}", step.command),
-                Err(message) => {
-                    failures += 1;
-                    println!("  FAIL  {}\n        {}", step.command, message.replace('\n', "\n        "));
-                }
-            }
+        for ((step, expected), found) in STEPS.iter().zip(expected).zip(server.run_script()) {
+            failures += report(step.command, judge(step, expected, &found));
         }
         if !self.short {
-            failures += usize::from(!check("perf", &server.endpoints)?);
-            // It asks one member how much memory it has.
+            failures += check("perf", &server.endpoints)?;
+            // This check reads the memory of one member.
             let first = server.endpoints.split(',').next().unwrap_or_default();
-            failures += usize::from(!check("datascale", first)?);
+            failures += check("datascale", first)?;
         }
         Ok(failures)
     }
 }
 
+/// Prints the result of a check, and returns the number of failures.
+fn report(what: &str, result: Result<(), String>) -> usize {
+    match &result {
+        Ok(()) => println!("  ok    {what}"),
+        Err(message) => println!("  FAIL  {what}\n        {}", message.replace('\n', "\n        ")),
+    }
+    result.is_err().into()
+}
+
 /// A running server.
 struct Server {
-    name: &'static str,
     endpoints: String,
+    /// The time from its start until it was ready.
     ready: Duration,
-    /// Killed when this is dropped.
-    _processes: Vec<Process>,
+    /// The cluster or the process, which is killed when this is dropped.
+    _running: Box<dyn std::any::Any>,
 }
 
 impl Server {
-    /// Three `serve` processes.
-    fn serve(program: Program, directory: &Path, name: &'static str) -> anyhow::Result<Self> {
-        let mut cluster = Cluster::new(program, directory, Place::on_loopback(3)?)?;
-        let ready = cluster.start_all()?;
-        let endpoints = cluster.endpoints().join(",");
-        let processes = cluster.members.into_iter().filter_map(|member| member.process);
-        Ok(Self { name, endpoints, ready, _processes: processes.collect() })
+    fn started(name: &str, endpoints: String, ready: Duration, running: impl std::any::Any) -> Self {
+        println!("\n{name}: ready to serve clients after {:.2} s", ready.as_secs_f32());
+        Self { endpoints, ready, _running: Box::new(running) }
     }
 
-    /// One `dev` process with three members.
+    /// Starts three `serve` processes.
+    fn serve(program: &Program, name: &str) -> anyhow::Result<Self> {
+        let mut cluster = Cluster::temporary(program, 3)?;
+        let ready = cluster.start_all()?;
+        Ok(Self::started(name, cluster.endpoints().join(","), ready, cluster))
+    }
+
+    /// Starts one `dev` process with three members.
     fn dev(program: &Program, directory: &Path) -> anyhow::Result<Self> {
-        std::fs::create_dir_all(directory)?;
-        let log = directory.join("dev.log");
+        // Client ports are two apart. The endpoints have no scheme here and `http://` for `serve`:
+        // clients send the two forms differently, and users write both.
         let ports = free_ports(6)?;
-        let endpoint = |port: u16| format!("{}:{port}", Ipv4Addr::LOCALHOST);
-        let data = directory.join("data").into_os_string();
-        let listen = OsString::from(endpoint(ports[0]));
-        let arguments = ["dev".into(), "--data".into(), data, "--listen".into(), listen];
-        let began = Instant::now();
-        let mut process = Process::start(program.path(), &arguments, None, &[], &log)?;
-        loop {
-            let output = std::fs::read_to_string(&log)?;
-            if output.contains("ready to serve client requests") {
-                break;
-            }
-            if let Some(status) = process.exit_status() {
-                bail!("`dev` ended by itself with {status}:\n{output}");
-            }
-            if began.elapsed() > READY_WAIT_MAX {
+        let endpoints = [0, 2, 4].map(|index| format!("127.0.0.1:{}", ports[index]));
+        let (data, log) = (format!("--data={}/dev", directory.display()), directory.join("dev.log"));
+        let words = [
+            program.path.as_os_str(),
+            "dev".as_ref(),
+            data.as_ref(),
+            "--listen".as_ref(),
+            endpoints[0].as_ref(),
+        ];
+        let (began, mut process) = (Instant::now(), Process::start(&words.map(Into::into), &log)?);
+        while let output = std::fs::read_to_string(&log)?
+            && !output.contains(READY_LINE)
+        {
+            if process.exit_status().is_some() || began.elapsed() > READY_WAIT_MAX {
                 bail!("`dev` did not serve clients within {READY_WAIT_MAX:?}:\n{output}");
             }
             std::thread::sleep(POLL);
         }
-        // Client ports are two apart. The endpoints have no scheme here and `http://` for `serve`:
-        // clients send the two forms differently, and users write both.
-        let endpoints = [0, 2, 4].map(|index| endpoint(ports[index])).join(",");
-        Ok(Self { name: "synod dev", endpoints, ready: began.elapsed(), _processes: vec![process] })
+        Ok(Self::started("synod dev", endpoints.join(","), began.elapsed(), process))
     }
-}
 
-/// Runs the script on a server, and returns the normalized output of each step.
-fn run_script(server: &Server) -> anyhow::Result<Vec<Output>> {
-    let mut names = Names::new(&server.endpoints);
-    let mut outputs = Vec::with_capacity(STEPS.len());
-    for step in STEPS {
-        let words: Vec<String> = step.command.split(' ').map(|word| names.expand(word)).collect();
-        let stop = match step.expected {
-            Expected::SameUntil(words) => Stop::AtOutput(words),
-            Expected::Effect(command, words) => Stop::AtOutputOf(command, words),
-            _ => Stop::Never,
-        };
-        let began = Instant::now();
-        let output = loop {
-            let output = etcdctl(&server.endpoints, &words, step.stdin, stop, COMMAND_MAX)
-                .with_context(|| format!("{}: {}", server.name, step.command));
-            // etcd wants its members to have been in touch with a new leader for five seconds.
-            let is_early = output.as_ref().is_ok_and(|output| output.error.contains("unhealthy cluster"));
-            if !is_early || began.elapsed() > COMMAND_MAX {
-                break output;
+    /// Runs the script, and returns the normalized output of each step.
+    fn run_script(&self) -> Vec<Output> {
+        let mut names = Names::new(&self.endpoints);
+        let run = |step: &Step| {
+            let words: Vec<String> = step.command.split(' ').map(|word| names.expand(word)).collect();
+            let stop = match step.expected {
+                Expected::SameUntil(words) => Stop::AtOutput(words),
+                Expected::Effect(command, words) => Stop::AtOutputOf(command, words),
+                _ => Stop::Never,
+            };
+            let began = Instant::now();
+            let output = loop {
+                // A command that hangs is a failed step, not the end of the run.
+                let output = Etcdctl::stock(&self.endpoints).run(&words, step.stdin, stop);
+                let output = output
+                    .unwrap_or_else(|error| Output { stdout: format!("{error:#}"), ..Output::default() });
+                // etcd refuses changes until its members have known the leader for five seconds.
+                if !output.error.contains("unhealthy cluster") || began.elapsed() > COMMAND_MAX {
+                    break output;
+                }
+                std::thread::sleep(POLL);
+            };
+            names.note(&output.stdout);
+            Output {
+                stdout: names.normalize(&output.stdout),
+                error: names.normalize(&output.error),
+                ..output
             }
-            std::thread::sleep(POLL);
         };
-        // A command that hangs is a failed step, not the end of the run.
-        let output =
-            output.unwrap_or_else(|error| Output { stdout: format!("{error:#}"), ..Output::default() });
-        names.note(&output.stdout);
-        outputs.push(Output {
-            stdout: names.normalize(&output.stdout),
-            error: names.normalize(&output.error),
-            ..output
-        });
+        STEPS.iter().map(run).collect()
     }
-    Ok(outputs)
 }
 
 /// Checks the result of a step against etcd's.
@@ -229,31 +209,16 @@ fn judge(step: &Step, expected: &Output, found: &Output) -> Result<(), String> {
     Ok(())
 }
 
-fn etcdctl(
-    endpoints: &str,
-    words: &[String],
-    stdin: &str,
-    stop: Stop<'_>,
-    time_max: Duration,
-) -> anyhow::Result<Output> {
-    etcdctl::run(Path::new("etcdctl"), endpoints, words, stdin, stop, time_max)
-}
-
-/// Runs `etcdctl check perf` or `datascale`, and returns whether it passes.
-fn check(what: &str, endpoints: &str) -> anyhow::Result<bool> {
-    let words = ["check", what, "--load=s"].map(str::to_owned);
-    let output = etcdctl(endpoints, &words, "", Stop::Never, CHECK_MAX)?;
+/// Runs `etcdctl check perf` or `datascale`, and returns the number of failures.
+fn check(what: &str, endpoints: &str) -> anyhow::Result<usize> {
+    let line = format!("check {what} --load=s");
+    let output = Etcdctl { time_max: CHECK_MAX, ..Etcdctl::stock(endpoints) }.line(&line, Stop::Never)?;
     // The progress bar is in the same stream.
     let lines = output.stdout.split(['\n', '\r']).map(str::trim);
     let verdicts: Vec<&str> =
         lines.filter(|line| line.starts_with("PASS") || line.starts_with("FAIL")).collect();
     let passed = output.succeeded && verdicts.last().is_some_and(|verdict| verdict.starts_with("PASS"));
-    println!("  {}  check {what} --load=s", if passed { "ok  " } else { "FAIL" });
-    for verdict in &verdicts {
-        println!("        {verdict}");
-    }
-    if !passed && verdicts.is_empty() {
-        println!("        {}", output.error);
-    }
-    Ok(passed)
+    let failures = report(&line, if passed { Ok(()) } else { Err(output.error.clone()) });
+    verdicts.iter().for_each(|verdict| println!("        {verdict}"));
+    Ok(failures)
 }

@@ -14,9 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use clap::ValueEnum;
-
-use crate::cluster::{POLL, Process, Program};
-use crate::repository;
+use synod_harness::{POLL, Process, Program, repository};
 
 /// Time limit of all installations, and of each run.
 const TIME_MAX: Duration = Duration::from_secs(1200);
@@ -24,11 +22,11 @@ const TIME_MAX: Duration = Duration::from_secs(1200);
 /// Which suites run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Selection {
-    /// None: for machines without Python
+    /// Run no suite, for machines without Python
     None,
-    /// Those that take a minute
+    /// Run the suites that take about a minute
     Short,
-    /// The long ones too, which need protoc and some ten minutes
+    /// Also run the long suites, which need protoc and about ten minutes
     All,
 }
 
@@ -138,7 +136,7 @@ pub fn compare(
     std::fs::create_dir_all(logs())?;
     for (name, program) in [("etcd", etcd), ("server", server)] {
         std::fs::create_dir_all(directory.join(name))?;
-        symlink(program.path(), directory.join(name).join("etcd"))?;
+        symlink(&program.path, directory.join(name).join("etcd"))?;
     }
     let suites: Vec<&Suite> =
         SUITES.iter().filter(|suite| selection == Selection::All || !suite.is_long).collect();
@@ -214,7 +212,7 @@ fn shell(folder: &Path, wrapper: &[OsString], script: &str, log: &Path) -> anyho
     );
     File::create(log)?;
     let began = Instant::now();
-    let mut process = Process::start(Path::new("sh"), &["-c".into(), script.into()], None, wrapper, log)?;
+    let mut process = Process::start(&[wrapper, &["sh".into(), "-c".into(), script.into()]].concat(), log)?;
     loop {
         if let Some(status) = process.exit_status() {
             return Ok(status.success());

@@ -4,25 +4,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, ensure};
+use synod_harness::command::output;
 
 /// Every command, flag and named value, as a user writes them: `synod lease keep-alive --once`.
 pub fn offered(program: &Path) -> anyhow::Result<BTreeSet<String>> {
     let mut offers = BTreeSet::new();
     let mut unread = vec![Vec::new()];
     while let Some(path) = unread.pop() {
-        let output = Command::new(program).args(&path).arg("--help").output();
-        let output = output.with_context(|| format!("{} does not run", program.display()))?;
         let name = ["synod".to_owned()].iter().chain(&path).cloned().collect::<Vec<_>>().join(" ");
-        ensure!(output.status.success(), "`{name} --help` fails");
-        let (commands, flags) = parse(&String::from_utf8_lossy(&output.stdout));
+        let (commands, flags) = parse(&output(Command::new(program).args(&path).arg("--help"))?);
         offers.extend(flags.into_iter().map(|flag| format!("{name} {flag}")));
         offers.insert(name);
-        unread.extend(commands.into_iter().map(|command| {
-            let mut path = path.clone();
-            path.push(command);
-            path
-        }));
+        unread.extend(commands.into_iter().map(|command| [&path[..], &[command]].concat()));
     }
     Ok(offers)
 }

@@ -6,31 +6,25 @@
 //! notice that a type in a signature has changed.
 
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-
-use crate::repository;
+use synod_harness::command::{cargo, output, run};
 
 /// The version must support the rustdoc format of the toolchain.
 const TOOL: &str = "cargo-semver-checks@0.51.0";
 /// Packages that no other program uses.
-const LEFT_OUT: [&str; 2] = ["synod", "xtask"];
+const LEFT_OUT: [&str; 4] = ["synod", "synod-harness", "synod-torture", "xtask"];
 
-/// The breaking changes since the released version, as `crate rule: item`.
+/// The breaking changes since the released version, as `rule: item`.
 pub fn broken(released: &Path) -> anyhow::Result<Vec<String>> {
-    let installed = Command::new("cargo").args(["semver-checks", "--version"]).output();
-    if !installed.is_ok_and(|output| output.status.success()) {
+    if output(&mut cargo("semver-checks --version")).is_err() {
         println!("installing {TOOL}, which takes some minutes");
-        let install = ["install", "--locked", "--no-default-features", TOOL];
-        let status = Command::new("cargo").args(install).status().context("cargo does not run")?;
-        ensure!(status.success(), "`cargo {}` failed: see above", install.join(" "));
+        run(cargo("install --locked --no-default-features").arg(TOOL))?;
     }
-    let mut command = Command::new("cargo");
-    command.args(["semver-checks", "--workspace", "--release-type", "minor", "--color", "never"]);
+    let mut command = cargo("semver-checks --workspace --release-type minor --color never");
     command.args(LEFT_OUT.iter().flat_map(|name| ["--exclude", name]));
     command.arg("--baseline-root").arg(released);
-    let output = command.current_dir(repository::root()).output().context("cargo does not run")?;
+    let output = command.output().context("cargo does not run")?;
     let (said, progress) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let findings = parse(&said);
     ensure!(

@@ -10,15 +10,12 @@
 
 mod commands;
 mod crates;
-pub mod versions;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
-
-use crate::cluster::{Program, ServerKind};
-use versions::{RELEASED, Version};
+use synod_harness::{Program, ServerKind, released, repository};
 
 const ACCEPTED: &str = include_str!("accepted.txt");
 
@@ -31,7 +28,7 @@ pub struct Released {
     /// Leave out the crates, which take minutes and need cargo-semver-checks
     #[arg(long)]
     commands_only: bool,
-    /// Only say what the program offers, as it is kept of a version that is released
+    /// Only list the program's commands, flags and values, as they are recorded for a release
     #[arg(long)]
     list: bool,
 }
@@ -40,18 +37,21 @@ impl Released {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
         let program = Program::find(ServerKind::Synod, self.program)?;
-        let offered = commands::offered(program.path())?;
+        let offered = commands::offered(&program.path)?;
         if self.list {
             offered.iter().for_each(|what| println!("{what}"));
             return Ok(());
         }
         let mut found = Vec::new();
-        for Version { commit, offered: released } in RELEASED {
+        for commit in released::COMMITS {
+            // The file has the output of `--list` for that version.
+            let file = format!("xtask/src/released/{}.txt", &commit[..7]);
+            let released = std::fs::read_to_string(repository::root().join(&file)).context(file)?;
             println!("{} commands, flags and values were released in {commit}", released.lines().count());
             found.extend(released.lines().filter(|what| !offered.contains(*what)).map(str::to_owned));
         }
         if !self.commands_only {
-            found.extend(crates::broken(&versions::source(versions::newest().commit)?)?);
+            found.extend(crates::broken(&released::source()?)?);
         }
         let accepted = accepted(ACCEPTED)?;
         for (what, reason) in accepted.iter().filter(|(what, _)| found.contains(what)) {
@@ -60,8 +60,8 @@ impl Released {
         found.retain(|what| !accepted.contains_key(what));
         ensure!(
             found.is_empty(),
-            "what was released has gone, or breaks programs that use it; keep it, or name it with the reason in \
-             xtask/src/released/accepted.txt:\n{}",
+            "these released items are missing or incompatible; restore them, or list them with a reason \
+             in xtask/src/released/accepted.txt:\n{}",
             found.join("\n")
         );
         println!("Everything that was released is there.");

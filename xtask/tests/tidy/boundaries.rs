@@ -19,6 +19,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("testing", &[]),
     ("grpc", &[]),
     ("api", &[]),
+    ("harness", &["testing"]),
+    ("load", &["api", "check"]),
     ("database", &["machine", "protocols", "storage"]),
     ("server", &["machine", "protocols", "storage", "transport", "grpc", "api", "database"]),
     ("lab", &["machine", "protocols", "sim", "check", "storage", "database"]),

@@ -1,4 +1,4 @@
-//! Output for leases.
+//! Prints the answers to requests about leases, in the formats of etcdctl.
 
 use bytes::Bytes;
 use synod_server::proto::etcdserverpb::{

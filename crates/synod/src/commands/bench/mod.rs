@@ -6,132 +6,131 @@
 //! load generator uses CPU time of the machine, so it runs on one thread by default, has its own
 //! [`ClientConnection`](crate::client::ClientConnection), and reports how much CPU time it used.
 
-mod convert;
-mod history;
 mod measure;
 mod plain;
 mod report;
 mod request_loop;
+mod run;
 mod watch;
-mod workload;
 
+use std::fs::File;
+use std::io::BufWriter;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::ValueEnum;
-use synod_server::proto::etcdserverpb::DeleteRangeRequest;
+use synod_load::{Distribution, History, Keys, Load, Workload};
+use synod_server::proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 
+pub use self::measure::{Sending, fill, measure};
+pub use self::run::Measurement;
 use super::Context;
 use crate::client::{self, Client, Repeat};
 use crate::failure::{Exit, Failure};
 use crate::go_syntax::duration;
 use crate::key_range::KeyRange;
 
-pub use self::measure::{Measurement, fill, measure};
-use self::workload::{Distribution, Workload};
-
 const EXAMPLES: &str = "\
 Examples:
   synod bench put                        64 puts in flight for 5 s
   synod bench get --in-flight 512 --keys 100000
   synod bench mixed --reads 90 --distribution skewed
-  synod bench put --rate 500             500 puts/s, latency from the intended start
-  synod bench put --client plain         as most programs send them
+  synod bench put --rate 500             500 puts per second
+  synod bench put --client plain         use an ordinary gRPC library
   synod bench watch --in-flight 100      one writer, 100 watchers
   synod bench mixed --keys 10 --history h.jsonl && synod check h.jsonl
   synod bench requests --keys 10 --reads 50 --rate 2000 --history h.jsonl
 ";
 
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// What is asked
+    /// The kind of requests to send
     #[arg(value_enum)]
     workload: Workload,
-    /// Requests in flight; for watch, the watchers
+    /// Number of concurrent requests. For watch, the number of watchers
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     in_flight: u32,
-    /// Connections, spread over all endpoints; by default 9 up to 64 in flight and 18 above, 1 for
-    /// 1
+    /// Number of connections, which are spread over the endpoints [default: 9, or 18 above 64
+    /// concurrent requests]
     #[arg(long, visible_alias = "clients", value_parser = clap::value_parser!(u32).range(1..=65_536))]
     connections: Option<u32>,
-    /// How requests are sent; watchers always read as lean clients do
+    /// How requests are sent. Watchers always use the lean client
     #[arg(long, value_enum, default_value_t = ClientKind::Lean)]
     client: ClientKind,
-    /// Bytes of a value
+    /// Size of each value, in bytes
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     value_bytes: u32,
-    /// Keys
+    /// Number of different keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=100_000_000))]
     keys: u32,
     /// How keys are chosen
     #[arg(long, value_enum, default_value_t = Distribution::Even)]
     distribution: Distribution,
-    /// Reads in a hundred requests, for mixed and requests
+    /// Percentage of reads in the workloads mixed and requests
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u32).range(0..=100))]
     reads: u32,
-    /// Keys that a list asks for
+    /// Number of keys in each range read
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     list_keys: u32,
-    /// How long: a number of seconds, or a time such as 300ms or 2m
+    /// How long to run: a number of seconds, or a duration such as 300ms or 2m
     #[arg(long, default_value = "5", value_parser = seconds, value_name = "TIME")]
     seconds: Duration,
-    /// Requests a second, sent at their times whatever the answers do; --in-flight bounds those
-    /// that wait
+    /// Send this many requests per second on a fixed schedule, and measure latency from the
+    /// scheduled time. The limit of --in-flight still applies
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     rate: Option<u32>,
-    /// Threads of the generator
+    /// Number of threads that send requests
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     threads: u32,
-    /// The keys are there: do not write them before reading, nor remove them at the end
+    /// Use the keys of an earlier run: do not write them first or delete them at the end
     #[arg(long)]
     no_fill: bool,
-    /// Leave the keys there, for --no-fill
+    /// Keep the keys at the end, for a later run with --no-fill
     #[arg(long)]
     keep_keys: bool,
-    /// Write what the clients did and saw, for synod check. Of cas and requests the whole answers,
-    /// revisions included: nobody else may change the store meanwhile
+    /// Record all requests and responses in this file, for `synod check`. With the workloads cas
+    /// and requests, no other client may write to the cluster during the run
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
-    /// One JSON object instead of a sentence
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
-    /// Of all keys.
-    #[arg(skip = workload::PREFIX.to_owned())]
-    prefix: String,
 }
 
 /// How requests are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ClientKind {
-    /// Those of one connection together, which takes little CPU time
+    /// Batch the requests of each connection, which uses little CPU time
     Lean,
-    /// Through an ordinary gRPC library, as most programs do
+    /// Use an ordinary gRPC library, as most programs do
     Plain,
 }
 
 impl Arguments {
-    /// Writes of 1 KiB to keys with this prefix, which stay there.
-    pub fn writes(prefix: &str, in_flight: u32, keys: u32, rate: Option<u32>, seconds: Duration) -> Self {
-        Arguments {
-            workload: Workload::Put,
-            in_flight,
-            connections: None,
-            client: ClientKind::Lean,
-            value_bytes: 1_024,
-            keys,
-            distribution: Distribution::Even,
-            reads: 0,
-            list_keys: 1,
-            seconds,
-            rate,
-            threads: 1,
-            no_fill: true,
-            keep_keys: true,
-            history: None,
-            json: false,
-            prefix: prefix.to_owned(),
+    /// The load for these arguments. A recorded run has new keys, so that every value that it reads
+    /// was written in it.
+    async fn load(&self, client: &Client) -> Result<Load, Failure> {
+        let (mut prefix, mut history) = ("bench/".to_owned(), None);
+        if self.history.is_some() {
+            prefix = format!("bench-{:x}/", SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
+            let mut revision = None;
+            if matches!(self.workload, Workload::Cas | Workload::Requests) {
+                let request = RangeRequest { key: prefix.clone().into(), ..RangeRequest::default() };
+                let header = call!(client, Allowed, kv.range(request)).await?.header;
+                revision = Some(header.unwrap_or_default().revision.unsigned_abs());
+            }
+            history = Some(History::new(revision));
         }
+        Ok(Load {
+            workload: self.workload,
+            keys: Keys { prefix, count: self.keys.into(), per_range: self.list_keys.into() },
+            distribution: self.distribution,
+            reads_percent: self.reads.into(),
+            value: vec![b'v'; self.value_bytes as usize].into(),
+            clients: self.in_flight.into(),
+            history,
+        })
     }
 
     /// The workload's name on the command line.
@@ -142,10 +141,11 @@ impl Arguments {
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    if arguments.history.is_some() && !arguments.workload.has_history() {
-        let name = arguments.name();
+    let Arguments { workload, seconds: time, rate, connections, .. } = *arguments;
+    if arguments.history.is_some() && matches!(workload, Workload::List | Workload::Watch | Workload::Lease) {
         return Err(Failure::usage(format!(
-            "--history: not of {name}, but of put, get, get-serializable, mixed, cas and requests"
+            "--history does not work with the workload {}",
+            arguments.name()
         )));
     }
     let mut threads = match arguments.threads {
@@ -153,23 +153,32 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         _ => tokio::runtime::Builder::new_multi_thread(),
     };
     let runtime = threads.worker_threads(arguments.threads as usize).enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::internal(format!("no threads to drive with: {error}")))?;
-    let mut measurement = runtime.block_on(measure(context, arguments))?;
-    // Keys that were there before the measurement are somebody's.
-    if !arguments.keep_keys && !arguments.no_fill {
-        let removed = runtime.block_on(remove(&context.client()?, &measurement.prefix));
-        if let Err(failure) = removed {
-            let (prefix, why) = (&measurement.prefix, failure.message.unwrap_or_default());
-            note!("The keys that begin with {prefix} are still there: {why}");
-        }
+    let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start threads: {error}")))?;
+    let (client, options) = (context.client()?, context.client_options()?);
+    let load = runtime.block_on(arguments.load(&client))?;
+    let reads =
+        matches!(workload, Workload::Get | Workload::GetSerializable | Workload::Mixed | Workload::List);
+    if reads && !arguments.no_fill && load.history.is_none() {
+        note!("Writing {} keys first", arguments.keys);
+        runtime.block_on(fill(&options, &load))?;
+    }
+    let sending = Sending { time, rate, connections, is_plain: arguments.client == ClientKind::Plain };
+    let mut measurement = runtime.block_on(measure(&options, &load, &sending))?;
+    let prefix = &load.keys.prefix;
+    if !arguments.keep_keys
+        && !arguments.no_fill
+        && let Err(failure) = runtime.block_on(remove(&client, prefix))
+    {
+        note!("Cannot delete the keys that begin with {prefix}: {}", failure.message.unwrap_or_default());
     }
     runtime.shutdown_background();
-    if let Some(file) = &arguments.history {
+    if let (Some(path), Some(history)) = (&arguments.history, &load.history) {
         let histories = std::mem::take(&mut measurement.histories);
-        let operations = history::write(file, measurement.initial_state, histories).map_err(|error| {
-            Failure::internal(format!("{}: it cannot be written: {error}", file.display()))
-        })?;
-        note!("Written: {}, {operations} operations", file.display());
+        let written = File::create(path).and_then(|file| history.write(histories, &mut BufWriter::new(file)));
+        let path = path.display();
+        let operations =
+            written.map_err(|error| Failure::internal(format!("cannot write {path}: {error}")))?;
+        note!("Wrote {operations} operations to {path}");
     }
     report::print(arguments, &measurement)?;
     Ok(if measurement.latency.is_empty() { Exit::Unreachable } else { Exit::Fine })

@@ -1,5 +1,4 @@
-//! Clients as most programs have them: an ordinary gRPC library, and callers that know nothing of
-//! each other.
+//! Independent clients on an ordinary gRPC library, as most programs have them.
 //!
 //! The library may write requests of one connection together if they are ready at once; with a
 //! connection for each caller every request is a write of its own. The generator takes more CPU
@@ -8,53 +7,33 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use bytes::{Buf as _, Bytes};
 use tokio::task::JoinSet;
-use tonic::Status;
-use tonic::client::Grpc;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::codegen::http::uri::PathAndQuery;
 
-use super::convert::WireRequest;
-use super::measure::{Measurement, Plan};
-use super::request_loop::{ANSWER_BYTES_MAX, PAUSE_AFTER_ERROR};
-use super::workload::BenchClient;
+use super::run::{Measurement, PAUSE_AFTER_ERROR, Plan};
 use crate::client::{Channel, Client, PreciseSleep, is_lost_connection};
 use crate::failure::Failure;
 
-/// Opens connections for [`run`].
-pub async fn open(client: &Client, count: usize) -> Result<Vec<Arc<SharedChannel>>, Failure> {
-    let mut connections = Vec::new();
-    for number in 0..count {
-        let current = tokio::sync::Mutex::new((0, connect(client, number).await?));
-        connections.push(Arc::new(SharedChannel { number, current }));
-    }
-    Ok(connections)
+/// Opens a connection for [`run`].
+pub async fn open(client: &Client, number: usize) -> Result<Arc<SharedChannel>, Failure> {
+    let current = tokio::sync::Mutex::new((0, connect(client, number).await?));
+    Ok(Arc::new(SharedChannel { number, current }))
 }
 
 /// Runs the callers over the connections until the plan ends.
 pub async fn run(
     client: Client,
     connections: &[Arc<SharedChannel>],
-    callers: Vec<BenchClient>,
+    callers: Vec<synod_load::Client>,
     plan: &Plan,
-) -> Result<Measurement, Failure> {
-    let client = Arc::new(client);
-    let measurement = Arc::new(Mutex::new(Measurement::new()));
-    let mut calls = JoinSet::new();
-    for (number, caller) in callers.into_iter().enumerate() {
-        let (client, connection) =
-            (Arc::clone(&client), Arc::clone(&connections[number % connections.len()]));
-        calls.spawn(call(client, connection, caller, plan.clone(), Arc::clone(&measurement)));
-    }
-    let mut whole = Measurement::new();
-    while let Some(caller) = calls.join_next().await {
-        let caller = caller.map_err(|error| Failure::internal(error.to_string()))?;
-        whole.histories.extend(caller.into_history());
-    }
-    let mut measured = measurement.lock().unwrap_or_else(PoisonError::into_inner);
-    whole.add(std::mem::replace(&mut *measured, Measurement::new()));
-    Ok(whole)
+) -> Measurement {
+    let (client, shared) = (Arc::new(client), Arc::new(Mutex::new(Measurement::new())));
+    let calls = callers.into_iter().zip(connections.iter().cycle()).map(|(caller, connection)| {
+        call(Arc::clone(&client), Arc::clone(connection), caller, plan.clone(), Arc::clone(&shared))
+    });
+    let callers = calls.collect::<JoinSet<_>>().join_all().await;
+    let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
+    shared.histories.extend(callers.into_iter().filter_map(synod_load::Client::into_history));
+    std::mem::replace(&mut *shared, Measurement::new())
 }
 
 /// Opens a connection. Numbers are spread over the endpoints in turn.
@@ -87,10 +66,10 @@ impl SharedChannel {
 async fn call(
     client: Arc<Client>,
     connection: Arc<SharedChannel>,
-    mut caller: BenchClient,
+    mut caller: synod_load::Client,
     plan: Plan,
     measurement: Arc<Mutex<Measurement>>,
-) -> BenchClient {
+) -> synod_load::Client {
     let (mut generation, mut channel) = connection.get().await;
     loop {
         let now = Instant::now();
@@ -101,7 +80,7 @@ async fn call(
         if intended > now {
             PreciseSleep::until(intended).await;
         }
-        let answer = send(channel.clone(), caller.next_request()).await;
+        let answer = caller.next_call().send(channel.clone()).await;
         let now = Instant::now();
         let is_lost = answer.as_ref().is_err_and(is_lost_connection);
         let completed = match answer {
@@ -109,7 +88,7 @@ async fn call(
             Err(status) => caller.complete(None).and(Err(status.message().to_owned())),
         };
         let Err(mut reason) = completed else {
-            plan.count_answer();
+            plan.count(1);
             let mut measurement = measurement.lock().unwrap_or_else(PoisonError::into_inner);
             measurement.answered(now.saturating_duration_since(intended));
             continue;
@@ -123,49 +102,5 @@ async fn call(
         }
         measurement.lock().unwrap_or_else(PoisonError::into_inner).failed(&reason);
         tokio::time::sleep(PAUSE_AFTER_ERROR).await;
-    }
-}
-
-async fn send(channel: Channel, request: WireRequest) -> Result<Bytes, Status> {
-    let mut grpc = Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-    grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    let path = PathAndQuery::from_static(request.path());
-    Ok(grpc.unary(tonic::Request::new(request), path, Messages).await?.into_inner())
-}
-
-/// Encodes requests, and leaves answers as they are: a [`BenchClient`] reads what it needs.
-#[derive(Clone, Copy, Debug)]
-struct Messages;
-
-impl Codec for Messages {
-    type Encode = WireRequest;
-    type Decode = Bytes;
-    type Encoder = Messages;
-    type Decoder = Messages;
-
-    fn encoder(&mut self) -> Messages {
-        Messages
-    }
-
-    fn decoder(&mut self) -> Messages {
-        Messages
-    }
-}
-
-impl Encoder for Messages {
-    type Item = WireRequest;
-    type Error = Status;
-
-    fn encode(&mut self, request: WireRequest, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        request.encode(out).map_err(|error| Status::internal(error.to_string()))
-    }
-}
-
-impl Decoder for Messages {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(message.copy_to_bytes(message.remaining())))
     }
 }

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 
 use super::Arguments;
-use super::measure::Measurement;
+use super::run::Measurement;
 use crate::failure::Failure;
 
 /// Prints one JSON object, or a line with notes.
@@ -17,7 +17,7 @@ pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Fai
     writeln!(
         out,
         "{:.0}/s   p50 {:.2} ms   p99 {:.2} ms   p99.9 {:.2} ms   max {:.1} ms",
-        rate(measurement),
+        measurement.rate(),
         milliseconds(0.5),
         milliseconds(0.99),
         milliseconds(0.999),
@@ -27,11 +27,11 @@ pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Fai
     let what = if measurement.puts.is_some() { "events" } else { "answers" };
     note!("{answers} {what} and {errors} errors in {:.1} s", measurement.took.as_secs_f64());
     if let Some(puts) = measurement.puts {
-        note!("{puts} puts, each told to {} watchers", arguments.in_flight);
+        note!("{puts} puts, each delivered to {} watchers", arguments.in_flight);
     }
     let micros = measurement.cpu.as_secs_f64() * 1e6 / answers.max(1) as f64;
     let seconds = measurement.cpu.as_secs_f64();
-    note!("The generator itself took {seconds:.1} s of CPU time, {micros:.0} us each");
+    note!("This program used {seconds:.1} s of CPU time, or {micros:.0} µs for each of them");
     if let Some(error) = &measurement.first_error {
         note!("The first error: {error}");
     }
@@ -52,7 +52,7 @@ fn json(arguments: &Arguments, measurement: &Measurement) -> serde_json::Value {
         "errors": measurement.errors,
         "first_error": measurement.first_error,
         "puts": measurement.puts,
-        "per_second": rate(measurement),
+        "per_second": measurement.rate(),
         "p50_us": micros(0.5),
         "p90_us": micros(0.9),
         "p99_us": micros(0.99),
@@ -60,8 +60,4 @@ fn json(arguments: &Arguments, measurement: &Measurement) -> serde_json::Value {
         "max_us": measurement.latency.max(),
         "client_cpu_seconds": measurement.cpu.as_secs_f64(),
     })
-}
-
-fn rate(measurement: &Measurement) -> f64 {
-    measurement.latency.len() as f64 / measurement.took.as_secs_f64()
 }

@@ -6,50 +6,79 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use synod_grpc::{Connection, Event, Messages, StreamId};
+use synod_grpc::{CallHead, Connection, Event, Messages, StreamId};
+use synod_load::{Call, Client};
 
-use super::measure::{Measurement, Plan};
-use super::workload::{BenchClient, Heads};
+use super::run::{Measurement, PAUSE_AFTER_ERROR, Plan};
 use crate::client::{ClientConnection, Dialer};
+use crate::failure::Failure;
 
-/// Pause after an error, since a server may refuse at once.
-pub const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(10);
 /// Pause between two attempts to reconnect.
 const PAUSE_BEFORE_DIALING: Duration = Duration::from_millis(50);
 /// The largest accepted answer, in bytes.
 pub const ANSWER_BYTES_MAX: usize = i32::MAX as usize;
 
+/// A connection, with the headers of the methods that were called on it.
+pub struct Caller {
+    pub connection: ClientConnection,
+    heads: BTreeMap<usize, CallHead>,
+}
+
+impl Caller {
+    pub async fn dial(dialer: &Dialer, number: usize) -> Result<Self, Failure> {
+        Ok(Self { connection: dialer.dial(number).await?, heads: BTreeMap::new() })
+    }
+
+    /// Buffers a call. `None` if the connection allows no more streams now.
+    pub fn send(&mut self, call: &Call) -> Option<StreamId> {
+        let method = call.method();
+        let head = self.heads.entry(method as usize).or_insert_with(|| self.connection.head(method.path()));
+        self.connection.http().call(head, true, |out| call.encode(out))
+    }
+
+    /// Waits for events, and returns how many calls they end. Fails if one of the calls has failed.
+    pub async fn wait_for_ends(&mut self) -> Result<usize, Failure> {
+        let lost = |error| Failure::unreachable(format!("the connection was lost: {error}"));
+        self.connection.turn(None).await.map_err(lost)?;
+        let mut ended = 0;
+        while let Some(event) = self.connection.next_event() {
+            let end = call_end(&event, self.connection.http()).transpose().map_err(Failure::refused)?;
+            ended += usize::from(end.is_some());
+        }
+        Ok(ended)
+    }
+}
+
 /// Sends requests until the plan ends. Reconnects when the connection is lost.
 pub async fn run(
     dialer: Dialer,
     number: usize,
-    connection: ClientConnection,
-    clients: Vec<BenchClient>,
+    caller: Caller,
+    clients: Vec<Client>,
     plan: Plan,
 ) -> Measurement {
     let mut requests = RequestLoop::new(clients, plan);
-    let mut connection = Some(connection);
+    let mut dialed = Ok::<_, Failure>(caller);
     loop {
-        if let Some(mut open) = connection.take() {
-            match requests.run_over(&mut open).await {
-                Ok(()) => return requests.finish(),
+        match dialed {
+            Ok(mut caller) => match requests.run_over(&mut caller).await {
+                Ok(()) => break,
                 Err(error) => requests.lost(&format!("the connection was lost: {error}")),
-            }
-        }
-        if Instant::now() >= requests.plan.until {
-            return requests.finish();
-        }
-        match dialer.dial(number).await {
-            Ok(open) => connection = Some(open),
+            },
             Err(failure) => {
                 requests.measurement.failed(&failure.message.unwrap_or_default());
                 tokio::time::sleep(PAUSE_BEFORE_DIALING).await;
             }
         }
+        if Instant::now() >= requests.plan.until {
+            break;
+        }
+        dialed = Caller::dial(&dialer, number).await;
     }
+    let histories = requests.clients.into_iter().filter_map(Client::into_history).collect();
+    Measurement { histories, ..requests.measurement }
 }
 
 /// How the call ended, if this event ends it. Releases the flow control window of received data.
@@ -60,13 +89,13 @@ pub fn call_end(event: &Event, http: &mut Connection) -> Option<Result<(), Strin
             return None;
         }
         Event::Response { response, ended: true, .. } if response.end.is_none() => {
-            return Some(Err(format!("it answered with HTTP's status {}", response.status)));
+            return Some(Err(format!("the response has the HTTP status {}", response.status)));
         }
         Event::Response { response, .. } => response.end.as_ref()?,
         Event::End { end: Some(end), .. } => end,
         Event::End { end: None, .. } => return Some(Err("the answer ended without a status".to_owned())),
         Event::Reset { code, .. } => {
-            return Some(Err(format!("the server gave up the stream, code {}", code.0)));
+            return Some(Err(format!("the server reset the stream with code {}", code.0)));
         }
         Event::Request { .. } | Event::Pong(_) | Event::GoAway { .. } => return None,
     };
@@ -75,7 +104,7 @@ pub fn call_end(event: &Event, http: &mut Connection) -> Option<Result<(), Strin
 
 struct RequestLoop {
     plan: Plan,
-    clients: Vec<BenchClient>,
+    clients: Vec<Client>,
     in_flight: BTreeMap<StreamId, InFlight>,
     /// Clients that may send a request now, with its intended time.
     ready: VecDeque<(usize, Instant)>,
@@ -91,7 +120,7 @@ struct InFlight {
 }
 
 impl RequestLoop {
-    fn new(clients: Vec<BenchClient>, plan: Plan) -> Self {
+    fn new(clients: Vec<Client>, plan: Plan) -> Self {
         let now = Instant::now();
         let mut requests = RequestLoop {
             plan,
@@ -107,8 +136,7 @@ impl RequestLoop {
         requests
     }
 
-    async fn run_over(&mut self, connection: &mut ClientConnection) -> std::io::Result<()> {
-        let mut heads = Heads::new(connection);
+    async fn run_over(&mut self, caller: &mut Caller) -> std::io::Result<()> {
         loop {
             let now = Instant::now();
             while let Some(Reverse((at, client, intended))) = self.later.peek().copied()
@@ -121,7 +149,8 @@ impl RequestLoop {
                 if now >= self.plan.until || intended >= self.plan.until {
                     continue;
                 }
-                let Some(stream) = self.clients[client].send_next(connection, &mut heads) else {
+                let next = caller.connection.http().may_open().then(|| self.clients[client].next_call());
+                let Some(stream) = next.and_then(|call| caller.send(&call)) else {
                     self.ready.push_front((client, intended));
                     break;
                 };
@@ -130,8 +159,8 @@ impl RequestLoop {
             if self.in_flight.is_empty() && self.later.is_empty() && self.ready.is_empty() {
                 return Ok(());
             }
-            connection.turn(self.later.peek().map(|Reverse((at, ..))| *at)).await?;
-            self.take(connection);
+            caller.connection.turn(self.later.peek().map(|Reverse((at, ..))| *at)).await?;
+            self.take(&mut caller.connection);
         }
     }
 
@@ -169,7 +198,7 @@ impl RequestLoop {
                 Err(reason) => self.failed(call.client, &reason, now),
             }
         }
-        self.plan.answers.fetch_add(answers, Ordering::Relaxed);
+        self.plan.count(answers);
     }
 
     /// Fails all requests in flight.
@@ -195,11 +224,5 @@ impl RequestLoop {
         } else {
             self.later.push(Reverse((intended.min(self.plan.until), client, intended)));
         }
-    }
-
-    fn finish(mut self) -> Measurement {
-        let histories = self.clients.into_iter().filter_map(BenchClient::into_history);
-        self.measurement.histories.extend(histories);
-        self.measurement
     }
 }

@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
+use synod_load::{Distribution, Keys, Load, Workload};
 use synod_server::proto::etcdserverpb::{CompactionRequest, DefragmentRequest, RangeRequest};
 
-use super::super::bench::{self, Measurement};
+use super::super::bench::{self, Measurement, Sending};
 use super::super::{Context, block_on};
-use crate::client::{self, Client, Dialer, Repeat, resident_bytes};
+use crate::client::{self, Client, Repeat, resident_bytes};
 use crate::failure::{Exit, Failure};
 use crate::key_range::KeyRange;
 
@@ -25,7 +26,7 @@ Examples:
 
 /// How long `perf` writes, and to how many keys.
 const PERF_TIME: Duration = Duration::from_secs(60);
-const PERF_KEYS: u32 = 1_000_000;
+const PERF_KEYS: u64 = 1_000_000;
 /// The check passes with this fraction of the requested throughput.
 const THROUGHPUT_PART_MIN: f64 = 0.9;
 const SLOWEST_SECONDS_MAX: f64 = 0.5;
@@ -85,7 +86,7 @@ pub struct After {
 }
 
 pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
-    let client = context.client()?;
+    let (client, options) = (context.client()?, context.client_options()?);
     match check {
         ClusterCheck::Perf { load, prefix, after } => {
             let (rate, clients) = match load {
@@ -94,10 +95,10 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
                 Size::L => (8_000, 500),
                 Size::Xl => (15_000, 1_000),
             };
-            let load = bench::Arguments::writes(prefix, clients, PERF_KEYS, Some(rate), PERF_TIME);
+            let sending = Sending { time: PERF_TIME, rate: Some(rate), connections: None, is_plain: false };
             let measured = block_on(async {
                 demand_no_keys(&client, prefix).await?;
-                let measured = bench::measure(context, &load).await;
+                let measured = bench::measure(&options, &writes(prefix, PERF_KEYS, clients), &sending).await;
                 clean_up(context, &client, prefix, *after).await?;
                 measured
             })?;
@@ -114,12 +115,11 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
             printer.line(format_args!(
                 "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per key-value]."
             ))?;
-            let load = bench::Arguments::writes(prefix, 1, keys, None, Duration::ZERO);
             let (before, filled) = block_on(async {
                 demand_no_keys(&client, prefix).await?;
-                let before = resident_bytes(&context.client_options()?).await?;
-                bench::fill(&Dialer::new(&context.client_options()?)?, &load).await?;
-                let filled = resident_bytes(&context.client_options()?).await;
+                let before = resident_bytes(&options).await?;
+                bench::fill(&options, &writes(prefix, keys, 1)).await?;
+                let filled = resident_bytes(&options).await;
                 clean_up(context, &client, prefix, *after).await?;
                 Ok((before, filled?))
             })?;
@@ -130,6 +130,13 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
     }
 }
 
+/// Puts of 1 KiB.
+fn writes(prefix: &str, count: u64, clients: u64) -> Load {
+    let (keys, value) = (Keys { prefix: prefix.to_owned(), count, per_range: 1 }, vec![b'v'; 1_024].into());
+    let (workload, distribution) = (Workload::Put, Distribution::Even);
+    Load { workload, keys, distribution, reads_percent: 0, value, clients, history: None }
+}
+
 fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Result<Exit, Failure> {
     let mut printer = context.printer();
     let mut passed = measured.errors == 0;
@@ -138,7 +145,7 @@ fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Re
         let error = measured.first_error.as_deref().unwrap_or("unknown");
         printer.line(format_args!("FAIL: ERROR({error}) -> {}", measured.errors))?;
     }
-    let rate = measured.latency.len() as f64 / measured.took.as_secs_f64();
+    let rate = measured.rate();
     let writes = rate.ceil();
     let slowest_seconds = measured.latency.max() as f64 / 1e6;
     let deviation_seconds = measured.latency.stdev() / 1e6;

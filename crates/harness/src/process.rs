@@ -1,0 +1,76 @@
+//! A child process that is killed when it is dropped.
+
+use std::ffi::OsString;
+use std::fs::OpenOptions;
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::LazyLock;
+
+use anyhow::Context as _;
+use rustix::process::{Pid, Rlimit, getrlimit, kill_process, prlimit};
+pub use rustix::process::{Resource, Signal};
+
+use crate::command;
+
+/// A running child process.
+#[derive(Debug)]
+pub struct Process {
+    child: Child,
+}
+
+impl Process {
+    /// Starts a program, whose path is the first of `words`, and appends its output to `log`. The
+    /// kernel kills it when this thread ends, if the machine has `setpriv`.
+    pub fn start(words: &[OsString], log: &Path) -> anyhow::Result<Self> {
+        static HAS_SETPRIV: LazyLock<bool> =
+            LazyLock::new(|| command::output(&mut command::words("setpriv --pdeathsig keep true")).is_ok());
+        let mut command = command::words(if *HAS_SETPRIV { "setpriv --pdeathsig KILL" } else { "env" });
+        let output = OpenOptions::new().create(true).append(true).open(log)?;
+        Self::spawn(command.args(words).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output))
+    }
+
+    /// Starts a command as it is.
+    pub fn spawn(command: &mut Command) -> anyhow::Result<Self> {
+        Ok(Self { child: command.spawn().with_context(|| format!("cannot start {command:?}"))? })
+    }
+
+    /// Its process id.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Its exit status, if it has exited.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().ok().flatten()
+    }
+
+    /// Whether all its threads have stopped. After SIGSTOP each finishes its system call first.
+    pub fn is_stopped(&self) -> bool {
+        let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.id())) else { return false };
+        threads.flatten().all(|thread| {
+            let status = std::fs::read_to_string(thread.path().join("status"));
+            status.is_ok_and(|status| status.contains("State:\tT"))
+        })
+    }
+
+    /// Sends it a signal.
+    pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        kill_process(Pid::from_child(&self.child), signal).context("cannot send a signal to a process")
+    }
+
+    /// Sets a resource limit of the process, and returns the old one.
+    pub fn limit(&self, resource: Resource, bound: Option<u64>) -> anyhow::Result<Option<u64>> {
+        // The hard limit stays, so that the soft limit can be raised again without privileges.
+        let limit = Rlimit { current: bound, maximum: getrlimit(resource).maximum };
+        let before = prlimit(Some(Pid::from_child(&self.child)), resource, limit);
+        Ok(before.context("cannot limit a process")?.current)
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Fails only if it has exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,279 @@
+//! `--corrupt`: starts a member on damaged files. It must refuse them with a clear message, or
+//! serve the right data.
+//!
+//! For each case one member of a filled cluster is killed, its data directory is copied, the
+//! directory is damaged, and the member is started on it. Either it names the damage and exits,
+//! with file and offset if the log is damaged, or it serves, and then its history, keys and hash
+//! must equal those of the other members. Meanwhile the other two go on; after a refusal the member
+//! is restarted on the copy and must catch up.
+//!
+//! Each case begins when all members have all entries, so that whatever the member loses, for
+//! example by a truncated log, is still on a majority. The copy is used only if the member has not
+//! served since: consensus does not survive a member that forgets what it acknowledged. (Damage can
+//! make it forget all the same. Then it may lag until another member leads; that is reported, and
+//! what it serves meanwhile is checked.)
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail};
+use synod_api::etcdserverpb as wire;
+use synod_check::etcd::Change;
+use synod_check::specification::key_value::Request;
+use synod_harness::{Cluster, POLL, ServerKind};
+use synod_load::Rng;
+use synod_load::convert::signed;
+
+use crate::connection::Connection;
+use crate::damage::{Cases, Damage, cases, copy_directory};
+use crate::journal::Shared;
+use crate::replay::Replay;
+use crate::watcher::history_of;
+use crate::workload::{Outcome, Worker};
+
+/// Index of the member whose files are damaged.
+const VICTIM: usize = 2;
+/// Writes before the first case.
+const WRITES: u64 = 400;
+/// Number of cases.
+const CASES: usize = 32;
+/// How long the member may take to serve or to refuse.
+const DECISION_MAX: Duration = Duration::from_secs(20);
+/// How long a member may take to send its history.
+const HISTORY_MAX: Duration = Duration::from_secs(15);
+
+/// The result of a case.
+#[derive(Debug)]
+enum End {
+    /// It exited with this message.
+    Refused(String),
+    /// It served the right data.
+    Recovered,
+    /// It served, but refused to read the damaged data.
+    RefusedReads(String),
+    /// It served the right data up to this revision, and did not catch up.
+    Behind(u64),
+}
+
+/// Runs all cases.
+pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::Result<()> {
+    let mut rng = Rng::new(seed, 1);
+    let shared = Shared::new(cluster.endpoints());
+    let mut writer = Worker::new(&shared, Rng::new(seed, 2));
+    let mut until = fill(&mut writer, &mut rng).await?;
+    agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
+
+    let data = cluster.members[VICTIM].data.clone();
+    let whole = data.with_extension("whole");
+    let mut tally = Tally::default();
+    for number in 0..CASES {
+        cluster.members[VICTIM].kill();
+        copy_directory(&data, &whole)?;
+        // The files change while the member runs.
+        let Cases { log, store } = cases(&whole, &mut rng)?;
+        let list = if store.is_empty() || (number % 2 == 0 && !log.is_empty()) { log } else { store };
+        if list.is_empty() {
+            bail!("there is nothing to damage in {}", whole.display());
+        }
+        let case = &list[rng.index(list.len())];
+        until = write(&mut writer, "between").await?;
+        let expected = agreed_history(&cluster, &[0, 1], until).await?;
+        let end = try_case(&mut cluster, case, &expected).await;
+        let end = end.with_context(|| format!("{case}; {}", cluster.members[VICTIM].log_tail()))?;
+        tally.count(case, &end);
+        if kind == ServerKind::Synod
+            && let End::Refused(message) = &end
+        {
+            check_message(case, message)?;
+        }
+        if !matches!(end, End::Recovered) {
+            cluster.members[VICTIM].kill();
+            copy_directory(&whole, &data)?;
+            cluster.start(VICTIM)?;
+        }
+        agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
+    }
+    until = write(&mut writer, "end").await?;
+    agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
+    tally.check_coverage()
+}
+
+/// How many cases ended in which way.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tally {
+    refused: u64,
+    refused_reads: u64,
+    behind: u64,
+    recovered: u64,
+}
+
+impl Tally {
+    fn count(&mut self, case: &Damage, end: &End) {
+        let (count, words) = match end {
+            End::Refused(message) => (&mut self.refused, format!("refused\n    {message}")),
+            End::RefusedReads(message) => (&mut self.refused_reads, format!("refuses to read: {message}")),
+            End::Behind(revision) => (
+                &mut self.behind,
+                format!("serves what is right up to revision {revision}, but does not catch up"),
+            ),
+            End::Recovered => (&mut self.recovered, "recovered".to_owned()),
+        };
+        *count += 1;
+        println!("{case}: {words}");
+    }
+
+    fn check_coverage(self) -> anyhow::Result<()> {
+        let Self { refused, refused_reads, behind, recovered } = self;
+        let all = refused + refused_reads + behind + recovered;
+        println!(
+            "\n{all} damages: {refused} refused at the start, {refused_reads} refused when read, {recovered} recovered, \
+             {behind} behind; nothing wrong was served, and the cluster went on"
+        );
+        if refused == 0 || recovered == 0 {
+            bail!("expected some damages to be refused and some to be recovered from");
+        }
+        Ok(())
+    }
+}
+
+/// Writes and deletes keys. Returns the last revision.
+async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
+    for number in 0..WRITES {
+        let key = format!("fill/{:03}", rng.below(WRITES / 4));
+        let request =
+            if rng.percent(20) { Request::delete(key) } else { Request::put(key, number.to_string()) };
+        let outcome = writer.perform(request).await;
+        anyhow::ensure!(
+            matches!(outcome, Outcome::Answered(_)),
+            "a healthy cluster refused a write: {outcome:?}"
+        );
+    }
+    write(writer, "filled").await
+}
+
+/// Writes one key. Returns the revision.
+async fn write(writer: &mut Worker, key: &str) -> anyhow::Result<u64> {
+    const ATTEMPTS_MAX: usize = 200;
+    for _ in 0..ATTEMPTS_MAX {
+        if let Outcome::Answered(answer) = writer.put(key).await {
+            return Ok(answer.revision);
+        }
+    }
+    bail!("a majority of healthy members accepted no write")
+}
+
+/// The history up to `until`, which the given members must agree on.
+async fn agreed_history(cluster: &Cluster, members: &[usize], until: u64) -> anyhow::Result<Vec<Change>> {
+    let mut agreed: Option<Vec<Change>> = None;
+    for &index in members {
+        let member = &cluster.members[index];
+        let began = Instant::now();
+        // A member that was just started does not serve yet.
+        let history = loop {
+            match history_of(Connection::open(&member.endpoint()), 1, until, HISTORY_MAX).await {
+                Err(_) if began.elapsed() < DECISION_MAX => tokio::time::sleep(POLL).await,
+                history => {
+                    break history.with_context(|| format!("{} does not send its history", member.name))?;
+                }
+            }
+        };
+        if agreed.as_ref().is_some_and(|agreed| *agreed != history) {
+            bail!("{} has a different history than the others", member.name);
+        }
+        agreed = Some(history);
+    }
+    agreed.context("there is a member")
+}
+
+/// Starts the member on damaged files and waits for the result.
+async fn try_case(cluster: &mut Cluster, case: &Damage, expected: &[Change]) -> anyhow::Result<End> {
+    let data = cluster.members[VICTIM].data.clone();
+    case.apply(&data)?;
+    cluster.start(VICTIM)?;
+    let began = Instant::now();
+    loop {
+        let member = &mut cluster.members[VICTIM];
+        if let Some(end) = refusal(member)? {
+            return Ok(end);
+        }
+        if member.is_ready() {
+            break;
+        }
+        if began.elapsed() > DECISION_MAX {
+            bail!("the member neither served nor refused within {DECISION_MAX:?}");
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    let until = expected.last().map_or(1, |change| change.revision);
+    let endpoint = cluster.members[VICTIM].endpoint();
+    let found = match history_of(Connection::open(&endpoint), 1, until, HISTORY_MAX).await {
+        Ok(found) => found,
+        // It may find the damage when it reads, and exit then.
+        Err(error) => {
+            if let Some(end) = refusal(&mut cluster.members[VICTIM])? {
+                return Ok(end);
+            }
+            return prefix(&endpoint, expected, &error).await;
+        }
+    };
+    if found != expected {
+        bail!("the member SERVED WRONG DATA: its history is not that of the others");
+    }
+    same_keys_and_hash(cluster, until).await?;
+    Ok(End::Recovered)
+}
+
+/// Compares the keys of a member that lags with the history of the others.
+async fn prefix(endpoint: &str, expected: &[Change], error: &anyhow::Error) -> anyhow::Result<End> {
+    let (revision, found) = match Connection::open(endpoint).await?.all_keys(0).await {
+        Ok(found) => found,
+        Err(status) => return Ok(End::RefusedReads(format!("{}; {error:#}", status.message()))),
+    };
+    let mut state = Replay::default();
+    expected.iter().filter(|change| change.revision <= revision).for_each(|change| state.apply(change));
+    if !state.pairs().eq(&found) {
+        bail!("the member SERVED WRONG DATA: its keys at revision {revision} differ from the others'");
+    }
+    Ok(End::Behind(revision))
+}
+
+/// Its message, if the member has exited.
+fn refusal(member: &mut synod_harness::Member) -> anyhow::Result<Option<End>> {
+    let Some(status) = member.exit_status() else {
+        return Ok(None);
+    };
+    if member.output().contains("panicked at") {
+        bail!("the member panicked");
+    }
+    if status.success() {
+        bail!("the member ended as if nothing were wrong");
+    }
+    Ok(Some(End::Refused(member.last_line())))
+}
+
+/// Compares the member's keys and hash with another member's.
+async fn same_keys_and_hash(cluster: &Cluster, until: u64) -> anyhow::Result<()> {
+    let mut answers = Vec::new();
+    for index in [0, VICTIM] {
+        let mut connection = Connection::open(&cluster.members[index].endpoint()).await?;
+        let ((_, keys), revision) = (connection.all_keys(until).await?, signed(until));
+        let hash = connection.maintenance.hash_kv(wire::HashKvRequest { revision }).await?.into_inner().hash;
+        answers.push((keys, hash));
+    }
+    if answers[0] != answers[1] {
+        bail!("the member SERVED WRONG DATA: its keys or its hash are not those of the others");
+    }
+    Ok(())
+}
+
+/// Fails if a refusal does not say what is damaged.
+fn check_message(case: &Damage, message: &str) -> anyhow::Result<()> {
+    let name = case.file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    if case.in_log {
+        if !message.contains(name) || !message.contains("offset") {
+            bail!("{case}: the refusal does not name the file and the offset: {message}");
+        }
+    } else if !message.contains("store") && !message.contains(name) {
+        bail!("{case}: the refusal does not say that the store is damaged: {message}");
+    }
+    Ok(())
+}

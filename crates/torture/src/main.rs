@@ -1,0 +1,52 @@
+//! Tests and measures real clusters under load. `cargo xtask` hands these commands over to this
+//! program, so that it does not need a gRPC client itself.
+//!
+//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd` measures.
+
+mod background;
+mod campaign;
+mod compare_etcd;
+mod connection;
+mod corrupt;
+mod damage;
+mod disks;
+mod fault;
+mod journal;
+mod judge;
+mod lease_holder;
+mod nemesis;
+mod network;
+mod proxy;
+mod replay;
+mod report;
+mod run;
+mod stop_flag;
+mod store_damage;
+mod stranger;
+mod supervisor;
+mod testbed;
+mod upgrade;
+mod users;
+mod watcher;
+mod workload;
+
+use clap::Parser;
+
+/// Tests and measures real clusters under load
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask", args_override_self = true)]
+enum Command {
+    CompareEtcd(compare_etcd::CompareEtcd),
+    Torture(run::Torture),
+    Upgrade(upgrade::Upgrade),
+}
+
+/// The clients share one thread, so that the journal has their events in order.
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    match Command::parse() {
+        Command::CompareEtcd(command) => command.run().await,
+        Command::Torture(command) => command.run().await,
+        Command::Upgrade(command) => command.run().await,
+    }
+}

@@ -1,0 +1,63 @@
+//! A member starts on a damaged store while the others serve.
+//!
+//! It may refuse with a sentence that names the file. Then the file is repaired and the member must
+//! serve, since a refusal destroys nothing; or the member is replaced. It may also serve at once.
+//! Whether it has the newest values is judged with the window, as for every member.
+
+use std::time::Instant;
+
+use anyhow::{Context as _, ensure};
+
+use super::changes::{RETRY, STEP_MAX};
+use super::{Nemesis, refusal};
+use crate::fault::Fault;
+use crate::store_damage::StoreDamage;
+
+impl Nemesis {
+    pub(super) async fn damage_store(&mut self, fault: Fault, one: usize) -> anyhow::Result<()> {
+        self.stop_or_kill(one).await?;
+        let choose = match fault {
+            Fault::MissingFile => StoreDamage::missing_file,
+            Fault::FlippedBit => StoreDamage::flipped_bit,
+            _ => StoreDamage::leftover,
+        };
+        let damage = choose(&self.cluster.members[one].data, &mut self.rng)?;
+        damage.apply()?;
+        self.supervisor.timeline.push(damage.to_string());
+        let outcome = self.start_damaged(one, &damage).await;
+        outcome.with_context(|| format!("in the store of {}, {damage}", self.cluster.members[one].name))
+    }
+
+    async fn start_damaged(&mut self, one: usize, damage: &StoreDamage) -> anyhow::Result<()> {
+        self.start_unsupervised(one)?;
+        let began = Instant::now();
+        let status = loop {
+            let member = &mut self.cluster.members[one];
+            let status = member.exit_status();
+            if status.is_some() || member.is_ready() {
+                break status;
+            }
+            ensure!(began.elapsed() < STEP_MAX, "it neither serves nor refuses; {}", member.log_tail());
+            self.wait(RETRY).await?;
+        };
+        if let Some(status) = status {
+            refusal::check(&self.cluster.members[one], status, &[&damage.file.to_string_lossy()])?;
+            self.cluster.members[one].kill();
+            self.shared.count("damaged stores refused");
+            if self.rng.percent(25) {
+                return self.replace_refused(one).await;
+            }
+            damage.undo()?;
+            self.cluster.start(one)?;
+            self.starts(one, false).await.context("after the repair")?;
+            self.supervise(one);
+            return Ok(());
+        }
+        self.supervise(one);
+        self.shared.count("damaged stores served");
+        // Old values can win over new ones only when both are in tables, and a stop writes those.
+        self.wait_for_writes(super::SOME_WRITES).await?;
+        self.supervisor.stop(&mut self.cluster, one).await?;
+        self.supervisor.wait_until_ready(&mut self.cluster).await
+    }
+}

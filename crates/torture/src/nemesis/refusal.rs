@@ -1,0 +1,96 @@
+//! Members that must not serve. They must exit with a reason, and never report that they are
+//! healthy.
+
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use synod_harness::Member;
+
+use super::Nemesis;
+use super::changes::RETRY;
+use crate::supervisor::probe;
+
+/// How long a member that must not serve may take to end.
+pub const REFUSAL_MAX: Duration = Duration::from_secs(40);
+
+/// Why a member refuses to start, in the words of Synod and of etcd.
+pub const LOST_ITS_DATA: [&str; 4] = [
+    "another data directory",
+    "has already been bootstrapped",
+    // Its first flags do not fit any more, since it has moved.
+    "make them equal",
+    // The others have moved, too, so that its flags lead to nobody.
+    "none of the other members in --initial-cluster answers",
+];
+pub const WAS_REMOVED: [&str; 2] = ["was removed from the cluster", "removed from the cluster"];
+pub const OLDER_COPY: [&str; 1] = ["older copy"];
+/// The exit code of a member that its peers refuse.
+pub const REFUSED_CODE: i32 = 70;
+
+impl Nemesis {
+    /// Starts a member that may have to end, so the supervisor leaves it alone. Clients still use
+    /// it, since they cannot know what became of its data.
+    pub(super) fn start_unsupervised(&mut self, one: usize) -> anyhow::Result<()> {
+        self.cluster.members[one].is_member = false;
+        self.is_changing = true;
+        self.cluster.start(one)
+    }
+
+    /// The member has turned out to serve, and must go on.
+    pub(super) fn supervise(&mut self, one: usize) {
+        self.enter(one);
+        self.is_changing = false;
+    }
+
+    /// Replaces a member that was refused.
+    pub(super) async fn replace_refused(&mut self, one: usize) -> anyhow::Result<()> {
+        self.leave(one);
+        self.replace(one, false).await?;
+        self.is_changing = false;
+        Ok(())
+    }
+
+    /// Waits until a member that must not serve has ended with one of these reasons.
+    pub(super) async fn refuses(&mut self, one: usize, reasons: &[&str]) -> anyhow::Result<ExitStatus> {
+        let status = self.stays_out(one, reasons[0], REFUSAL_MAX).await?;
+        let member = &mut self.cluster.members[one];
+        let Some(status) = status else {
+            return Err(member.error(format!("must refuse with {:?}, but still runs", reasons[0])));
+        };
+        check(member, status, reasons)?;
+        member.kill();
+        Ok(status)
+    }
+
+    /// Fails if a member serves within a time. Returns its exit status as soon as it has ended.
+    pub(super) async fn stays_out(
+        &mut self,
+        one: usize,
+        reason: &str,
+        time: Duration,
+    ) -> anyhow::Result<Option<ExitStatus>> {
+        let began = Instant::now();
+        loop {
+            let member = &mut self.cluster.members[one];
+            let status = member.exit_status();
+            let health = tokio::time::timeout(RETRY, probe(member.place.client, "/health")).await;
+            if member.is_ready() || matches!(health, Ok(Ok(200))) {
+                return Err(member.error(format!("must refuse with {reason:?}, but serves")));
+            }
+            if status.is_some() || began.elapsed() > time {
+                return Ok(status);
+            }
+            self.wait(RETRY).await?;
+        }
+    }
+}
+
+/// Fails unless a member has ended with an error, by itself, and with one of these reasons.
+pub fn check(member: &Member, status: ExitStatus, reasons: &[&str]) -> anyhow::Result<()> {
+    let output = member.output();
+    let has_reason = reasons.iter().any(|reason| output.contains(reason)) && !output.contains("panicked at");
+    let problem = format!("ended with {status}, expected it to refuse with {:?}", reasons[0]);
+    ensure!(has_reason && status.code().is_some_and(|code| code != 0), member.error(problem));
+    Ok(())
+}

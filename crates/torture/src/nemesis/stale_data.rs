@@ -1,0 +1,141 @@
+//! A member comes back with less than it had: on an older copy of its directory, or an empty one.
+//!
+//! It has forgotten votes and acknowledged writes, so it must be refused, at every start, until it
+//! is replaced. That matters most after an outage: the only other member with the last writes is
+//! still down, and the one that lacks them would win an election with the stale member's vote.
+//!
+//! A copy that is put back before the member has run again has forgotten nothing, and must work.
+
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use synod_harness::{Cluster, POLL, Process};
+
+use super::changes::{STEP_MAX, wipe};
+use super::refusal::{LOST_ITS_DATA, OLDER_COPY, REFUSED_CODE};
+use super::{Nemesis, SOME_WRITES};
+use crate::damage::{copy_directory, sync_below};
+use crate::fault::Fault;
+
+/// Members note each other's progress several times a second. They get so many rounds of writes for
+/// it, with this time after each.
+const CONTACT_ROUNDS: usize = 3;
+const CONTACT_TIME: Duration = Duration::from_millis(1_200);
+/// How long the member with the last writes stays down after an outage: enough for elections.
+const ABSENCE: Duration = Duration::from_secs(8);
+
+impl Nemesis {
+    /// Copies a member's directory, and puts the copy back.
+    pub(super) async fn put_copy_back(&mut self, fault: Fault, one: usize) -> anyhow::Result<()> {
+        if fault == Fault::FrozenCopy {
+            self.freeze(one).await?;
+        } else {
+            self.stop_or_kill(one).await?;
+        }
+        let (data, copy) = (self.cluster.members[one].data.clone(), copy_path(&self.cluster, one));
+        self.meanwhile(tokio::task::spawn_blocking(move || copy_directory(&data, &copy))).await??;
+        self.cluster.members[one].resume()?;
+        if fault == Fault::LatestCopy {
+            self.move_copy_back(one).await?;
+            self.supervisor.wait_until_ready(&mut self.cluster).await?;
+            self.shared.count("latest copies served");
+            return Ok(());
+        }
+        self.keep_in_contact().await?;
+        let lagging = if self.rng.percent(50) {
+            Some(self.kill_all_with_one_behind(one).await?)
+        } else {
+            self.stop_or_kill(one).await?;
+            None
+        };
+        self.move_copy_back(one).await?;
+        let status = self.comes_back_stale(one, lagging, &OLDER_COPY).await?;
+        ensure!(status.code() == Some(REFUSED_CODE), "expected the exit code {REFUSED_CODE}, found {status}");
+        self.shared.count("older copies refused");
+        Ok(())
+    }
+
+    /// All members are killed, and one comes back empty, with its name and flags.
+    pub(super) async fn wipe_after_outage(&mut self, one: usize) -> anyhow::Result<()> {
+        self.keep_in_contact().await?;
+        let lagging = self.kill_all_with_one_behind(one).await?;
+        wipe(&self.cluster, one)?;
+        // With a leftover `--force-new-cluster` the operator would be asking for another cluster.
+        self.cluster.members[one].arguments.clear();
+        self.comes_back_stale(one, Some(lagging), &LOST_ITS_DATA).await?;
+        self.shared.count("wiped disks refused");
+        Ok(())
+    }
+
+    /// Starts a stale member, at first beside the lagging one alone if there is one. It must be
+    /// refused twice, and is replaced then. Returns its first exit status.
+    async fn comes_back_stale(
+        &mut self,
+        one: usize,
+        lagging: Option<usize>,
+        reasons: &[&str],
+    ) -> anyhow::Result<ExitStatus> {
+        self.start_unsupervised(one)?;
+        if let Some(lagging) = lagging {
+            self.supervisor.start(&mut self.cluster, lagging)?;
+            let kept_out = self.stays_out(one, reasons[0], ABSENCE).await;
+            kept_out.context("the only member with all acknowledged writes is down")?;
+            self.supervisor.restart(&mut self.cluster)?;
+        }
+        let status = self.refuses(one, reasons).await?;
+        self.cluster.start(one)?;
+        self.refuses(one, reasons).await.context("at its second start")?;
+        self.replace_refused(one).await?;
+        Ok(status)
+    }
+
+    /// Kills one of the others, and later the rest. Returns the first, which lacks the last writes.
+    async fn kill_all_with_one_behind(&mut self, one: usize) -> anyhow::Result<usize> {
+        let others: Vec<usize> = self.cluster.present().into_iter().filter(|&index| index != one).collect();
+        let lagging = self.rng.pick(&others);
+        self.kill(&[lagging]);
+        self.wait_for_writes(SOME_WRITES).await?;
+        self.kill(&self.cluster.running());
+        self.supervisor.timeline.push(format!("m{} crashes, then all", lagging + 1));
+        Ok(lagging)
+    }
+
+    /// Lets all members run together for so long that each knows how far the others have come.
+    async fn keep_in_contact(&mut self) -> anyhow::Result<()> {
+        self.supervisor.wait_until_ready(&mut self.cluster).await?;
+        for _ in 0..CONTACT_ROUNDS {
+            self.supervisor.check_writes(&mut self.cluster).await?;
+            self.wait(CONTACT_TIME).await?;
+        }
+        Ok(())
+    }
+
+    /// Pauses a member and waits until its files stand still, as in a snapshot of a virtual disk.
+    async fn freeze(&mut self, one: usize) -> anyhow::Result<()> {
+        self.cluster.members[one].pause()?;
+        let began = Instant::now();
+        while !self.cluster.members[one].process.as_ref().is_some_and(Process::is_stopped) {
+            ensure!(began.elapsed() < STEP_MAX, "m{} does not stand still after SIGSTOP", one + 1);
+            self.wait(POLL).await?;
+        }
+        Ok(())
+    }
+
+    async fn move_copy_back(&mut self, one: usize) -> anyhow::Result<()> {
+        let (data, copy) = (self.cluster.members[one].data.clone(), copy_path(&self.cluster, one));
+        let moving = tokio::task::spawn_blocking(move || {
+            copy_directory(&copy, &data)?;
+            // The member takes its files for durable, and its disk may fail later.
+            sync_below(&data)?;
+            anyhow::Ok(std::fs::remove_dir_all(&copy)?)
+        });
+        self.meanwhile(moving).await?
+    }
+}
+
+/// Beside the member's log, since its own disk may be too small for two directories.
+fn copy_path(cluster: &Cluster, one: usize) -> PathBuf {
+    cluster.members[one].log.with_extension("copy")
+}

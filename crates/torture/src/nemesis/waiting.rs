@@ -1,0 +1,63 @@
+//! Waiting between the steps of a fault, while the members and the clients' progress are checked.
+
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+
+use super::Nemesis;
+use super::changes::STEP_MAX;
+use crate::network::Cuts;
+
+/// Interval between two checks of the members.
+const WATCH_INTERVAL: Duration = Duration::from_millis(100);
+/// How long writes may fail while a majority has no fault.
+const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+
+impl Nemesis {
+    /// Waits, and checks the members meanwhile.
+    pub(super) async fn wait(&mut self, time: Duration) -> anyhow::Result<()> {
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            self.supervisor.reap(&mut self.cluster)?;
+            self.check_progress()?;
+            if self.is_changing {
+                self.crash_others()?;
+            }
+            tokio::time::sleep(WATCH_INTERVAL.min(time)).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until clients have seen so many more revisions.
+    pub(super) async fn wait_for_writes(&mut self, count: u64) -> anyhow::Result<()> {
+        let (goal, began) = (self.shared.journal().latest_revision + count, Instant::now());
+        while self.shared.journal().latest_revision < goal {
+            ensure!(began.elapsed() < STEP_MAX, "Clients could not make {count} writes within {STEP_MAX:?}.");
+            self.wait(WATCH_INTERVAL).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if clients cannot write although most members have no fault.
+    fn check_progress(&mut self) -> anyhow::Result<()> {
+        let latest = self.shared.journal().latest_revision;
+        if latest != self.progress.0 {
+            self.progress = (latest, Instant::now());
+            return Ok(());
+        }
+        // A start takes long on a busy machine, and has a limit of its own.
+        let is_sound =
+            |index: &usize| !self.faulty.contains(index) && self.cluster.members[*index].is_ready();
+        let sound = self.cluster.running().into_iter().filter(is_sound).count();
+        let is_cut = self.cuts.as_ref().is_some_and(Cuts::any);
+        let members = self.cluster.present().len() + usize::from(self.is_changing);
+        if sound * 2 <= members || is_cut {
+            self.progress.1 = Instant::now();
+        }
+        ensure!(
+            self.progress.1.elapsed() < STANDSTILL_MAX,
+            "No client could write for {STANDSTILL_MAX:?}, though {sound} members had no trouble."
+        );
+        Ok(())
+    }
+}

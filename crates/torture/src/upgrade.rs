@@ -1,0 +1,80 @@
+//! `cargo xtask upgrade`: upgrades a cluster from the released program to the new one, while
+//! clients use it.
+//!
+//! The members are upgraded one by one, as operators do it: each is stopped, and started on its
+//! data with the new program. Then one is downgraded and upgraded again. What the clients saw is
+//! judged as by `cargo xtask torture`, and writes must not pause for longer than [`GAP_MAX`].
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use synod_harness::released;
+use synod_harness::{Program, ServerKind};
+
+use crate::campaign::{Action, Campaign, Plan};
+use crate::run::{PACE, in_directory};
+use crate::stop_flag::StopFlag;
+use crate::testbed::Testbed;
+
+/// The longest allowed time without a successful write.
+const GAP_MAX: Duration = Duration::from_secs(5);
+/// How long clients use the cluster between two replacements.
+const BETWEEN: Duration = Duration::from_secs(2);
+/// Length of a window without replacements.
+const CALM: Duration = Duration::from_secs(4);
+
+/// Upgrade a released cluster under load, one member at a time; then downgrade and upgrade one
+/// member again
+#[derive(clap::Args, Clone, Debug)]
+pub struct Upgrade {
+    /// The released program; built from git if it is not named
+    #[arg(long, value_name = "PROGRAM")]
+    released: Option<PathBuf>,
+    /// The new program; built from this tree if it is not named
+    #[arg(long, value_name = "PROGRAM")]
+    program: Option<PathBuf>,
+    /// The seed of the clients' random choices
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+impl Upgrade {
+    /// Runs the command.
+    pub async fn run(self) -> anyhow::Result<()> {
+        let old = Program::find(ServerKind::Synod, Some(self.released.map_or_else(released::program, Ok)?))?;
+        let new = Program::find_checked(ServerKind::Synod, self.program)?;
+        in_directory(async |directory, stop| upgrade(directory, [&old, &new], self.seed, stop).await).await
+    }
+}
+
+async fn upgrade(
+    directory: &Path,
+    [old, new]: [&Program; 2],
+    seed: u64,
+    stop: &StopFlag,
+) -> anyhow::Result<()> {
+    let mut testbed = Testbed::new(old, directory, &[], None, seed)?;
+    testbed.cluster.start_all()?;
+    let plan =
+        Plan { time: CALM, window: CALM, pace: PACE, kinds: Vec::new(), seed, kind: ServerKind::Synod };
+    let mut campaign = Campaign::new(plan, testbed);
+    let forward = |index| (index, new.clone());
+    let steps = [
+        ("the released program serves", Vec::new()),
+        ("one after the other is replaced by the new program", vec![forward(0), forward(1), forward(2)]),
+        ("the last one goes back to the released program", vec![(2, old.clone())]),
+        ("and forward again", vec![forward(2)]),
+    ];
+    for (what, programs) in steps {
+        ensure!(!stop.is_set(), "interrupted");
+        println!("{what}");
+        let gap = campaign.window(&Action::Replace { programs, between: BETWEEN }).await;
+        let gap = gap.inspect_err(|_| eprintln!("{}", campaign.nemesis.cluster.log_tails())).context(what)?;
+        println!("           the longest pause in writes was {gap:.2?}");
+        ensure!(gap <= GAP_MAX, "{what}: writes paused for {gap:.2?}, expected at most {GAP_MAX:?}");
+    }
+    campaign.end().await?;
+    println!("\nEvery promise was kept.");
+    Ok(())
+}

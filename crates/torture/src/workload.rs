@@ -1,0 +1,200 @@
+//! Clients that read and write a few keys, and conflict with each other.
+
+use synod_api::etcdserverpb as wire;
+use synod_check::etcd::{OldRead, OldReadAnswer};
+use synod_check::history::{Client, OperationId};
+use synod_check::specification::key_value::{Answer, Request, Span};
+use synod_load::convert::{self, pairs, range, signed, unsigned};
+use synod_load::{Call, Generator, Keys, Rng};
+use tokio::time::{sleep, timeout};
+use tonic::Code;
+
+use crate::connection::{ANSWER_TIMEOUT, Connection};
+use crate::journal::Shared;
+use crate::stop_flag::StopFlag;
+
+/// The share of reads among the requests, in percent.
+const READS_PERCENT: u64 = 37;
+/// The longest pause between two operations, in milliseconds.
+const THINK_MAX_MS: u64 = 24;
+/// The number of keys with large values.
+const LARGE_KEYS: u64 = 64;
+/// The sizes of large values, in bytes.
+const LARGE_SIZES: [usize; 4] = [10_000, 100_000, 300_000, 900_000];
+/// The longest pause between two large values. All clients together write some MB per second.
+const LARGE_THINK_MAX_MS: u64 = 250;
+
+/// The keys that the clients compete for.
+pub fn keys() -> Keys {
+    Keys { prefix: "reg/".to_owned(), count: 8, per_range: 8 }
+}
+
+/// The result of an operation.
+#[derive(Clone, Debug)]
+pub enum Outcome {
+    Answered(Answer),
+    /// The member answered with an error.
+    Failed(String),
+    /// There was no answer in time.
+    Silent,
+}
+
+/// A client that records its operations. It stays with one member until a request fails.
+#[derive(Debug)]
+pub struct Worker {
+    shared: Shared,
+    connection: Option<Connection>,
+    client: Client,
+    pub generator: Generator,
+}
+
+impl Worker {
+    pub fn new(shared: &Shared, rng: Rng) -> Self {
+        let client = shared.journal().new_client();
+        Self {
+            shared: shared.clone(),
+            connection: None,
+            client,
+            generator: Generator::new(client.0, rng, keys(), 0),
+        }
+    }
+
+    /// Runs random operations until `stop` is set, and completes the last one.
+    pub async fn run(mut self, stop: StopFlag) {
+        for turn in (1..).take_while(|_| !stop.is_set()) {
+            let number = self.generator.rng.below(self.generator.keys.count);
+            if self.generator.rng.percent(8) {
+                self.read_old(OperationId(turn), number).await;
+            } else {
+                let request = self.generator.request(number, READS_PERCENT);
+                self.perform(request).await;
+            }
+            if self.generator.rng.percent(2) {
+                self.disconnect();
+            }
+            sleep(self.generator.rng.milliseconds(0, THINK_MAX_MS)).await;
+        }
+    }
+
+    /// Writes large values until `stop` is set, so that disks fill and answers are large.
+    pub async fn write_large_values(mut self, stop: StopFlag) {
+        while !stop.is_set() {
+            let key = format!("large/{:02}", self.generator.rng.below(LARGE_KEYS));
+            self.generator.value_bytes = self.generator.rng.pick(&LARGE_SIZES);
+            if let Outcome::Answered(_) = self.put(&key).await {
+                self.shared.count("large values written");
+            }
+            sleep(self.generator.rng.milliseconds(0, LARGE_THINK_MAX_MS)).await;
+        }
+    }
+
+    /// The current connection, or a new one to any member. `None` if that member does not answer.
+    pub async fn connection(&mut self) -> Option<Connection> {
+        if self.connection.is_none() {
+            self.connection = self.shared.connect_to_any(&mut self.generator.rng).await.ok();
+        }
+        if self.connection.is_none() {
+            self.shared.count("attempts that reached no member");
+        }
+        self.connection.clone()
+    }
+
+    pub fn disconnect(&mut self) {
+        self.connection = None;
+    }
+
+    /// Writes a value that was never written before.
+    pub async fn put(&mut self, key: &str) -> Outcome {
+        let request = self.generator.put(key);
+        self.perform(request).await
+    }
+
+    /// Runs one operation and records it.
+    pub async fn perform(&mut self, request: Request) -> Outcome {
+        let Some(connection) = self.connection().await else {
+            sleep(self.generator.rng.milliseconds(20, 80)).await;
+            return Outcome::Silent;
+        };
+        let id = self.shared.journal().invoke(self.client, request.clone());
+        let response = timeout(ANSWER_TIMEOUT, Call::of(&request).send(connection.service)).await;
+        let mut journal = self.shared.journal();
+        let (outcome, malformed) =
+            match response.map(|sent| sent.map(|bytes| convert::answer(&request, bytes))) {
+                Ok(Ok(Ok((answer, term)))) => {
+                    journal.saw_term(term);
+                    journal.complete(id, answer.clone());
+                    self.generator.learn(&request, &answer);
+                    return Outcome::Answered(answer);
+                }
+                Ok(Ok(Err(problem))) => (Outcome::Failed(problem.clone()), Some(problem)),
+                Ok(Err(status)) if is_refusal(status.code()) => {
+                    journal.refuse(id);
+                    self.connection = None;
+                    return Outcome::Failed(status.message().to_owned());
+                }
+                Ok(Err(status)) => {
+                    let unknown = (status.code() == Code::Unimplemented).then(|| status.to_string());
+                    (Outcome::Failed(status.message().to_owned()), unknown)
+                }
+                Err(_) => (Outcome::Silent, None),
+            };
+        if let Some(problem) = malformed {
+            journal.finding(format!("The answer to {request} violates the protocol: {problem}."));
+        }
+        journal.abandon(id);
+        self.connection = None;
+        outcome
+    }
+
+    /// Reads at an old revision, or serializably at whatever revision the member has.
+    async fn read_old(&mut self, id: OperationId, number: u64) {
+        let base = self.shared.journal().base_revision;
+        let latest = self.shared.journal().latest_revision.max(base);
+        let Generator { rng, keys, .. } = &mut self.generator;
+        let at = rng.percent(50).then(|| base + rng.below(latest - base + 1));
+        let span = if rng.percent(50) { Span::prefix(&keys.prefix) } else { Span::key(keys.key(number)) };
+        let (revision, serializable) = (signed(at.unwrap_or(0)), at.is_none() || rng.percent(50));
+        let request = wire::RangeRequest { revision, serializable, ..range(&span) };
+        let Some(mut connection) = self.connection().await else { return };
+        let response = timeout(ANSWER_TIMEOUT, connection.kv.range(request)).await;
+        let (at_revision, answer) = match (response.map(|sent| sent.map(tonic::Response::into_inner)), at) {
+            (Ok(Ok(wire::RangeResponse { header: Some(header), kvs, .. })), _) => {
+                self.shared.journal().saw_term(header.raft_term);
+                (at.unwrap_or(unsigned(header.revision)), OldReadAnswer::Pairs(pairs(kvs)))
+            }
+            (Ok(Err(status)), Some(at)) if status.message().contains("has been compacted") => {
+                (at, OldReadAnswer::Compacted)
+            }
+            // A member that lags does not have the revision yet.
+            _ => return self.disconnect(),
+        };
+        let mut journal = self.shared.journal();
+        let compaction_requested = journal.compaction_requested;
+        // Reads from before this window cannot be checked any more.
+        if at_revision >= base {
+            journal.old_read(OldRead { id, span, at_revision, compaction_requested, answer });
+        }
+    }
+}
+
+/// Whether this is one of etcd's codes for a request that has no effect. Other codes, such as
+/// "unavailable", leave the outcome open.
+pub fn is_refusal(code: Code) -> bool {
+    use Code::{InvalidArgument, NotFound, OutOfRange, PermissionDenied, Unauthenticated};
+    matches!(code, InvalidArgument | NotFound | OutOfRange | PermissionDenied | Unauthenticated)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_request_at_fault_is_known_not_to_have_taken_effect() {
+        assert!([Code::NotFound, Code::InvalidArgument, Code::OutOfRange].into_iter().all(is_refusal));
+        for open in
+            [Code::Unavailable, Code::DeadlineExceeded, Code::Cancelled, Code::Unknown, Code::Internal]
+        {
+            assert!(!is_refusal(open), "{open:?} leaves the outcome open");
+        }
+    }
+}

@@ -1,3 +1,0 @@
-//! The API's messages and clients.
-
-pub use synod_api::{authpb, etcdserverpb, mvccpb};
