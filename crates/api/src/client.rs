@@ -101,7 +101,8 @@ macro_rules! method {
             request: impl tonic::IntoRequest<$Request>,
         ) -> Result<tonic::Response<tonic::Streaming<$Response>>, tonic::Status> {
             let mut request = request.into_request();
-            let path = crate::client::begin(&mut self.0, crate::Method::$Method, request.extensions_mut()).await?;
+            let method = crate::Method::$Method;
+            let path = crate::client::begin(&mut self.0, method, request.extensions_mut()).await?;
             self.0.server_streaming(request, path, tonic_prost::ProstCodec::default()).await
         }
     };
@@ -112,7 +113,8 @@ macro_rules! method {
             request: impl tonic::IntoStreamingRequest<Message = $Request>,
         ) -> Result<tonic::Response<tonic::Streaming<$Response>>, tonic::Status> {
             let mut request = request.into_streaming_request();
-            let path = crate::client::begin(&mut self.0, crate::Method::$Method, request.extensions_mut()).await?;
+            let method = crate::Method::$Method;
+            let path = crate::client::begin(&mut self.0, method, request.extensions_mut()).await?;
             self.0.streaming(request, path, tonic_prost::ProstCodec::default()).await
         }
     };

@@ -16,7 +16,8 @@ pub enum Kind {
 macro_rules! rpcs {
     ($(
         $(#[$doc:meta])*
-        service $service:literal in $package:ident: $Trait:ident, $client:ident::$Client:ident, $server:ident::$Server:ident {$(
+        service $service:literal in $package:ident:
+            $Trait:ident, $client:ident::$Client:ident, $server:ident::$Server:ident {$(
             $(#[$method_doc:meta])*
             $Method:ident = $name:literal,
                 $Kind:ident $function:ident($Request:ident) -> $Response:ident $(as $Stream:ident)?;

@@ -20,7 +20,9 @@ macro_rules! server {
         use std::sync::Arc;
         use std::task::{Context, Poll};
 
-        use tonic::codegen::{Body, BoxFuture, CompressionEncoding, InterceptedService, Service, StdError, http};
+        use tonic::codegen::{
+            Body, BoxFuture, CompressionEncoding, InterceptedService, Service, StdError, http,
+        };
         use tonic::{Request, Response, Status};
 
         use crate::Method;

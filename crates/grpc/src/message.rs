@@ -43,7 +43,7 @@ pub enum MessageError {
     Truncated,
 }
 
-/// What `grpc-encoding` says of a stream's messages.
+/// The encoding of a stream's messages, from `grpc-encoding`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Encoding {
     /// None is compressed.
@@ -64,7 +64,7 @@ pub struct Messages {
 }
 
 impl Messages {
-    /// Of a stream with this encoding.
+    /// The messages of a stream with this encoding.
     pub fn encoded(encoding: Encoding) -> Self {
         Messages { encoding, ..Messages::default() }
     }
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(compressed(&data, 100_000), Ok(Some(message.into())));
         let inflated = |found| Err(MessageError::Inflated { found, bytes_max: 99_999 });
         assert_eq!(compressed(&data, 99_999), inflated(100_000));
-        // Whatever it says of its length, no more is decompressed.
+        // No more is decompressed, whatever length the message claims.
         let end = data.len() - 4;
         data[end..].copy_from_slice(&1_u32.to_le_bytes());
         assert_eq!(compressed(&data, 99_999), inflated(100_000));

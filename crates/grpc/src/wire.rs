@@ -112,9 +112,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             self.unblocked += u64::from(std::mem::take(&mut self.is_blocked));
         }
         if self.unflushed {
-            match output.capacity() > OUTPUT_BYTES_KEPT {
-                true => *output = BytesMut::new(),
-                false => output.clear(),
+            if output.capacity() > OUTPUT_BYTES_KEPT {
+                *output = BytesMut::new();
+            } else {
+                output.clear();
             }
             ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
             self.unflushed = false;

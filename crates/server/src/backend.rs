@@ -29,8 +29,8 @@
 //!
 //! # Users
 //! A backend acts for one [`Caller`], and checks what that may do with keys and leases. While
-//! [`Backend::is_guarded`], each call of a client gets a backend of its own: who it is says
-//! [`Backend::identify`], and [`Backend::for_caller`] binds it.
+//! [`Backend::is_guarded`], each call of a client gets a backend of its own:
+//! [`Backend::identify`] finds the caller, and [`Backend::for_caller`] binds it.
 
 use std::fmt;
 use std::future::Future;
@@ -59,6 +59,7 @@ pub const KEYS_AT_ONCE_MAX: i64 = 1_000;
 pub const WATCH_CREATIONS_MAX: usize = 128;
 
 /// A database node.
+#[allow(unused_variables, reason = "the defaults ignore their arguments")]
 pub trait Backend: Send + Sync + 'static {
     /// Never changes while the process runs.
     fn identity(&self) -> Identity;
@@ -101,7 +102,6 @@ pub trait Backend: Send + Sync + 'static {
         range: &KeyRange,
         consistency: Consistency,
     ) -> impl Future<Output = Result<Box<dyn Frozen>, BackendError>> + Send {
-        let _ = range;
         self.frozen(consistency)
     }
 
@@ -123,7 +123,7 @@ pub trait Backend: Send + Sync + 'static {
     fn watch_stream(&self) -> WatchStream;
 
     /// Renews a lease for its full time to live, and returns that in seconds; `None` if there is no
-    /// such lease. Only the leader can do this, so a follower asks it.
+    /// such lease. Only the leader can do this, so a follower forwards the request.
     fn lease_keep_alive(&self, id: LeaseId)
     -> impl Future<Output = Result<Option<i64>, BackendError>> + Send;
 
@@ -144,7 +144,7 @@ pub trait Backend: Send + Sync + 'static {
         consistency: Consistency,
     ) -> impl Future<Output = Result<Vec<Member>, BackendError>> + Send;
 
-    /// Changes who is a member, and resolves with all members once this one has applied that.
+    /// Changes the membership, and resolves with all members once this one has applied that.
     ///
     /// # Errors
     /// [`BackendError::Membership`] when the change would be unwise or makes no sense.
@@ -153,7 +153,6 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         action: MembershipAction,
     ) -> impl Future<Output = Result<Vec<Member>, BackendError>> + Send {
-        let _ = action;
         async { Err(BackendError::Unsupported("a change of the members")) }
     }
 
@@ -169,7 +168,6 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Hands leadership to `target`, and resolves once it leads.
     fn move_leader(&self, target: u64) -> impl Future<Output = Result<(), BackendError>> + Send {
-        let _ = target;
         async { Err(BackendError::Unsupported("moving the leader")) }
     }
 
@@ -189,7 +187,6 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         format: SnapshotFormat,
     ) -> Result<mpsc::Receiver<Result<bytes::Bytes, BackendError>>, BackendError> {
-        let _ = format;
         self.copy()
     }
 
@@ -199,26 +196,23 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Updates the metrics that are only measured on demand.
-    fn measure(&self, metrics: &Metrics) {
-        let _ = metrics;
-    }
+    fn measure(&self, metrics: &Metrics) {}
 
-    /// Whether calls have to be identified, because users count or are about to, or because the node
-    /// is new and cannot say.
+    /// Whether calls have to be identified, because authentication is enabled or about to be, or
+    /// because the node is new and does not know yet.
     fn is_guarded(&self) -> bool {
         false
     }
 
-    /// Who a client is.
+    /// Finds the user of a client.
     ///
     /// # Errors
-    /// [`BackendError::Auth`] if it is nobody known, or may not do what it needs to.
+    /// [`BackendError::Auth`] if the user is unknown, or does not meet `need`.
     fn identify(
         &self,
         credentials: Credentials,
         need: Need,
     ) -> impl Future<Output = Result<Caller, BackendError>> + Send {
-        let _ = (credentials, need);
         async { Ok(Caller::Nobody) }
     }
 
@@ -227,11 +221,10 @@ pub trait Backend: Send + Sync + 'static {
     where
         Self: Sized,
     {
-        let _ = caller;
         None
     }
 
-    /// For whom it acts.
+    /// The caller that this backend acts for.
     fn caller(&self) -> Caller {
         Caller::Nobody
     }
@@ -241,7 +234,6 @@ pub trait Backend: Send + Sync + 'static {
     /// # Errors
     /// [`BackendError::Auth`] if not.
     fn check_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
-        let _ = range;
         Ok(())
     }
 
@@ -252,13 +244,11 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Changes users or roles, if the caller may.
     fn change_users(&self, change: AuthChange) -> impl Future<Output = Result<(), BackendError>> + Send {
-        let _ = change;
         async { Err(BackendError::Unsupported("a change of users")) }
     }
 
     /// The hash of a password, for [`Backend::change_users`].
     fn hash_password(&self, password: String) -> impl Future<Output = Result<Bytes, BackendError>> + Send {
-        let _ = password;
         async { Err(BackendError::Unsupported("a password")) }
     }
 
@@ -268,11 +258,10 @@ pub trait Backend: Send + Sync + 'static {
         name: String,
         password: String,
     ) -> impl Future<Output = Result<String, BackendError>> + Send {
-        let _ = (name, password);
         async { Err(AuthError::NotEnabled.into()) }
     }
 
-    /// Reads something, whoever asks and whatever alarm is raised, to see whether that works.
+    /// Checks that reads work. It needs no permission, and ignores alarms.
     fn probe(&self, consistency: Consistency) -> impl Future<Output = Result<(), BackendError>> + Send {
         async move {
             let range = KeyRange::all();
@@ -297,7 +286,6 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Raises or lowers an alarm, and resolves once this member has applied that.
     fn set_alarm(&self, alarm: Alarm, raised: bool) -> impl Future<Output = Result<(), BackendError>> + Send {
-        let _ = (alarm, raised);
         async { Err(BackendError::Unsupported("an alarm")) }
     }
 }
@@ -344,16 +332,16 @@ impl<S: Reader + Send + Sync> Frozen for Arc<View<S>> {
     }
 }
 
-/// What a client shows to prove who it is. A token goes before a certificate.
+/// A client's proof of its user. A token takes precedence over a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Credentials {
-    /// As [`Backend::log_in`] gave it.
+    /// A token from [`Backend::log_in`].
     pub token: Option<Bytes>,
     /// The name in its certificate, if that is to be a user's.
     pub common_name: Option<Arc<str>>,
 }
 
-/// What a call needs, besides permissions for the keys that it is about.
+/// The user that a call needs, besides permissions for its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// Anybody may call it.
@@ -373,7 +361,7 @@ pub struct Identity {
     pub member_id: u64,
 }
 
-/// What response headers and health probes say of a member.
+/// A member's state, for response headers and health probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     /// The newest revision this member has applied.
@@ -391,14 +379,14 @@ pub struct Position {
 pub struct Applied {
     /// The store's revision right after it.
     pub revision: Revision,
-    /// Of the same kind as the operation.
+    /// The outcome, of the same kind as the operation.
     pub outcome: Outcome,
 }
 
 /// The result of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read<T> {
-    /// The store's newest revision, not the one that was asked for.
+    /// The store's newest revision, not the requested one.
     pub revision: Revision,
     /// The result.
     pub response: T,
@@ -421,8 +409,7 @@ pub trait WatchControls: Send {
     fn taken(&mut self) {}
 
     /// The same, with the number of its events.
-    fn taken_events(&mut self, events: usize) {
-        let _ = events;
+    fn taken_events(&mut self, _events: usize) {
         self.taken();
     }
 }
@@ -430,7 +417,7 @@ pub trait WatchControls: Send {
 /// A lease's times and keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaseTimeToLive {
-    /// Until it expires.
+    /// The time until it expires.
     pub remaining_seconds: i64,
     /// Its full time to live.
     pub granted_seconds: i64,
@@ -527,7 +514,7 @@ pub enum BackendError {
     TimeoutConnectionLost,
     #[error("the member is too far behind or too busy")]
     TooManyRequests,
-    #[error("the member stops")]
+    #[error("the member is stopping")]
     Stopped,
     #[error("the request is too large for the log")]
     RequestTooLarge,
@@ -537,11 +524,11 @@ pub enum BackendError {
     Corrupt,
     #[error("too few members are healthy")]
     Unhealthy,
-    #[error("a learner does not answer this")]
+    #[error("a learner does not serve this request")]
     Learner,
     #[error("leadership cannot go to that member")]
     BadLeaderTransferee,
-    #[error("the members cannot be changed so: {0:?}")]
+    #[error("the change of the members is refused: {0:?}")]
     Membership(MembershipRefusal),
     #[error(
         "member {0} runs an older version of the program, which does not know changes of the members: upgrade it first"
@@ -553,7 +540,7 @@ pub enum BackendError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Auth(#[from] AuthError),
-    /// With etcd's own text, which has no code of its own.
+    /// A refusal with etcd's own text, which has no code of its own.
     #[error("{0}")]
     Refused(String),
     #[error("{0}")]

@@ -2,7 +2,7 @@
 //!
 //! The API's services validate requests and know etcd's error texts. All that depends on state is
 //! up to a [`Backend`], which knows no wire formats. So the same services run on a real node, and
-//! on a store in memory in the tests.
+//! on a scripted one in the tests of HTTP/2.
 //!
 //! - [`proto`]: the API's messages and stubs.
 //! - [`backend`]: the interface between the services and a node.
@@ -11,7 +11,7 @@
 //! - [`http`]: the client port: TLS, gRPC over HTTP/2, and probes.
 //! - [`tls`]: certificates, with the meaning of etcd's flags.
 //! - [`health`]: which parts of a member are stalled.
-//! - [`metrics`]: what is counted.
+//! - [`metrics`]: the counters and gauges.
 //! - [`serve`]: a member with its client port.
 //!
 //! [`Backend`]: backend::Backend

@@ -4,6 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use rustls::ServerConfig;
 use synod_transport::{Reloadable, TlsOptions};
 use tokio::runtime::Handle;
@@ -32,7 +34,7 @@ pub struct ServeOptions {
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// An address is in use, or not this machine's.
-    #[error("{0}; stop what uses it, or listen elsewhere (--listen-client-urls)")]
+    #[error("{0}; stop the program that uses it, or listen elsewhere (--listen-client-urls)")]
     Listen(#[source] io::Error),
     /// The member does not start.
     #[error(transparent)]
@@ -108,13 +110,9 @@ impl Running {
 
         let (stop, stopping) = oneshot::channel();
         let backend = Arc::new(member.backend().for_clients(edge.auth.clone()));
-        let stopping = async {
-            // Dropping the sender stops the server, too.
-            let _ = stopping.await;
-        };
         let compacting = compact_history(member.backend(), auto_compaction);
         let compactor = Compactor(tokio::spawn(member.essential("compacting history", compacting)));
-        let serving = http::serve(listeners, backend, Arc::clone(&metrics), edge, stopping);
+        let serving = serve_member(listeners, backend, Arc::clone(&metrics), edge, stopping);
         let edge = tokio::spawn(member.essential("serving clients", serving));
         Ok(Running { member, addresses, metrics, stop, edge, compactor })
     }
@@ -134,7 +132,7 @@ impl Running {
         self.member.backend()
     }
 
-    /// Resolves with the reason when the member has failed; never if it is stopped in good order.
+    /// Resolves with the reason when the member has failed; never if it is stopped cleanly.
     pub fn failure(&self) -> impl Future<Output = String> + Send + 'static {
         self.member.failure()
     }
@@ -145,8 +143,23 @@ impl Running {
         drop(compactor);
         member.hand_over().await;
         let _ = stop.send(());
-        // At the latest after `Limits::shutdown_grace`.
+        // This takes at most `Limits::shutdown_grace`.
         let _ = edge.await;
         member.stop().await;
     }
+}
+
+/// Serves a member's clients until the sender of `stopping` is used or dropped.
+///
+/// The body of an async function is compiled in every crate that awaits it. This function is not
+/// async and is never inlined, so the client port is compiled once, in this crate.
+#[inline(never)]
+fn serve_member(
+    listeners: Vec<Listener>,
+    backend: Arc<MemberBackend>,
+    metrics: Arc<Metrics>,
+    options: http::Options,
+    stopping: oneshot::Receiver<()>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(http::serve(listeners, backend, metrics, options, stopping.map(drop)))
 }

@@ -37,7 +37,8 @@ pub struct ServerFiles {
 pub struct ClientRestrictions {
     /// `--client-crl-file`: certificates that were revoked (PEM or DER).
     pub crl_file: Option<PathBuf>,
-    /// `--client-cert-allowed-hostname`: unless empty, a certificate must be valid for one of these.
+    /// `--client-cert-allowed-hostname`: unless empty, a certificate must be valid for one of
+    /// these.
     pub allowed_host_names: Vec<ServerName<'static>>,
     /// `allowed-cn`: unless empty, a certificate must have one of these common names.
     pub allowed_common_names: Vec<String>,
@@ -68,11 +69,11 @@ pub enum TlsError {
     /// A file cannot be read, or its content is not as expected.
     #[error("{role} {}: {problem}", path.display())]
     File {
-        /// What the file is for.
+        /// The purpose of the file.
         role: Role,
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The problem.
         problem: String,
     },
     /// Clients need certificates, but there is no authority for them.
@@ -87,12 +88,12 @@ pub enum TlsError {
         cert_file: PathBuf,
         /// The key.
         key_file: PathBuf,
-        /// What is wrong.
+        /// The problem.
         problem: String,
     },
 }
 
-/// What a file is for.
+/// The purpose of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// Its own certificate.

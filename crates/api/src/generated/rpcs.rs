@@ -15,7 +15,7 @@ rpcs! {
     }
     /// Changes as they happen, and since a revision.
     service "etcdserverpb.Watch" in etcdserverpb: Watch, watch_client::WatchClient, watch_server::WatchServer {
-        /// One stream carries many watches; each request creates or cancels one, or asks how far the stream has come.
+        /// One stream carries many watches; each request creates or cancels one, or requests their progress.
         Watch = "Watch", BidiStream watch(WatchRequest) -> WatchResponse as WatchStream;
     }
     /// Keys that vanish unless their owner lives.
@@ -26,12 +26,12 @@ rpcs! {
         LeaseRevoke = "LeaseRevoke", Unary lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse;
         /// Each request renews one lease for its full time.
         LeaseKeepAlive = "LeaseKeepAlive", BidiStream lease_keep_alive(LeaseKeepAliveRequest) -> LeaseKeepAliveResponse as LeaseKeepAliveStream;
-        /// What remains of a lease.
+        /// The remaining time of a lease, and its keys.
         LeaseTimeToLive = "LeaseTimeToLive", Unary lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
-        /// Every lease there is.
+        /// Lists all leases.
         LeaseLeases = "LeaseLeases", Unary lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse;
     }
-    /// Who is in the cluster.
+    /// The members of the cluster.
     service "etcdserverpb.Cluster" in etcdserverpb: Cluster, cluster_client::ClusterClient, cluster_server::ClusterServer {
         MemberAdd = "MemberAdd", Unary member_add(MemberAddRequest) -> MemberAddResponse;
         MemberRemove = "MemberRemove", Unary member_remove(MemberRemoveRequest) -> MemberRemoveResponse;
@@ -40,7 +40,7 @@ rpcs! {
         /// Gives a learner a vote.
         MemberPromote = "MemberPromote", Unary member_promote(MemberPromoteRequest) -> MemberPromoteResponse;
     }
-    /// What an operator asks of one member.
+    /// An operator's requests to one member.
     service "etcdserverpb.Maintenance" in etcdserverpb: Maintenance, maintenance_client::MaintenanceClient, maintenance_server::MaintenanceServer {
         Alarm = "Alarm", Unary alarm(AlarmRequest) -> AlarmResponse;
         Status = "Status", Unary status(StatusRequest) -> StatusResponse;
@@ -56,7 +56,7 @@ rpcs! {
     }
     /// Users, their roles, and what these permit.
     service "etcdserverpb.Auth" in etcdserverpb: Auth, auth_client::AuthClient, auth_server::AuthServer {
-        /// From now on every request needs a user. There must be a user `root` with the role `root`.
+        /// Enables authentication. There must be a user `root` with the role `root`.
         AuthEnable = "AuthEnable", Unary auth_enable(AuthEnableRequest) -> AuthEnableResponse;
         AuthDisable = "AuthDisable", Unary auth_disable(AuthDisableRequest) -> AuthDisableResponse;
         AuthStatus = "AuthStatus", Unary auth_status(AuthStatusRequest) -> AuthStatusResponse;

@@ -3,10 +3,10 @@
 pub struct CampaignRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
-    /// 0 for one of its own, which nobody renews.
+    /// The lease. With 0 the server grants one, which nobody renews.
     #[prost(int64, tag = "2")]
     pub lease: i64,
-    /// What observers see of the leader.
+    /// The value that observers see while the candidate leads.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
 }
@@ -17,7 +17,7 @@ pub struct CampaignResponse {
     #[prost(message, optional, tag = "2")]
     pub leader: ::core::option::Option<LeaderKey>,
 }
-/// Proves who leads.
+/// The proof that a candidate leads.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaderKey {
     #[prost(bytes = "bytes", tag = "1")]

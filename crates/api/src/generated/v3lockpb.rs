@@ -3,7 +3,7 @@
 pub struct LockRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
-    /// 0 for one of its own, which nobody renews.
+    /// The lease. With 0 the server grants one, which nobody renews.
     #[prost(int64, tag = "2")]
     pub lease: i64,
 }
@@ -17,7 +17,7 @@ pub struct LockResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockRequest {
-    /// As the response to Lock has it.
+    /// The key from the response to Lock.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
 }

@@ -129,7 +129,7 @@ pub enum Event {
 pub struct Failure {
     /// The code that is sent to the peer.
     pub code: Code,
-    /// For our log.
+    /// The reason, for our log.
     pub reason: &'static str,
 }
 
@@ -292,9 +292,10 @@ impl Connection {
     /// it are queued.
     pub fn want_room(&mut self, id: StreamId, bytes: usize) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        match stream.queued_bytes < bytes {
-            true => self.with_room.push(id),
-            false => stream.room_wanted = Some(bytes),
+        if stream.queued_bytes < bytes {
+            self.with_room.push(id);
+        } else {
+            stream.room_wanted = Some(bytes);
         }
     }
 

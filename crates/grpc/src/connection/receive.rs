@@ -112,9 +112,10 @@ impl Connection {
         }
         let data = unpadded(head, payload)?;
         let ended = head.has(flag::END_STREAM);
-        match data.is_empty() && !ended {
-            true => self.guard.idle()?,
-            false => self.guard.worked(),
+        if data.is_empty() && !ended {
+            self.guard.idle()?;
+        } else {
+            self.guard.worked();
         }
         let Some(stream) = self.streams.get_mut(&head.stream) else {
             self.expect_known(head.stream)?;
@@ -225,9 +226,10 @@ impl Connection {
         }
         stream.peer_has_head = true;
         stream.peer_has_ended = ended;
-        events.push_back(match is_trailer {
-            true => Event::End { stream: id, end: response.end },
-            false => Event::Response { stream: id, response, ended },
+        events.push_back(if is_trailer {
+            Event::End { stream: id, end: response.end }
+        } else {
+            Event::Response { stream: id, response, ended }
         });
         if ended {
             self.close_if_ended(id);

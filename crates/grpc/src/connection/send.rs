@@ -257,8 +257,8 @@ impl Connection {
         }
     }
 
-    /// Releases received bytes of a stream, so that the peer can send as many again. It is told
-    /// when half a window is released.
+    /// Releases received bytes of a stream, so that the peer can send as many again. A window
+    /// update is sent when half a window is released.
     pub fn release(&mut self, id: StreamId, bytes: usize) {
         // If the stream has ended, its bytes were released then.
         let Some(stream) = self.streams.get_mut(&id) else { return };

@@ -40,9 +40,9 @@ pub struct Stream {
 /// How a side of a stream ends.
 #[derive(Debug)]
 pub enum Ending {
-    /// With the last data frame.
+    /// The stream ends with the last data frame.
     Plain,
-    /// With a trailer: gRPC's code and encoded message.
+    /// The stream ends with a trailer: gRPC's code and encoded message.
     Status(u32, Vec<u8>),
 }
 

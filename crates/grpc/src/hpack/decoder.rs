@@ -8,11 +8,11 @@ use super::{HpackError, TABLE_BYTES, huffman, integer};
 /// A reference to a name or a value.
 #[derive(Clone, Copy, Debug)]
 pub enum Text<'a> {
-    /// In the static table.
+    /// A text of the static table.
     Static(&'static str),
-    /// In the dynamic table. It can be kept without a copy.
+    /// A text of the dynamic table. It can be kept without a copy.
     Shared(&'a Bytes),
-    /// In the header block.
+    /// A text of the header block.
     Plain(&'a [u8]),
 }
 

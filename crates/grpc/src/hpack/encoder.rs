@@ -8,7 +8,7 @@ use super::{TABLE_BYTES, put_integer};
 /// A field to send.
 #[derive(Clone, Copy, Debug)]
 pub struct Field<'a> {
-    /// In lower case.
+    /// The name, in lower case.
     pub name: &'a str,
     /// Any bytes.
     pub value: &'a [u8],
@@ -42,8 +42,8 @@ pub struct Encoder {
     table: DynamicTable,
     /// Counts changes of the table.
     additions: u64,
-    /// The smallest size of the table since the last block, if the size has changed: the peer has
-    /// to be told of both (RFC 7541, section 4.2).
+    /// The smallest size of the table since the last block, if the size has changed: the peer must
+    /// receive both sizes (RFC 7541, section 4.2).
     resized: Option<usize>,
 }
 
@@ -94,9 +94,10 @@ impl Encoder {
         }
         // A large field would evict too many others.
         let repeats = field.repeats && (field.name.len() + field.value.len()) * 4 < self.table.bytes_max();
-        match repeats {
-            true => put_integer(out, 0x40, 6, name),
-            false => put_integer(out, 0, 4, name),
+        if repeats {
+            put_integer(out, 0x40, 6, name);
+        } else {
+            put_integer(out, 0, 4, name);
         }
         if name == 0 {
             string(field.name.as_bytes(), out);

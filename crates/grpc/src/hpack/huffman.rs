@@ -128,7 +128,7 @@ mod tests {
         decode(coded, &mut text).ok().map(|()| text)
     }
 
-    /// As a sender would; only the tests need it.
+    /// Encodes a text. Only the tests need this.
     fn encoded(text: &[u8]) -> Vec<u8> {
         let (mut coded, mut unsent, mut bits) = (Vec::new(), 0_u64, 0_u32);
         for symbol in text {

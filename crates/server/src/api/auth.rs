@@ -1,6 +1,6 @@
 //! The Auth service: users, roles, permissions, and tokens for passwords.
 //!
-//! Passwords are hashed here, at the member that was asked, and are never in the log.
+//! Passwords are hashed here, at the member that receives them, and are never in the log.
 
 use std::sync::Arc;
 
@@ -17,26 +17,42 @@ use crate::backend::Backend;
 use crate::proto::authpb::{Permission, permission};
 use crate::proto::etcdserverpb as pb;
 
-/// The Auth service.
+/// The Auth service. Its errors are the backend's.
 pub struct AuthService<B>(pub Arc<Edge<B>>);
 
+/// Defines the methods that only propose a change.
+macro_rules! changes {
+    ($($(#[$doc:meta])* $name:ident($request:tt: $Request:ident) -> $Response:ident = $change:expr;)*) => {$(
+        $(#[$doc])*
+        pub async fn $name(&self, $request: pb::$Request) -> Result<pb::$Response, Status> {
+            Ok(pb::$Response { header: self.change($change).await? })
+        }
+    )*};
+}
+
 impl<B: Backend> AuthService<B> {
-    /// From now on, requests need a user.
-    ///
-    /// # Errors
-    /// The backend's, as for all calls of this service.
-    pub async fn auth_enable(&self, _: pb::AuthEnableRequest) -> Result<pb::AuthEnableResponse, Status> {
-        self.change(AuthChange::Enable).await?;
-        Ok(pb::AuthEnableResponse { header: self.0.header_now() })
+    changes! {
+        /// Enables authentication.
+        auth_enable(_: AuthEnableRequest) -> AuthEnableResponse = AuthChange::Enable;
+        /// Disables authentication.
+        auth_disable(_: AuthDisableRequest) -> AuthDisableResponse = AuthChange::Disable;
+        /// Deletes a user.
+        user_delete(request: AuthUserDeleteRequest) -> AuthUserDeleteResponse =
+            AuthChange::DeleteUser(request.name);
+        /// Gives a user a role.
+        user_grant_role(request: AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse =
+            AuthChange::GrantRole { user: request.user, role: request.role };
+        /// Takes a role from a user.
+        user_revoke_role(request: AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
+            AuthChange::RevokeRole { user: request.name, role: request.role };
+        /// Adds a role.
+        role_add(request: AuthRoleAddRequest) -> AuthRoleAddResponse = AuthChange::AddRole(request.name);
+        /// Deletes a role.
+        role_delete(request: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse =
+            AuthChange::DeleteRole(request.role);
     }
 
-    /// Requests need no user any more.
-    pub async fn auth_disable(&self, _: pb::AuthDisableRequest) -> Result<pb::AuthDisableResponse, Status> {
-        self.change(AuthChange::Disable).await?;
-        Ok(pb::AuthDisableResponse { header: self.0.header_now() })
-    }
-
-    /// Whether requests need a user.
+    /// Whether authentication is enabled.
     pub async fn auth_status(&self, _: pb::AuthStatusRequest) -> Result<pb::AuthStatusResponse, Status> {
         let (header, state) = self.0.read(self.0.backend.users().await?);
         let version = state.version();
@@ -62,11 +78,11 @@ impl<B: Backend> AuthService<B> {
             Some(options) if options.no_password => None,
             _ => Some(self.0.backend.hash_password(password).await?),
         };
-        self.change(AuthChange::AddUser { name, password }).await?;
-        Ok(pb::AuthUserAddResponse { header: self.0.header_now() })
+        let header = self.change(AuthChange::AddUser { name, password }).await?;
+        Ok(pb::AuthUserAddResponse { header })
     }
 
-    /// A user's roles. Users may ask for their own.
+    /// A user's roles. Users may read their own.
     pub async fn user_get(&self, request: pb::AuthUserGetRequest) -> Result<pb::AuthUserGetResponse, Status> {
         let is_own = |_: &AuthState, user: &str| user == request.name;
         let (header, state) = self.users_for(is_own).await?;
@@ -78,15 +94,6 @@ impl<B: Backend> AuthService<B> {
     pub async fn user_list(&self, _: pb::AuthUserListRequest) -> Result<pb::AuthUserListResponse, Status> {
         let (header, state) = self.users_for(|_, _| false).await?;
         Ok(pb::AuthUserListResponse { header, users: state.users().map(str::to_owned).collect() })
-    }
-
-    /// Deletes a user.
-    pub async fn user_delete(
-        &self,
-        request: pb::AuthUserDeleteRequest,
-    ) -> Result<pb::AuthUserDeleteResponse, Status> {
-        self.change(AuthChange::DeleteUser(request.name)).await?;
-        Ok(pb::AuthUserDeleteResponse { header: self.0.header_now() })
     }
 
     /// Changes a user's password. As in etcd, its hash may be given instead.
@@ -101,35 +108,11 @@ impl<B: Backend> AuthService<B> {
         } else {
             self.0.backend.hash_password(password).await?
         };
-        self.change(AuthChange::ChangePassword { name, password }).await?;
-        Ok(pb::AuthUserChangePasswordResponse { header: self.0.header_now() })
+        let header = self.change(AuthChange::ChangePassword { name, password }).await?;
+        Ok(pb::AuthUserChangePasswordResponse { header })
     }
 
-    /// Gives a user a role.
-    pub async fn user_grant_role(
-        &self,
-        request: pb::AuthUserGrantRoleRequest,
-    ) -> Result<pb::AuthUserGrantRoleResponse, Status> {
-        self.change(AuthChange::GrantRole { user: request.user, role: request.role }).await?;
-        Ok(pb::AuthUserGrantRoleResponse { header: self.0.header_now() })
-    }
-
-    /// Takes a role from a user.
-    pub async fn user_revoke_role(
-        &self,
-        request: pb::AuthUserRevokeRoleRequest,
-    ) -> Result<pb::AuthUserRevokeRoleResponse, Status> {
-        self.change(AuthChange::RevokeRole { user: request.name, role: request.role }).await?;
-        Ok(pb::AuthUserRevokeRoleResponse { header: self.0.header_now() })
-    }
-
-    /// Adds a role.
-    pub async fn role_add(&self, request: pb::AuthRoleAddRequest) -> Result<pb::AuthRoleAddResponse, Status> {
-        self.change(AuthChange::AddRole(request.name)).await?;
-        Ok(pb::AuthRoleAddResponse { header: self.0.header_now() })
-    }
-
-    /// A role's permissions. Users may ask for those of their own roles.
+    /// A role's permissions. Users may read those of their own roles.
     pub async fn role_get(&self, request: pb::AuthRoleGetRequest) -> Result<pb::AuthRoleGetResponse, Status> {
         let has_role = |state: &AuthState, user: &str| {
             state.user(user).is_some_and(|user| user.roles.contains(&request.role))
@@ -150,16 +133,7 @@ impl<B: Backend> AuthService<B> {
         Ok(pb::AuthRoleListResponse { header, roles: state.roles().map(str::to_owned).collect() })
     }
 
-    /// Deletes a role.
-    pub async fn role_delete(
-        &self,
-        request: pb::AuthRoleDeleteRequest,
-    ) -> Result<pb::AuthRoleDeleteResponse, Status> {
-        self.change(AuthChange::DeleteRole(request.role)).await?;
-        Ok(pb::AuthRoleDeleteResponse { header: self.0.header_now() })
-    }
-
-    /// Permits a role something.
+    /// Grants a role a permission.
     pub async fn role_grant_permission(
         &self,
         request: pb::AuthRoleGrantPermissionRequest,
@@ -172,8 +146,8 @@ impl<B: Backend> AuthService<B> {
             Err(_) => return Err(errors::INVALID_AUTH_MANAGEMENT.status()),
         };
         let range = KeyRange { key: permission.key, end: permission.range_end };
-        self.change(AuthChange::GrantPermission { role: request.name, range, access }).await?;
-        Ok(pb::AuthRoleGrantPermissionResponse { header: self.0.header_now() })
+        let header = self.change(AuthChange::GrantPermission { role: request.name, range, access }).await?;
+        Ok(pb::AuthRoleGrantPermissionResponse { header })
     }
 
     /// Takes a permission from a role.
@@ -182,15 +156,16 @@ impl<B: Backend> AuthService<B> {
         request: pb::AuthRoleRevokePermissionRequest,
     ) -> Result<pb::AuthRoleRevokePermissionResponse, Status> {
         let range = KeyRange { key: request.key, end: request.range_end };
-        self.change(AuthChange::RevokePermission { role: request.role, range }).await?;
-        Ok(pb::AuthRoleRevokePermissionResponse { header: self.0.header_now() })
+        let header = self.change(AuthChange::RevokePermission { role: request.role, range }).await?;
+        Ok(pb::AuthRoleRevokePermissionResponse { header })
     }
 
-    async fn change(&self, change: AuthChange) -> Result<(), Status> {
-        Ok(self.0.backend.change_users(change).await?)
+    async fn change(&self, change: AuthChange) -> Result<Option<pb::ResponseHeader>, Status> {
+        self.0.backend.change_users(change).await?;
+        Ok(self.0.header_now())
     }
 
-    /// The users and roles, for root and for whom `concerns` says that the answer is his own.
+    /// The users and roles, if the caller is root or a user that `concerns` accepts.
     async fn users_for(
         &self,
         concerns: impl Fn(&AuthState, &str) -> bool,

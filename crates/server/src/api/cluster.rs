@@ -1,7 +1,6 @@
 //! The Cluster service.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use synod_database::PEER_URLS_MAX;
@@ -32,11 +31,10 @@ impl<B: Backend> ClusterService<B> {
         Ok(pb::MemberListResponse { header: self.0.header(0), members })
     }
 
-    /// Adds a member, which somebody has to start then.
+    /// Adds a member. The operator starts it afterwards.
     pub async fn member_add(&self, request: pb::MemberAddRequest) -> Result<pb::MemberAddResponse, Status> {
         let peer_urls = peer_urls(&request.peer_ur_ls)?;
-        // The standard library seeds its hasher from the system's random source.
-        let id = RandomState::new().hash_one(&peer_urls).max(1);
+        let id = synod_transport::random().max(1);
         let listed = ListedMember { peer_urls, is_learner: request.is_learner };
         let members = self.change(MembershipAction::Add(NodeId(id), listed)).await?;
         let added = members.iter().find(|member| member.id == id).cloned();
@@ -81,7 +79,7 @@ impl<B: Backend> ClusterService<B> {
     }
 }
 
-/// In order and without duplicates, as in etcd.
+/// Sorts the URLs and drops duplicates, as etcd does.
 fn peer_urls(urls: &[String]) -> Result<Vec<String>, Status> {
     let urls: Option<BTreeSet<String>> = urls.iter().map(|url| peer_url::normalize(url)).collect();
     let urls = urls.filter(|urls| (1..=PEER_URLS_MAX).contains(&urls.len()));

@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_that_is_shared_shows_the_version_before_only_to_who_asked() {
+    fn an_event_that_is_shared_has_the_previous_version_only_on_request() {
         let before = mvcc::KeyValue { value: "old".into(), ..Default::default() };
         let shared =
             mvcc::Event { kind: mvcc::EventKind::Put, kv: Default::default(), prev_kv: Some(before) };

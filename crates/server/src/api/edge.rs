@@ -1,4 +1,4 @@
-//! What all services share.
+//! The state that all services share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub struct Edge<B> {
     pub watch_progress_interval: Duration,
     /// Counters.
     pub metrics: Arc<Metrics>,
-    /// End streaming calls.
+    /// The conditions that end streaming calls.
     pub signals: Signals,
 }
 
@@ -35,6 +35,17 @@ pub struct Signals {
     pub stopping: watch::Receiver<bool>,
     /// There has been no leader for long. Ends the streams that require one.
     pub leaderless: watch::Receiver<bool>,
+}
+
+impl Signals {
+    /// Resolves when the server stops.
+    pub(crate) fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut stopping = self.stopping.clone();
+        async move {
+            // An error means that the sender is gone, and the server with it.
+            let _ = stopping.wait_for(|stopping| *stopping).await;
+        }
+    }
 }
 
 impl<B: Backend> Edge<B> {
@@ -50,10 +61,10 @@ impl<B: Backend> Edge<B> {
         })
     }
 
-    /// Fails unless the caller may do everything, or users do not count.
+    /// Fails unless the caller may do everything, or authentication is disabled.
     ///
     /// # Errors
-    /// That it is not permitted, and the backend's.
+    /// Permission denied, and the backend's errors.
     pub async fn check_root(&self) -> Result<(), Status> {
         if !self.backend.is_guarded() {
             return Ok(());

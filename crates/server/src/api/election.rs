@@ -1,5 +1,5 @@
-//! The service Election: the first key of a [line](super::queue) is the leader's, and its value is
-//! what the leader says of itself.
+//! The service Election: the first key of a [queue](super::queue) is the leader's, and its value is
+//! the value that the leader has proclaimed.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::proto::v3electionpb as pb;
 /// The service Election.
 pub struct ElectionService<B>(pub Arc<Edge<B>>);
 
-/// Leaders that an observer has not taken yet. No more are looked for until it takes one.
+/// Leaders that an observer has not taken yet. No more are read until it takes one.
 const LEADERS_MAX: usize = 1;
 
 impl<B: Backend> ElectionService<B> {
@@ -29,24 +29,24 @@ impl<B: Backend> ElectionService<B> {
     ///
     /// # Errors
     /// Those of leases and transactions, with the code Unknown. A candidate whose lease ends while
-    /// it waits is told "not leader"; in etcd it is told that it leads.
+    /// it waits gets "not leader"; etcd reports that it leads.
     pub async fn campaign(
         self,
         request: pb::CampaignRequest,
         mut client: ClientGone,
     ) -> Result<pb::CampaignResponse, Status> {
         let pb::CampaignRequest { name, lease, value } = request;
-        let place = QueueEntry::take(Arc::clone(&self.0), &name, lease, value.clone()).await;
-        let place = place.map_err(final_errors_are_unknown)?;
-        let leader = pb::LeaderKey { name, key: place.key.clone(), rev: place.revision, lease: place.lease };
-        if place.found.as_ref().is_some_and(|found| *found != value)
+        let entry = QueueEntry::take(Arc::clone(&self.0), &name, lease, value.clone()).await;
+        let entry = entry.map_err(final_errors_are_unknown)?;
+        let leader = pb::LeaderKey { name, key: entry.key.clone(), rev: entry.revision, lease: entry.lease };
+        if entry.found.as_ref().is_some_and(|found| *found != value)
             && let Err(status) = self.put(leader.clone(), value).await
         {
-            place.leave().await;
+            entry.leave().await;
             return Err(status);
         }
-        match place.turn_for(&mut client).await.map_err(final_errors_are_unknown)? {
-            Turn::Come(_) => Ok(pb::CampaignResponse { header: place.header, leader: Some(leader) }),
+        match entry.turn_for(&mut client).await.map_err(final_errors_are_unknown)? {
+            Turn::Come(_) => Ok(pb::CampaignResponse { header: entry.header, leader: Some(leader) }),
             Turn::Lost => Err(not_leader()),
         }
     }
@@ -67,7 +67,7 @@ impl<B: Backend> ElectionService<B> {
         if put.succeeded { Ok(put.header) } else { Err(not_leader()) }
     }
 
-    /// Gives leadership up. Does nothing if somebody else leads.
+    /// Gives leadership up. Does nothing if another candidate leads.
     ///
     /// # Errors
     /// Those of transactions, with the code Unknown.
@@ -98,20 +98,24 @@ impl<B: Backend> ElectionService<B> {
     }
 
     /// Sends the present leader, and then each change of its value and of the leader, as encoded
-    /// messages. Ends when the observer goes away, or cannot be told any more.
+    /// messages. Ends when the observer goes away, or a read fails.
     pub async fn observe(self, request: pb::LeaderRequest, observer: Observer) {
         // The observer's stream ends with an error of its own.
-        if let Err(status) = self.tell(&request, &observer).await {
-            tracing::debug!(%status, "an observer of an election is not told any more");
+        if let Err(status) = self.send_leaders(&request, &observer).await {
+            tracing::debug!(%status, "the observation of an election has ended");
         }
     }
 
-    async fn tell(&self, request: &pb::LeaderRequest, observer: &Observer) -> Result<(), Status> {
+    async fn send_leaders(&self, request: &pb::LeaderRequest, observer: &Observer) -> Result<(), Status> {
         let prefix = queue::prefix(&request.name);
         let send = async |header, kv| {
             let message = pb::LeaderResponse { header, kv: Some(kv) }.encode_to_vec();
             self.0.metrics.rpc.streams().observe_responses.add(1);
-            observer.0.send(Ok(message.into())).await.map_err(|_| Status::cancelled("it has gone away"))
+            observer
+                .0
+                .send(Ok(message.into()))
+                .await
+                .map_err(|_| Status::cancelled("the observer has gone away"))
         };
         'leader: loop {
             let (header, first) = self.read(queue::first(&prefix)).await?;

@@ -37,6 +37,13 @@ impl RangeAnswer {
         range_keys(kvs, out);
         range_end(*more, *count, out);
     }
+
+    /// Encodes it into a new buffer.
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        self.encode(&mut out);
+        out.freeze()
+    }
 }
 
 /// Encodes the fields of a [`pb::RangeResponse`] before its keys.

@@ -181,6 +181,11 @@ pub(super) fn membership_error(refusal: MembershipRefusal) -> ApiError {
     }
 }
 
+/// The status of a call whose deadline has passed.
+pub(crate) fn deadline_exceeded() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
+}
+
 /// The status of an RPC that is not implemented.
 pub fn unsupported(what: &str) -> Status {
     Status::unimplemented(format!("synod: {what} is not supported"))
@@ -216,7 +221,7 @@ pub fn store_status(error: StoreError) -> Status {
     known.status()
 }
 
-/// The status of a refusal that has to do with users.
+/// The status of a refusal by authentication.
 pub fn auth_status(error: AuthError) -> Status {
     let known = match error {
         AuthError::NotEnabled => AUTH_NOT_ENABLED,

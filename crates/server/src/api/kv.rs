@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use synod_storage::mvcc::{Operation, Outcome, StoreError, check_operation};
 use tonic::Status;
 
@@ -31,19 +30,17 @@ impl<B: Backend> KvService<B> {
         Ok(RangeAnswer { header, response })
     }
 
-    /// Reads keys of which there may be many.
+    /// Reads a range that may have many keys.
     pub async fn range_at_large(&self, request: pb::RangeRequest) -> Result<RangeMessage, Status> {
         let consistency = convert::consistency(request.serializable);
-        let asked = convert::range_request(request.clone());
-        if !asked.is_pageable() {
-            let mut out = BytesMut::new();
-            self.range(request).await?.encode(&mut out);
-            return Ok(RangeMessage::Whole(out.freeze()));
+        let range = convert::range_request(request.clone());
+        if !range.is_pageable() {
+            return Ok(RangeMessage::Whole(self.range(request).await?.to_bytes()));
         }
         self.check_range(&request)?;
-        let view = self.0.backend.frozen_range(&asked.range, consistency).await?;
+        let view = self.0.backend.frozen_range(&range.range, consistency).await?;
         let header = self.0.header(view.revision());
-        large_range::range(view, header, asked).await
+        large_range::range(view, header, range).await
     }
 
     /// Writes a key.

@@ -38,7 +38,7 @@ use crate::proto::etcdserverpb as pb;
 pub const PIECE_BYTES: usize = 256 << 10;
 /// Bytes of a response that are kept from the first reading.
 pub const KEPT_BYTES_MAX: usize = 8 << 20;
-/// The same for all responses of this process together. What is beyond that is read twice.
+/// The same for all responses of this process together. Further bytes are read twice.
 pub const ALL_KEPT_BYTES_MAX: usize = 256 << 20;
 
 /// The pieces of a response, in order.
@@ -156,9 +156,10 @@ impl RangeReader {
     /// The fields after the keys, of which there are `keys`.
     fn end(&self, keys: usize) -> Result<Bytes, BackendError> {
         let is_all = self.request.limit <= 0 && !self.request.count_only;
-        let RangeTotal { count, more } = match is_all {
-            true => RangeTotal { count: keys as i64, more: false },
-            false => self.view.range_total(&self.request)?,
+        let RangeTotal { count, more } = if is_all {
+            RangeTotal { count: keys as i64, more: false }
+        } else {
+            self.view.range_total(&self.request)?
         };
         let mut out = BytesMut::new();
         encode::range_end(more, count, &mut out);

@@ -1,7 +1,6 @@
 //! The Lease service. It chooses a lease's id if the client gives none, and bounds its time to
 //! live.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -120,6 +119,6 @@ impl<B: Backend> LeaseService<B> {
 fn choose_id() -> LeaseId {
     const RANDOM_BITS: u32 = 21;
     let millis = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-    let random = RandomState::new().build_hasher().finish() >> (u64::BITS - RANDOM_BITS);
+    let random = synod_transport::random() >> (u64::BITS - RANDOM_BITS);
     (((millis << RANDOM_BITS) | random) as i64 & i64::MAX).max(1)
 }

@@ -44,17 +44,17 @@ pub struct Limits {
     pub connection_window_bytes: u32,
     /// Responses of one stream that the client has not read. Beyond this no more are made.
     pub send_buffer_bytes_max: usize,
-    /// For the TLS handshake.
+    /// The time limit of the TLS handshake.
     pub handshake_timeout: Duration,
-    /// For the first byte of a connection, and for the head of a request.
+    /// The time limit for the first byte of a connection, and for the head of a request.
     pub head_timeout: Duration,
     /// An HTTP/2 client that is silent for this long is pinged.
     pub keep_alive_interval: Duration,
-    /// How long it may take to answer.
+    /// How long the client may take to answer the ping.
     pub keep_alive_timeout: Duration,
     /// How long open requests may take to end at shutdown.
     pub shutdown_grace: Duration,
-    /// For the read of a health probe.
+    /// The time limit for the read of a health probe.
     pub probe_timeout: Duration,
 }
 

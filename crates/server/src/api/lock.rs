@@ -1,4 +1,4 @@
-//! The service Lock: a lock is held by the first key of a [line](super::queue).
+//! The service Lock: a lock is held by the first key of a [queue](super::queue).
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::proto::v3lockpb as pb;
 pub struct LockService<B>(pub Arc<Edge<B>>);
 
 impl<B: Backend> LockService<B> {
-    /// Waits until the client holds the lock. If the client goes away before, it leaves the line.
+    /// Waits until the client holds the lock. If the client goes away before, it leaves the queue.
     ///
     /// # Errors
     /// Those of leases and transactions, with the code Unknown.
@@ -25,15 +25,15 @@ impl<B: Backend> LockService<B> {
         request: pb::LockRequest,
         mut client: ClientGone,
     ) -> Result<pb::LockResponse, Status> {
-        let place = QueueEntry::take(self.0, &request.name, request.lease, Bytes::new()).await;
-        let place = place.map_err(final_errors_are_unknown)?;
-        match place.turn_for(&mut client).await.map_err(final_errors_are_unknown)? {
-            Turn::Come(header) => Ok(pb::LockResponse { header, key: place.key }),
+        let entry = QueueEntry::take(self.0, &request.name, request.lease, Bytes::new()).await;
+        let entry = entry.map_err(final_errors_are_unknown)?;
+        match entry.turn_for(&mut client).await.map_err(final_errors_are_unknown)? {
+            Turn::Come(header) => Ok(pb::LockResponse { header, key: entry.key }),
             Turn::Lost => Err(Status::unknown("mutex: session is expired")),
         }
     }
 
-    /// Deletes the key of a lock or of a place in line.
+    /// Deletes the key of a lock or of an entry in its queue.
     ///
     /// # Errors
     /// Those of deletions, with the code Unknown.

@@ -13,7 +13,7 @@ use crate::metrics::signed;
 use crate::proto::etcdserverpb as pb;
 
 /// Each member checks requests against the alarms that it has applied, and the others apply an
-/// alarm a moment after the member that was asked. The answer waits so long for them, so that the
+/// alarm a moment after the member that got the request. The response waits this long, so that the
 /// client's next request finds the same alarms at any healthy member.
 const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
 
@@ -165,7 +165,7 @@ fn check_downgrade(target: &str) -> Result<(), Status> {
     }
 }
 
-/// As etcd prints an alarm, with its trailing space.
+/// Prints an alarm as etcd does, with its trailing space.
 fn describe(alarm: &Alarm) -> String {
     format!("memberID:{} alarm:{} ", alarm.member_id, alarm.kind)
 }

@@ -1,14 +1,15 @@
-//! The queue of those who want a lock, or to lead. The services Lock and Election are made of it.
+//! The queue of clients that want a lock, or to lead. The services Lock and Election are made of
+//! it.
 //!
-//! Whoever joins the queue `NAME` puts the key `NAME/LEASE`, with the lease's number in
-//! hexadecimal, and attaches it to the lease. The key that was created first has its turn. Etcd's own clients
-//! have the same keys, so they stand in the same queue, whichever way they came.
+//! A client that joins the queue `NAME` puts the key `NAME/LEASE`, with the lease's number in
+//! hexadecimal, and attaches it to the lease. The key that was created first has its turn. The
+//! recipes of etcd's own clients use the same keys, so both kinds of clients share a queue.
 //!
-//! Each one waits for the key right before its own, so an end of one turn wakes one waiter. Waiting
-//! takes a task and a watch. It ends early when the waiter's own key is gone, because its lease
-//! has ended: nobody waits for longer than its lease lives.
+//! Each client waits for the key right before its own, so an end of one turn wakes one waiter.
+//! Waiting takes a task and a watch. It ends early when the waiter's own key is gone, because its
+//! lease has ended: nobody waits for longer than its lease lives.
 //!
-//! Who gives up waiting leaves the queue ([`QueueEntry::leave`]). Otherwise its turn would come
+//! A client that gives up leaves the queue ([`QueueEntry::leave`]). Otherwise its turn would come
 //! with nobody to use or to end it.
 
 use std::collections::VecDeque;
@@ -32,9 +33,9 @@ use pb::response_op::Response;
 
 /// The time to live of the lease that is granted to a request without one, as in etcd.
 const LEASE_TTL_SECONDS: i64 = 60;
-/// How often it is tried to leave a queue. After that the lease's end does it.
+/// The attempts to leave a queue. After the last one the entry stays until its lease ends.
 const LEAVE_ATTEMPTS_MAX: u32 = 10;
-/// Between two of these attempts.
+/// The pause between two attempts.
 const LEAVE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Resolves when the client has gone away.
@@ -43,35 +44,35 @@ pub type ClientGone = oneshot::Receiver<()>;
 /// A client's entry in a queue for a lock or an election.
 pub struct QueueEntry<B: Backend> {
     edge: Arc<Edge<B>>,
-    /// Of all keys of the queue.
+    /// The prefix of all keys of the queue.
     prefix: Bytes,
-    /// The key that holds the place.
+    /// The entry's key.
     pub key: Bytes,
     /// The revision that created it.
     pub revision: Revision,
     /// The lease that it is attached to.
     pub lease: LeaseId,
-    /// Of the response that gave or found the place.
+    /// The header of the response that created or found the entry.
     pub header: Option<pb::ResponseHeader>,
     /// The key's value, if it was there before.
     pub found: Option<Bytes>,
-    /// The lease was granted for this place alone.
+    /// The lease was granted for this entry alone.
     owns_lease: bool,
-    /// Nobody was before it when it was taken.
+    /// The entry was the first one when it was taken.
     is_first: bool,
 }
 
-/// What has become of a wait.
+/// The result of a wait.
 pub enum Turn {
-    /// It is this place's turn. The header is that of the read which showed it.
+    /// It is this entry's turn. The header is that of the read which showed it.
     Come(Option<pb::ResponseHeader>),
-    /// The place's key does not exist any more.
+    /// The entry's key does not exist any more.
     Lost,
 }
 
 impl<B: Backend> QueueEntry<B> {
-    /// Takes the place of a lease in a queue, or finds it if the lease has one. Lease 0 stands for
-    /// a lease of its own.
+    /// Creates the entry of a lease in a queue, or finds it if the lease has one. Lease 0 stands
+    /// for a lease of its own.
     ///
     /// # Errors
     /// Those of transactions and of leases.
@@ -149,7 +150,7 @@ impl<B: Backend> QueueEntry<B> {
     }
 
     /// Waits as [`QueueEntry::turn`]. If the client goes away meanwhile, or the wait fails, the
-    /// place is given up.
+    /// entry is deleted.
     ///
     /// # Errors
     /// As [`QueueEntry::turn`], and [`errors::CANCELED`].
@@ -185,7 +186,7 @@ async fn leave<B: Backend>(edge: &Edge<B>, operation: &Operation) {
     for _ in 0..LEAVE_ATTEMPTS_MAX {
         match edge.backend.propose(operation.clone()).await {
             Ok(_) | Err(BackendError::Store(_) | BackendError::Stopped) => return,
-            Err(error) => tracing::debug!(%error, "a place in a queue is not given up yet"),
+            Err(error) => tracing::debug!(%error, "an entry of a queue could not be deleted yet"),
         }
         tokio::time::sleep(LEAVE_PAUSE).await;
     }
@@ -194,13 +195,13 @@ async fn leave<B: Backend>(edge: &Edge<B>, operation: &Operation) {
 /// The events of some keys.
 pub struct Changes {
     stream: WatchStream,
-    /// Received, and not taken yet.
+    /// The events that were received and not taken yet.
     events: VecDeque<Event>,
-    /// Of the store when they were told.
+    /// The store's revision when they were sent.
     revision: Revision,
 }
 
-/// An event, with the store's revision when it was told.
+/// An event, with the store's revision when it was sent.
 pub type Change = (Revision, Event);
 
 impl Changes {
@@ -246,8 +247,8 @@ impl Changes {
     }
 }
 
-/// etcd answers Unknown to all errors of these services. Here those that pass keep their code, so
-/// that clients try again.
+/// etcd answers Unknown to all errors of these services. Here temporary errors keep their code,
+/// so that clients try again.
 pub fn final_errors_are_unknown(status: Status) -> Status {
     match status.code() {
         Code::Unavailable | Code::ResourceExhausted | Code::Cancelled => status,

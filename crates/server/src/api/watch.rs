@@ -45,7 +45,7 @@ const ENCODED_MAX: usize = 4;
 pub struct Session<B: Backend> {
     edge: Arc<Edge<B>>,
     controls: Box<dyn WatchControls>,
-    /// By backend id.
+    /// The watches by backend id.
     watches: BTreeMap<WatchId, Watch>,
     /// The next backend id.
     next_watch: WatchId,
@@ -84,7 +84,7 @@ struct Watch {
 }
 
 enum Creation {
-    Asked(WatchId),
+    Requested(WatchId),
     Refused(Cow<'static, str>),
 }
 
@@ -160,7 +160,7 @@ impl<B: Backend> Session<B> {
         answer
     }
 
-    fn ask(&mut self, control: WatchControl) {
+    fn send(&mut self, control: WatchControl) {
         self.has_stopped |= !self.controls.ask(control);
     }
 
@@ -170,7 +170,7 @@ impl<B: Backend> Session<B> {
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => self.create(request),
             Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id),
-            Some(RequestUnion::ProgressRequest(_)) => self.ask(WatchControl::Progress(None)),
+            Some(RequestUnion::ProgressRequest(_)) => self.send(WatchControl::Progress(None)),
             // A request of a later protocol version does not end the stream.
             None => {}
         }
@@ -197,8 +197,8 @@ impl<B: Backend> Session<B> {
                     },
                 );
                 self.edge.metrics.watchers.inc();
-                self.creations.push_back(Creation::Asked(watch));
-                self.ask(WatchControl::Create(WatchCreate {
+                self.creations.push_back(Creation::Requested(watch));
+                self.send(WatchControl::Create(WatchCreate {
                     id: watch,
                     no_put: request.filters().any(|filter| filter == FilterType::Noput),
                     no_delete: request.filters().any(|filter| filter == FilterType::Nodelete),
@@ -239,7 +239,7 @@ impl<B: Backend> Session<B> {
     fn cancel(&mut self, id: WatchId) {
         // An unknown or canceled watch gets no further response.
         if let Some(watch) = self.ids.remove(&id) {
-            self.ask(WatchControl::Cancel(watch));
+            self.send(WatchControl::Cancel(watch));
         }
     }
 
@@ -260,7 +260,7 @@ impl<B: Backend> Session<B> {
             }
         }
         for watch in idle {
-            self.ask(WatchControl::Progress(Some(watch)));
+            self.send(WatchControl::Progress(Some(watch)));
         }
     }
 
@@ -285,7 +285,7 @@ impl<B: Backend> Session<B> {
 
     fn created(&mut self, watch: WatchId, revision: Revision) {
         let id = match (self.creations.pop_front(), self.watches.get(&watch)) {
-            (Some(Creation::Asked(asked)), Some(state)) if asked == watch => state.id,
+            (Some(Creation::Requested(first)), Some(state)) if first == watch => state.id,
             _ => panic!("the backend must answer creations in their order, but answered watch {watch}"),
         };
         let answer = pb::WatchResponse { created: true, ..self.answer(id, revision) };

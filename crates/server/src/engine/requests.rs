@@ -47,7 +47,7 @@ const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 /// A handle to a running member.
 #[derive(Clone)]
 pub struct MemberBackend {
-    /// For whom it acts.
+    /// The caller that this handle acts for.
     pub(super) caller: Caller,
     pub(super) auth: Arc<AuthOptions>,
     pub(super) config: Arc<MemberConfig>,
@@ -83,7 +83,7 @@ impl MemberBackend {
         MemberBackend { caller: Caller::Member, auth: Arc::default(), config, shared, transport }
     }
 
-    /// The handle for clients that have not said who they are.
+    /// The handle for anonymous clients.
     pub fn for_clients(self, auth: AuthOptions) -> MemberBackend {
         self.shared.auth.set_token_ttl(auth.token_ttl);
         MemberBackend { caller: Caller::Nobody, auth: Arc::new(auth), ..self }
@@ -161,7 +161,7 @@ impl MemberBackend {
 
     /// The command for a change by this handle's caller.
     fn proposal(&self, operation: Operation) -> Command {
-        // What nobody in particular proposes is checked all the same when it is applied.
+        // An anonymous proposal is checked all the same when it is applied.
         if self.caller == Caller::Nobody || !self.shared.auth.is_guarded() {
             Command::Propose(operation)
         } else {
@@ -486,7 +486,7 @@ impl Backend for MemberBackend {
     }
 
     fn is_guarded(&self) -> bool {
-        // In this order: the users are published before the member counts as caught up.
+        // The order matters: the users are published before the member counts as caught up.
         self.shared.members.is_new() || self.shared.freshness.may_be_behind() || self.shared.auth.is_guarded()
     }
 
@@ -614,7 +614,7 @@ pub(super) fn refused(refusal: Refusal) -> BackendError {
     }
 }
 
-/// A bug, which the client is told of instead of a panic.
+/// The error for a bug. The client gets it, and the member does not panic.
 pub(super) fn unexpected_reply() -> BackendError {
     BackendError::Internal("the member's reply is of another kind than its command".to_owned())
 }
@@ -633,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_reads_are_told_from_quick_ones() {
+    fn slow_reads_are_distinguished_from_quick_ones() {
         let quick = [
             range(|_| {}),
             range(|range| (range.limit, range.count_only) = (0, true)),

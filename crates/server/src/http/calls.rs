@@ -2,34 +2,45 @@
 //! towards a client that reads slowly.
 
 mod deadlines;
+mod pending;
+mod pieces;
+mod plain;
+mod streaming;
+mod unary;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt as _;
 use futures_util::stream::FuturesUnordered;
-use synod_grpc::{Connection, Event, Request, StreamId};
+use prost::Message;
+use synod_api::Method;
+use synod_grpc::{Connection, Encoding, Event, Request, StreamId};
 use tokio::sync::oneshot;
 use tonic::Status;
 
 use self::deadlines::DeadlineTimer;
+pub use self::pending::Completed;
+use self::pending::Pending;
+use self::plain::PlainRequest;
+use self::streaming::Inbound;
+use self::unary::PartialRequest;
+use super::counters::ActiveRpc;
 use super::dispatch::{AbortOnDrop, Dispatch};
-use super::door::Door;
-use super::methods::{self, ActiveRpc, Method};
-use super::pending::{Completed, Pending};
-use super::plain::PlainRequest;
-use super::streaming::{Inbound, send_not_serving};
-use super::unary::{PartialRequest, encoding};
+use super::methods;
+use super::plain::Responder;
 use crate::api::large_range::RangeMessage;
 use crate::api::watch::{Encoded, Session};
-use crate::api::{errors, requires_leader};
+use crate::api::{HealthService, errors, requires_leader};
 use crate::backend::{Backend, Credentials, SnapshotFormat};
-use crate::metrics::Metrics;
 
 /// The calls of a connection, without its socket.
 pub(super) struct Calls<B: Backend> {
     pub dispatch: Arc<Dispatch<B>>,
-    pub door: Door,
+    pub serves_grpc: bool,
+    /// Answers requests without gRPC.
+    pub responder: Option<Responder>,
     pub open: BTreeMap<StreamId, Call<B>>,
     /// Requests without gRPC.
     pub plain: BTreeMap<StreamId, PlainRequest>,
@@ -43,7 +54,7 @@ pub(super) struct Calls<B: Backend> {
     pub deadline_timer: DeadlineTimer,
     /// Bytes of all requests in [`CallState::Receiving`].
     pub partial_bytes: usize,
-    /// Of calls that bring none of their own.
+    /// The credentials of calls that bring none of their own.
     pub credentials: Credentials,
 }
 
@@ -63,12 +74,12 @@ pub(super) enum CallState<B: Backend> {
     },
     /// The response to a large range is being sent.
     SendingRange {
-        /// Of the announced length.
+        /// The rest of the announced length.
         bytes_left: usize,
     },
     SendingSnapshot,
-    /// It is not known yet whose call it is.
-    Identifying(Identified),
+    /// The user of the call is not known yet.
+    Identifying(StreamingCall),
     /// Waits for a lock or for leadership. Dropping this ends the wait.
     InLine {
         _client: oneshot::Sender<()>,
@@ -91,8 +102,8 @@ pub(super) enum CallState<B: Backend> {
     HealthWatch,
 }
 
-/// A streaming call that starts once it is known whose it is.
-pub(super) enum Identified {
+/// A streaming call that starts once its user is known.
+pub(super) enum StreamingCall {
     Watch { inbound: Inbound, requires_leader: bool },
     Snapshot(SnapshotFormat),
     Observe { request: Bytes, requires_leader: bool },
@@ -128,7 +139,7 @@ impl<B: Backend> Calls<B> {
     pub fn new(dispatch: Arc<Dispatch<B>>, credentials: Credentials) -> Self {
         let signals = &dispatch.edge.signals;
         let pending = FuturesUnordered::new();
-        pending.push(Pending::shutdown(signals.stopping.clone()));
+        pending.push(Pending::other(signals.stopped().map(|()| Completed::Shutdown)));
         pending.push(Pending::leaderless(signals.leaderless.clone()));
         Calls {
             open: BTreeMap::new(),
@@ -141,13 +152,14 @@ impl<B: Backend> Calls<B> {
             deadline_timer: DeadlineTimer::default(),
             partial_bytes: 0,
             credentials,
-            door: Door::default(),
+            serves_grpc: true,
+            responder: None,
             dispatch,
         }
     }
 
-    pub fn metrics(&self) -> &Metrics {
-        &self.dispatch.edge.metrics
+    fn count_sent(&self, bytes: usize) {
+        self.dispatch.edge.metrics.sent_bytes.inc_by(bytes as u64);
     }
 
     pub fn handle_event(&mut self, http: &mut Connection, event: Event) {
@@ -177,7 +189,18 @@ impl<B: Backend> Calls<B> {
                 _ => self.send_response(http, stream, response.map(RangeMessage::Whole)),
             },
             Completed::Range(stream, response) => self.send_response(http, stream, response),
-            Completed::Plain(stream, part, response) => self.send_plain(http, stream, part, response),
+            Completed::PlainHead(stream, response, closed) => {
+                self.send_plain_head(http, stream, *response, closed)
+            }
+            Completed::PlainData(stream, data, body, closed) => {
+                self.count_sent(data.len());
+                http.message_part(stream, data);
+                self.wait_for_plain_data(http, stream, body, closed);
+            }
+            Completed::PlainEnd(stream) => {
+                http.end_data(stream);
+                self.plain.remove(&stream);
+            }
             Completed::Caller(stream, caller) => self.handle_caller(http, stream, caller),
             Completed::WatchOutput(stream, output, outputs) => {
                 self.handle_watch_output(http, stream, output, outputs);
@@ -186,7 +209,7 @@ impl<B: Backend> Calls<B> {
             Completed::Shutdown => {
                 for (stream, call) in &self.open {
                     if let CallState::HealthWatch = call.state {
-                        send_not_serving(http, *stream);
+                        send_message(http, *stream, &HealthService::stopped());
                     }
                 }
                 self.end_all(http, &errors::STOPPED.status(), Call::ends_at_shutdown);
@@ -205,7 +228,7 @@ impl<B: Backend> Calls<B> {
         if !request.is_grpc {
             return self.start_plain(http, stream, request);
         }
-        if !self.door.serves_grpc() {
+        if !self.serves_grpc {
             return send_status(http, stream, &Status::unimplemented("synod: gRPC is served elsewhere"));
         }
         if request.method != "POST" {
@@ -218,49 +241,47 @@ impl<B: Backend> Calls<B> {
             Err(status) => return send_status(http, stream, &status),
         };
         let mut rpc = self.dispatch.counters.start(method);
-        rpc.deadline = match deadlines::deadline(&request) {
-            Ok(deadline) => deadline,
-            Err(status) => return end(http, stream, rpc, &status),
-        };
-        if let Some(deadline) = rpc.deadline {
-            self.deadline_timer.cover(deadline);
-        }
-        let encoding = match encoding(&request) {
+        let encoding = match self.admit(&mut rpc, &request) {
             Ok(encoding) => encoding,
             Err(status) => return end(http, stream, rpc, &status),
         };
-        if let Some(status) = self.dispatch.refusal(rpc.method(), &request) {
-            return end(http, stream, rpc, &status);
-        }
-        // While users do not count, this is all that they cost.
-        let is_guarded = self.dispatch.edge.backend.is_guarded();
-        let credentials = is_guarded.then(|| self.credentials(&request));
-        match rpc.method() {
+        // This is all that authentication costs while it is disabled.
+        let credentials = self.dispatch.edge.backend.is_guarded().then(|| self.credentials(&request));
+        let requires_leader = requires_leader(&request);
+        match method {
             Method::Watch => {
-                let (inbound, requires_leader) = (Inbound::new(encoding), requires_leader(&request));
-                match credentials {
-                    None => self.start_watch(http, stream, rpc, inbound, requires_leader, None),
-                    Some(credentials) => {
-                        let next = Identified::Watch { inbound, requires_leader };
-                        self.identify(stream, rpc, next, credentials);
-                    }
-                }
+                let call = StreamingCall::Watch { inbound: Inbound::new(encoding), requires_leader };
+                self.identify_and_start(http, stream, rpc, call, credentials);
             }
             Method::LeaseKeepAlive => {
                 http.begin_answer(stream);
-                let (inbound, requires_leader) = (Inbound::new(encoding), requires_leader(&request));
-                let state = CallState::LeaseKeepAlive { inbound, requires_leader, is_busy: false };
-                self.insert(stream, rpc, state);
+                let inbound = Inbound::new(encoding);
+                self.insert(
+                    stream,
+                    rpc,
+                    CallState::LeaseKeepAlive { inbound, requires_leader, is_busy: false },
+                );
             }
             _ => {
-                let request = PartialRequest::new(&request, encoding, credentials);
+                let request = PartialRequest::new(&request, encoding, credentials, requires_leader);
                 self.insert(stream, rpc, CallState::Receiving(request));
             }
         }
     }
 
-    /// What the client shows with this call, or else with its connection. Tokens of etcd's gateway
-    /// have another name than those of gRPC clients.
+    /// Checks the head of a call and sets its deadline. Returns the encoding of its messages.
+    fn admit(&mut self, rpc: &mut ActiveRpc, request: &Request) -> Result<Encoding, Status> {
+        rpc.deadline = deadlines::deadline(request)?;
+        if let Some(deadline) = rpc.deadline {
+            self.deadline_timer.cover(deadline);
+        }
+        let encoding = unary::encoding(request)?;
+        self.dispatch.admit(rpc.method, request)?;
+        Ok(encoding)
+    }
+
+    /// The credentials of this call, or else those of its connection. etcd's gateway sends a token
+    /// under another name than gRPC clients do.
     fn credentials(&self, request: &Request) -> Credentials {
         let token = request.field("token").or_else(|| request.field("authorization"));
         match token {
@@ -269,10 +290,10 @@ impl<B: Backend> Calls<B> {
         }
     }
 
-    /// Takes data of a request. What a streaming call has no use for yet is not released, so that
-    /// the client's window closes.
+    /// Takes data of a request. Bytes that a streaming call cannot use yet are not released, so
+    /// that the client's window closes.
     fn receive(&mut self, http: &mut Connection, stream: StreamId, data: Bytes, ended: bool) {
-        self.metrics().received_bytes.inc_by(data.len() as u64);
+        self.dispatch.edge.metrics.received_bytes.inc_by(data.len() as u64);
         match self.open.get_mut(&stream).map(|call| &mut call.state) {
             Some(CallState::Receiving(request)) => {
                 http.release(stream, data.len());
@@ -288,7 +309,7 @@ impl<B: Backend> Calls<B> {
                     self.end(http, stream, &errors::TOO_MANY_REQUESTS.status());
                 }
             }
-            Some(CallState::Identifying(Identified::Watch { inbound, .. })) => inbound.push(data, ended),
+            Some(CallState::Identifying(StreamingCall::Watch { inbound, .. })) => inbound.push(data, ended),
             Some(CallState::Watch { inbound, .. } | CallState::LeaseKeepAlive { inbound, .. }) => {
                 inbound.push(data, ended);
                 self.handle_requests(http, stream);
@@ -349,8 +370,13 @@ impl<B: Backend> Calls<B> {
     }
 }
 
+/// Returns the bytes that were sent.
+fn send_message(http: &mut Connection, stream: StreamId, message: &impl Message) -> usize {
+    http.message(stream, |out| message.encode(out).expect("the buffer grows"))
+}
+
 /// Ends a call that was counted.
-pub(super) fn end(http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
+fn end(http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
     send_status(http, stream, status);
     rpc.end(status.code());
 }

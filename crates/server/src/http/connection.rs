@@ -7,20 +7,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::{InvalidMessage, ServerConfig};
+use socket2::{SockRef, TcpKeepalive};
 use synod_transport::{Reloadable, common_name, explain_tls};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 
 use super::dispatch::Dispatch;
 use super::door::Door;
 use super::gateway::Gateway;
 use super::http2::Http2Connection;
-use super::sniff::{Protocol, Replay, TLS_HANDSHAKE, sniff};
-use super::{http1, tune};
+use super::listener::Accepted;
+use super::sniff::{Protocol, Replay, Stream, TLS_HANDSHAKE, sniff};
+use super::{http1, routes};
 use crate::backend::{Backend, Credentials};
+
+/// Finds clients whose machine has vanished, within 90 s. HTTP/1.1 has no pings for that.
+const TCP_KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(30))
+    .with_interval(Duration::from_secs(10))
+    .with_retries(6);
 
 pub struct ClientConnection<B: Backend> {
     pub dispatch: Arc<Dispatch<B>>,
@@ -32,119 +38,93 @@ pub struct ClientConnection<B: Backend> {
 }
 
 impl<B: Backend> ClientConnection<B> {
-    pub async fn run(mut self, stream: TcpStream) {
-        tune(&stream);
-        let dispatch = Arc::clone(&self.dispatch);
-        let metrics = &dispatch.edge.metrics;
-        metrics.connections.inc();
-        if self.door.accepts_plain && !begins_with_tls(&stream, dispatch.edge.limits.head_timeout).await {
-            (self.tls, self.door.is_tls) = (None, false);
-        }
-        match self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.current())) {
-            None => self.serve(stream, None).await,
-            Some(tls) => match timeout(dispatch.edge.limits.handshake_timeout, accept(tls, stream)).await {
-                Ok(Ok(Some(stream))) => {
-                    let name = self.user_name(&stream);
-                    self.serve(stream, name).await;
-                }
-                Ok(Ok(None)) => {}
-                Ok(Err(error)) => self.refused(&explain(&error)),
-                Err(_) => self.refused("the TLS handshake took too long"),
-            },
+    pub async fn run(mut self, socket: Accepted) {
+        self.dispatch.edge.metrics.connections.inc();
+        let served = self.serve(socket).await;
+        let metrics = &self.dispatch.edge.metrics;
+        if let Err(reason) = served {
+            metrics.connections_failed.inc();
+            self.dispatch.refusals.log(self.client, &reason);
         }
         metrics.connections.dec();
     }
 
-    /// A socket of the file system.
-    pub async fn run_file(self, stream: UnixStream) {
+    /// The error is the reason why the connection is refused. A client that only checks whether the
+    /// port is open causes none.
+    async fn serve(&mut self, socket: Accepted) -> Result<(), String> {
         let dispatch = Arc::clone(&self.dispatch);
-        let metrics = &dispatch.edge.metrics;
-        metrics.connections.inc();
-        let mut name = None;
-        // One type for both, so that all of HTTP is compiled once more and not twice.
-        let stream: Result<Box<dyn Stream>, String> =
-            match self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.current())) {
-                None => Ok(Box::new(stream)),
-                Some(tls) => {
-                    match timeout(dispatch.edge.limits.handshake_timeout, tls.accept(stream)).await {
-                        Ok(Ok(stream)) => {
-                            name = self.user_name(&stream);
-                            Ok(Box::new(stream))
-                        }
-                        Ok(Err(error)) => Err(explain(&error)),
-                        Err(_) => Err("the TLS handshake took too long".to_owned()),
-                    }
+        let limits = &dispatch.edge.limits;
+        if let Accepted::Tcp(stream) = &socket {
+            tune(stream);
+            if self.door.accepts_plain && !begins_with_tls(stream, limits.head_timeout).await {
+                (self.tls, self.door.is_tls) = (None, false);
+            }
+        }
+        let opened = timeout(limits.handshake_timeout, self.open(socket)).await;
+        let opened =
+            opened.map_err(|_| "the TLS handshake took too long")?.map_err(|error| explain(&error))?;
+        let Some((stream, credentials)) = opened else { return Ok(()) };
+        let sniffed = timeout(limits.head_timeout, sniff(stream)).await.map_err(|_| "no request came")?;
+        let gateway = Gateway { dispatch: Arc::clone(&dispatch), door: self.door.clone() };
+        match sniffed.map_err(|error| error.to_string())? {
+            Some((Protocol::Http2, stream)) => return serve_http2(gateway, stream, credentials).await,
+            Some((Protocol::Http1, stream)) => {
+                if let Err(error) = http1::serve(gateway, stream).await {
+                    tracing::debug!(%error, "a client's HTTP/1.1 connection failed");
                 }
-            };
-        match stream {
-            Ok(stream) => self.serve(stream, name).await,
-            Err(why) => self.refused(&why),
+            }
+            None => {}
         }
-        metrics.connections.dec();
+        Ok(())
     }
 
-    async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
-        self,
-        stream: S,
-        common_name: Option<Arc<str>>,
-    ) {
-        match timeout(self.dispatch.edge.limits.head_timeout, sniff(stream)).await {
-            Ok(Ok(Some((Protocol::Http2, stream)))) => self.serve_http2(stream, common_name).await,
-            Ok(Ok(Some((Protocol::Http1, stream)))) => self.serve_http1(stream).await,
-            // A check whether the port is open is not an error.
-            Ok(Ok(None)) => {}
-            Ok(Err(error)) => self.refused(&error.to_string()),
-            Err(_) => self.refused("no request came"),
-        }
-    }
-
-    async fn serve_http2<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
-        self,
-        stream: Replay<S>,
-        common_name: Option<Arc<str>>,
-    ) {
-        let (stream, read) = stream.into_parts();
-        let credentials = Credentials { token: None, common_name };
-        let connection = Http2Connection::new(Arc::clone(&self.dispatch), stream, read, credentials);
-        match connection.behind(self.door.clone()).run().await {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => self.refused(&error.to_string()),
-            Err(error) => tracing::debug!(%error, "a client's HTTP/2 connection ended badly"),
-            Ok(()) => {}
-        }
-    }
-
-    async fn serve_http1<S: Stream + 'static>(self, stream: Replay<S>) {
-        // One type for all streams, so that HTTP/1.1 and WebSockets are compiled once.
-        let stream = stream.map(|stream| Box::new(stream) as Box<dyn Stream>);
-        if let Err(error) = http1::serve(Gateway { dispatch: self.dispatch, door: self.door }, stream).await {
-            tracing::debug!(%error, "a client's HTTP/1.1 connection ended badly");
-        }
-    }
-
-    /// The user that the client's certificate names.
-    fn user_name<S>(&self, stream: &TlsStream<S>) -> Option<Arc<str>> {
-        let (_, session) = stream.get_ref();
-        let chain = session.peer_certificates().filter(|_| self.certificate_users)?;
-        common_name(chain.first()?).map(Arc::from)
-    }
-
-    fn refused(&self, why: &str) {
-        self.dispatch.edge.metrics.connections_failed.inc();
-        self.dispatch.refusals.log(self.client, why);
+    /// Does the TLS handshake, if there is one. Returns `None` if the client closes the connection
+    /// before it has sent anything.
+    async fn open(&self, socket: Accepted) -> io::Result<Option<(Stream, Credentials)>> {
+        let stream: Stream = match socket {
+            Accepted::Tcp(stream) => {
+                if self.tls.is_some() && !matches!(stream.peek(&mut [0]).await, Ok(1)) {
+                    return Ok(None);
+                }
+                Box::new(stream)
+            }
+            Accepted::File(stream) => Box::new(stream),
+        };
+        let Some(tls) = &self.tls else { return Ok(Some((stream, Credentials::default()))) };
+        let stream = TlsAcceptor::from(tls.current()).accept(stream).await?;
+        let chain = stream.get_ref().1.peer_certificates().filter(|_| self.certificate_users);
+        let common_name = chain.and_then(|chain| common_name(chain.first()?)).map(Arc::from);
+        Ok(Some((Box::new(stream), Credentials { token: None, common_name })))
     }
 }
 
-/// A connection of any kind.
-pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+async fn serve_http2<B: Backend>(
+    gateway: Gateway<B>,
+    stream: Replay<Stream>,
+    credentials: Credentials,
+) -> Result<(), String> {
+    let (stream, read) = stream.into_parts();
+    let mut connection = Http2Connection::new(Arc::clone(&gateway.dispatch), stream, read, credentials);
+    connection.calls.serves_grpc = gateway.door.serves_grpc();
+    let gateway = Arc::new(gateway);
+    connection.calls.responder = Some(Arc::new(move |call, input| {
+        let gateway = Arc::clone(&gateway);
+        Box::pin(async move { routes::respond(&gateway, &call, input).await })
+    }));
+    match connection.run().await {
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(error.to_string()),
+        Err(error) => tracing::debug!(%error, "a client's HTTP/2 connection failed"),
+        Ok(()) => {}
+    }
+    Ok(())
+}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
-/// Does the handshake; `None` if the client closes the connection before it has sent anything, as
-/// checks do whether the port is open.
-async fn accept(tls: TlsAcceptor, stream: TcpStream) -> io::Result<Option<TlsStream<TcpStream>>> {
-    match stream.peek(&mut [0]).await {
-        Ok(1) => tls.accept(stream).await.map(Some),
-        _ => Ok(None),
+/// Small responses must not wait for more to send, and a watch must not outlive its client.
+fn tune(stream: &TcpStream) {
+    let tuned =
+        stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&TCP_KEEP_ALIVE));
+    if let Err(error) = tuned {
+        tracing::debug!(%error, "cannot set the options of a client's socket");
     }
 }
 
@@ -167,7 +147,6 @@ fn explain(error: &io::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use socket2::SockRef;
     use tokio::net::TcpListener;
 
     use super::*;

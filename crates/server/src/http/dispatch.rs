@@ -1,48 +1,44 @@
 //! Hands requests to the services.
 //!
-//! What holds for all RPCs alike is checked here, before the request message is read: whether the
-//! client requires a leader, and whether a learner serves the method.
+//! The checks that all methods share come before the request message is read: whether the client
+//! requires a leader, and whether a learner serves the method.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::FutureExt as _;
-use prost::Message;
+use futures_util::future::BoxFuture;
+use synod_api::{Kind, Method};
 use synod_database::auth::Caller;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::task::AbortHandle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::task::{AbortHandle, JoinHandle};
 use tonic::Status;
 
-use super::methods::{Method, MethodCounters};
+use super::counters::MethodCounters;
+use super::methods::{self, ResponseFuture, decode, encode};
 use super::refusals::Refusals;
 use crate::api::encode::RangeAnswer;
 use crate::api::large_range::{Pieces, RangeMessage};
 use crate::api::{
-    AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, KvService, LeaseService,
-    LockService, MaintenanceService, Observer, errors, requires_leader,
+    ClientGone, Edge, ElectionService, KvService, LeaseService, Observer, errors, requires_leader,
 };
-use crate::backend::{Backend, Credentials, KEYS_AT_ONCE_MAX, Need};
+use crate::backend::{Backend, Credentials, KEYS_AT_ONCE_MAX};
 use crate::proto::etcdserverpb as pb;
-use crate::proto::v3electionpb::LeaderRequest;
 
 /// Calls that wait in line for a lock or for leadership, or observe an election. Each takes a task
 /// and a watch, and may take them for as long as its client likes.
 const LINE_CALLS_MAX: usize = 65_536;
 
-/// An encoded response message.
-pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Bytes, Status>> + Send>>;
+/// Resolves with the user of a call.
+pub type CallerFuture = BoxFuture<'static, Result<Caller, Status>>;
 
-/// The response to a range request that may be large.
-pub type RangeFuture = Pin<Box<dyn Future<Output = Result<RangeMessage, Status>> + Send>>;
-
-/// What has become of a call.
+/// A unary call that its service has.
 pub enum Dispatched {
-    /// It needed no waiting: a read of this member's own state, or an invalid request.
-    Ready(Result<RangeAnswer, Status>),
+    /// A read of this member's own state, which needed no waiting.
+    Ready(RangeAnswer),
     Pending(ResponseFuture),
-    LargeRange(RangeFuture, AbortOnDrop),
-    /// It may wait for as long as its client does. Dropping the sender says that the client is gone.
+    LargeRange(BoxFuture<'static, Result<RangeMessage, Status>>, AbortOnDrop),
+    /// It may wait for as long as its client does. Dropping the sender ends the wait.
     InLine(ResponseFuture, oneshot::Sender<()>),
 }
 
@@ -55,13 +51,12 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// The services, and what all connections share.
+/// The state that all connections share.
 pub struct Dispatch<B: Backend> {
     pub edge: Arc<Edge<B>>,
     pub counters: Arc<MethodCounters>,
-    pub health: HealthService,
     pub refusals: Refusals,
-    /// One for each of [`LINE_CALLS_MAX`].
+    /// A permit for each of the [`LINE_CALLS_MAX`].
     line_permits: Arc<Semaphore>,
 }
 
@@ -69,152 +64,104 @@ impl<B: Backend> Dispatch<B> {
     pub fn new(edge: Arc<Edge<B>>) -> Self {
         Dispatch {
             counters: Arc::new(MethodCounters::new(&edge.metrics)),
-            health: HealthService(edge.signals.clone()),
             refusals: Refusals::default(),
             line_permits: Arc::new(Semaphore::new(LINE_CALLS_MAX)),
             edge,
         }
     }
 
-    /// Why a call is refused whatever its request message says. The order is etcd's.
-    pub fn refusal(&self, method: Method, request: &synod_grpc::Request) -> Option<Status> {
+    /// Makes the checks that need no request message, in etcd's order.
+    pub fn admit(&self, method: Method, request: &synod_grpc::Request) -> Result<(), Status> {
         let position = self.edge.backend.position();
-        if position.is_learner && method.is_refused_by_learners() {
-            return Some(errors::LEARNER.status());
+        if position.is_learner && !methods::is_served_by_learners(method) {
+            return Err(errors::LEARNER.status());
         }
         let version = request.field("client-api-version");
         if version.is_some_and(|version| std::str::from_utf8(version).is_err()) {
-            return Some(errors::INVALID_CLIENT_API_VERSION.status());
+            return Err(errors::INVALID_CLIENT_API_VERSION.status());
         }
-        self.edge.metrics.rpc.count_client(version, method.is_stream());
-        (requires_leader(request) && position.leader.is_none()).then(|| errors::NO_LEADER.status())
+        self.edge.metrics.rpc.count_client(version, method.kind() != Kind::Unary);
+        if requires_leader(request) && position.leader.is_none() {
+            return Err(errors::NO_LEADER.status());
+        }
+        Ok(())
     }
 
-    /// What a call of a method may use. `credentials` are there while users count.
-    pub fn access(&self, method: Method, credentials: Option<Credentials>) -> Access<B> {
-        let login = credentials.map(|found| {
-            let need = method.need_of(&found);
-            (found, need)
-        });
-        Access { edge: Arc::clone(&self.edge), login }
+    /// Finds the user of a call, and fails if that user may not call the method.
+    pub fn identify(&self, method: Method, credentials: Credentials) -> CallerFuture {
+        let (backend, need) = (Arc::clone(&self.edge.backend), methods::need(method, &credentials));
+        Box::pin(async move { Ok(backend.identify(credentials, need).await?) })
     }
 
-    /// Calls a method with one request message and one response message.
-    pub fn call(&self, method: Method, message: Bytes, credentials: Option<Credentials>) -> Dispatched {
-        let access = self.access(method, credentials);
-        if method == Method::Range {
-            return range(access, &message);
-        }
-        macro_rules! call {
-            ($service:ident . $method:ident) => {
-                unary(message, |request| async move { $service(access.edge().await?).$method(request).await })
-            };
-        }
-        match method {
-            Method::Lock => {
-                return self.in_line(message, |request, client| async move {
-                    LockService(access.edge().await?).lock(request, client).await
-                });
-            }
-            Method::Campaign => {
-                return self.in_line(message, |request, client| async move {
-                    ElectionService(access.edge().await?).campaign(request, client).await
-                });
-            }
-            _ => {}
-        }
-        Dispatched::Pending(match method {
-            Method::Put => call!(KvService.put),
-            Method::Txn => call!(KvService.txn),
-            Method::DeleteRange => call!(KvService.delete_range),
-            Method::Compact => call!(KvService.compact),
-            Method::LeaseGrant => call!(LeaseService.lease_grant),
-            Method::LeaseRevoke => call!(LeaseService.lease_revoke),
-            Method::LeaseTimeToLive => call!(LeaseService.lease_time_to_live),
-            Method::LeaseLeases => call!(LeaseService.lease_leases),
-            Method::Status => call!(MaintenanceService.status),
-            Method::Alarm => call!(MaintenanceService.alarm),
-            Method::Defragment => call!(MaintenanceService.defragment),
-            Method::Hash => call!(MaintenanceService.hash),
-            Method::HashKv => call!(MaintenanceService.hash_kv),
-            Method::MoveLeader => call!(MaintenanceService.move_leader),
-            Method::Downgrade => call!(MaintenanceService.downgrade),
-            Method::MemberList => call!(ClusterService.member_list),
-            Method::MemberAdd => call!(ClusterService.member_add),
-            Method::MemberRemove => call!(ClusterService.member_remove),
-            Method::MemberUpdate => call!(ClusterService.member_update),
-            Method::MemberPromote => call!(ClusterService.member_promote),
-            Method::AuthEnable => call!(AuthService.auth_enable),
-            Method::AuthDisable => call!(AuthService.auth_disable),
-            Method::AuthStatus => call!(AuthService.auth_status),
-            Method::Authenticate => call!(AuthService.authenticate),
-            Method::UserAdd => call!(AuthService.user_add),
-            Method::UserGet => call!(AuthService.user_get),
-            Method::UserList => call!(AuthService.user_list),
-            Method::UserDelete => call!(AuthService.user_delete),
-            Method::UserChangePassword => call!(AuthService.user_change_password),
-            Method::UserGrantRole => call!(AuthService.user_grant_role),
-            Method::UserRevokeRole => call!(AuthService.user_revoke_role),
-            Method::RoleAdd => call!(AuthService.role_add),
-            Method::RoleGet => call!(AuthService.role_get),
-            Method::RoleList => call!(AuthService.role_list),
-            Method::RoleDelete => call!(AuthService.role_delete),
-            Method::RoleGrantPermission => call!(AuthService.role_grant_permission),
-            Method::RoleRevokePermission => call!(AuthService.role_revoke_permission),
-            Method::Unlock => call!(LockService.unlock),
-            Method::Proclaim => call!(ElectionService.proclaim),
-            Method::Leader => call!(ElectionService.leader),
-            Method::Resign => call!(ElectionService.resign),
-            Method::HealthCheck => {
-                let health = HealthService(self.edge.signals.clone());
-                unary(message, |request| async move { health.check(request).await })
-            }
-            Method::Range
-            | Method::Watch
-            | Method::LeaseKeepAlive
-            | Method::Snapshot
-            | Method::Lock
-            | Method::Campaign
-            | Method::Observe
-            | Method::HealthWatch => {
-                let status = Status::internal(format!("synod: {method:?} has not one answer"));
-                Box::pin(std::future::ready(Err(status)))
-            }
-        })
-    }
-
-    /// Calls a method that may wait for long, in a task of its own. If the client goes away, the task
-    /// cleans up before it ends.
-    fn in_line<Q, A, F>(
+    /// The services' state for a caller. There is a caller only while authentication is enabled.
+    fn edge_for(
         &self,
-        message: Bytes,
-        service: impl FnOnce(Q, ClientGone) -> F + Send + 'static,
-    ) -> Dispatched
-    where
-        Q: Message + Default + Send,
-        A: Message,
-        F: Future<Output = Result<A, Status>> + Send + 'static,
-    {
-        let Ok(permit) = Arc::clone(&self.line_permits).try_acquire_owned() else {
-            return Dispatched::Ready(Err(errors::TOO_MANY_REQUESTS.status()));
-        };
-        let (client, client_gone) = oneshot::channel();
-        let response = unary(message, |request| service(request, client_gone));
-        let task = tokio::spawn(async move {
-            let response = response.await;
-            drop(permit);
-            response
-        });
-        let response = async move { task.await.unwrap_or_else(|error| Err(task_failed(&error))) };
-        Dispatched::InLine(Box::pin(response), client)
+        caller: Option<CallerFuture>,
+    ) -> impl Future<Output = Result<Arc<Edge<B>>, Status>> + use<B> {
+        let edge = Arc::clone(&self.edge);
+        async move {
+            match caller {
+                None => Ok(edge),
+                Some(caller) => Ok(edge.for_caller(caller.await?)),
+            }
+        }
     }
 
-    /// Observes an election. The messages are made as they are taken. `caller` is there while users
-    /// count.
-    pub fn observe(&self, message: &Bytes, caller: Option<Caller>) -> Result<(Pieces, AbortOnDrop), Status> {
-        let request: LeaderRequest = decode(message)?;
-        let permit = Arc::clone(&self.line_permits).try_acquire_owned();
-        let permit = permit.map_err(|_| errors::TOO_MANY_REQUESTS.status())?;
+    pub fn unary(
+        &self,
+        handler: fn(Arc<Edge<B>>, Bytes) -> ResponseFuture,
+        message: Bytes,
+        caller: Option<CallerFuture>,
+    ) -> Dispatched {
+        if caller.is_none() {
+            return Dispatched::Pending(handler(Arc::clone(&self.edge), message));
+        }
+        let edge = self.edge_for(caller);
+        Dispatched::Pending(Box::pin(async move { handler(edge.await?, message).await }))
+    }
+
+    /// Calls a method that may wait for long, in a task of its own. If the client goes away, the
+    /// task cleans up before it ends.
+    pub fn in_line(
+        &self,
+        handler: fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture,
+        message: Bytes,
+        caller: Option<CallerFuture>,
+    ) -> Result<Dispatched, Status> {
+        let (permit, edge) = (self.line_permit()?, self.edge_for(caller));
+        let (client, client_gone) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            let _permit = permit;
+            handler(edge.await?, message, client_gone).await
+        });
+        Ok(Dispatched::InLine(join(task), client))
+    }
+
+    pub fn range(&self, message: Bytes, caller: Option<CallerFuture>) -> Result<Dispatched, Status> {
+        let request: pb::RangeRequest = decode(message)?;
+        if is_large(&request) {
+            let edge = self.edge_for(caller);
+            let task = tokio::spawn(async move { KvService(edge.await?).range_at_large(request).await });
+            let abort = AbortOnDrop(task.abort_handle());
+            return Ok(Dispatched::LargeRange(join(task), abort));
+        }
+        // A serializable read waits for nothing. If a backend waits all the same, the read is
+        // repeated below, which does no harm.
+        if request.serializable
+            && caller.is_none()
+            && let Some(response) = KvService(Arc::clone(&self.edge)).range(request.clone()).now_or_never()
+        {
+            return Ok(Dispatched::Ready(response?));
+        }
+        let edge = self.edge_for(caller);
+        Ok(Dispatched::Pending(Box::pin(async move {
+            Ok(KvService(edge.await?).range(request).await?.to_bytes())
+        })))
+    }
+
+    /// Observes an election. The messages are made as they are taken.
+    pub fn observe(&self, message: Bytes, caller: Option<Caller>) -> Result<(Pieces, AbortOnDrop), Status> {
+        let (request, permit) = (decode(message)?, self.line_permit()?);
         let (observer, messages) = Observer::new();
         let edge = Arc::clone(&self.edge);
         let service = ElectionService(match caller {
@@ -231,78 +178,17 @@ impl<B: Backend> Dispatch<B> {
     /// Handles one request message of a LeaseKeepAlive call.
     pub fn renew(&self, message: Bytes) -> ResponseFuture {
         let edge = Arc::clone(&self.edge);
-        unary(message, |request| async move { LeaseService(edge).renew(request).await })
+        Box::pin(async move { encode(LeaseService(edge).renew(decode(message)?).await) })
+    }
+
+    fn line_permit(&self) -> Result<OwnedSemaphorePermit, Status> {
+        Arc::clone(&self.line_permits).try_acquire_owned().map_err(|_| errors::TOO_MANY_REQUESTS.status())
     }
 }
 
-/// # Errors
-/// Internal, as in Go's gRPC.
-pub fn decode<M: Message + Default>(message: &Bytes) -> Result<M, Status> {
-    M::decode(message.clone())
-        .map_err(|error| Status::internal(format!("grpc: error unmarshalling request: {error}")))
-}
-
-fn unary<Q, A, F>(message: Bytes, service: impl FnOnce(Q) -> F + Send + 'static) -> ResponseFuture
-where
-    Q: Message + Default,
-    A: Message,
-    F: Future<Output = Result<A, Status>> + Send + 'static,
-{
-    Box::pin(async move {
-        let response = service(decode(&message)?);
-        drop(message);
-        Ok(response.await?.encode_to_vec().into())
-    })
-}
-
-/// The services' state for one call.
-pub struct Access<B> {
-    edge: Arc<Edge<B>>,
-    /// What the client shows, and what it needs to be.
-    login: Option<(Credentials, Need)>,
-}
-
-impl<B: Backend> Access<B> {
-    /// # Errors
-    /// When the client is not who it needs to be.
-    pub async fn edge(self) -> Result<Arc<Edge<B>>, Status> {
-        let Access { edge, login } = self;
-        let Some((credentials, need)) = login else { return Ok(edge) };
-        let caller = edge.backend.identify(credentials, need).await?;
-        Ok(edge.for_caller(caller))
-    }
-}
-
-fn range<B: Backend>(access: Access<B>, message: &Bytes) -> Dispatched {
-    let request: pb::RangeRequest = match decode(message) {
-        Ok(request) => request,
-        Err(status) => return Dispatched::Ready(Err(status)),
-    };
-    if is_large(&request) {
-        let task = tokio::spawn(async move { KvService(access.edge().await?).range_at_large(request).await });
-        let abort = AbortOnDrop(task.abort_handle());
-        let response = async move { task.await.unwrap_or_else(|error| Err(task_failed(&error))) };
-        return Dispatched::LargeRange(Box::pin(response), abort);
-    }
-    // A serializable read waits for nothing. Should a backend wait all the same, it is asked again:
-    // a read may be done twice.
-    if request.serializable
-        && access.login.is_none()
-        && let Some(response) = KvService(Arc::clone(&access.edge)).range(request.clone()).now_or_never()
-    {
-        return Dispatched::Ready(response);
-    }
-    let response = async move {
-        let response = KvService(access.edge().await?).range(request).await?;
-        let mut out = BytesMut::new();
-        response.encode(&mut out);
-        Ok(out.freeze())
-    };
-    Dispatched::Pending(Box::pin(response))
-}
-
-fn task_failed(error: &tokio::task::JoinError) -> Status {
-    Status::internal(format!("synod: the request failed: {error}"))
+fn join<T: Send + 'static>(task: JoinHandle<Result<T, Status>>) -> BoxFuture<'static, Result<T, Status>> {
+    let failed = |error| Err(Status::internal(format!("synod: the request failed: {error}")));
+    Box::pin(task.map(move |joined| joined.unwrap_or_else(failed)))
 }
 
 /// Whether a read may take long enough to delay other calls of its connection. A task of its own

@@ -1,4 +1,4 @@
-//! What a listener serves, and to whom.
+//! The requests and the clients that a listener serves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::gateway;
+use super::plain::{self, Body};
 
 /// The requests that a listener serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub enum Scope {
     All,
     /// gRPC alone, while HTTP has listeners of its own (`--listen-client-http-urls`).
     Grpc,
-    /// What is served without gRPC.
+    /// Everything but gRPC.
     Http,
     /// Metrics and health (`--listen-metrics-urls`).
     Metrics,
@@ -39,7 +39,7 @@ impl Default for Access {
     }
 }
 
-/// What the connections of a listener have in common.
+/// The settings that the connections of a listener share.
 #[derive(Clone, Debug, Default)]
 pub struct Door {
     pub scope: Scope,
@@ -58,7 +58,7 @@ impl Door {
 
     pub fn serves(&self, path: &str) -> bool {
         match self.scope {
-            Scope::All | Scope::Http => self.access.has_gateway || !gateway::serves(path),
+            Scope::All | Scope::Http => self.access.has_gateway || plain::gateway_route(path).is_none(),
             Scope::Grpc => false,
             Scope::Metrics => {
                 let probe = path.split('/').nth(1).unwrap_or("");
@@ -68,8 +68,8 @@ impl Door {
     }
 
     /// The refusal of a request by a name that is not this server's. A web page may have made its
-    /// own name point here (CVE-2018-5702). With TLS the certificate is in the way of that.
-    pub fn refuse_host(&self, host: Option<&str>) -> Option<Response<String>> {
+    /// own name point here (CVE-2018-5702). With TLS the certificate prevents that.
+    pub fn refuse_host(&self, host: Option<&str>) -> Option<Response<Body>> {
         let hosts = self.access.hosts.as_ref().filter(|_| !self.is_tls)?;
         let name = host_name(host.unwrap_or(""));
         if hosts.contains(name) {
@@ -79,9 +79,7 @@ impl Door {
             "This server is not to be called {name:?}. If it may be, add the name to --host-whitelist, \
              or serve with TLS.\n"
         );
-        let mut refusal = Response::new(body);
-        *refusal.status_mut() = StatusCode::MISDIRECTED_REQUEST;
-        Some(refusal)
+        Some(plain::text(StatusCode::MISDIRECTED_REQUEST, body))
     }
 
     /// Waits until the gateway may open another call.

@@ -24,17 +24,16 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::connection::Stream;
-use super::gateway::{self, Body, Gateway, websocket};
-use super::plain::{self, PlainCall};
-use super::sniff::Replay;
-use super::stopped;
+use super::gateway::{self, Gateway, websocket};
+use super::plain::{self, Body, PlainCall};
+use super::routes;
+use super::sniff::{Replay, Stream};
 use crate::backend::Backend;
 
 /// Bytes that may be buffered for the head of a request.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// How many times [`Limits::head_timeout`](crate::api::Limits::head_timeout) a connection may take
-/// from one request to the end of the next one's head. Many clients ask every ten seconds.
+/// from one request to the end of the next one's head. Many clients poll every ten seconds.
 const IDLE_HEAD_TIMEOUTS: u32 = 12;
 
 /// The state that a connection shares with its requests.
@@ -49,16 +48,16 @@ struct Session<B: Backend> {
 /// Serves until the client leaves, or until the open request is answered after the shutdown.
 ///
 /// # Errors
-/// Why the connection did not end in good order.
-pub async fn serve<B: Backend>(gateway: Gateway<B>, stream: Replay<Box<dyn Stream>>) -> hyper::Result<()> {
+/// The reason why the connection did not end cleanly.
+pub async fn serve<B: Backend>(gateway: Gateway<B>, stream: Replay<Stream>) -> hyper::Result<()> {
     let edge = &gateway.dispatch.edge;
-    let mut stopping = edge.signals.stopping.clone();
+    let mut stopped = pin!(edge.signals.stopped());
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(edge.limits.head_timeout * IDLE_HEAD_TIMEOUTS)
         .max_buf_size(BUFFER_BYTES_MAX)
         .half_close(true)
-        // As Go writes them: scripts search for `Content-Length` and the like.
+        // Go writes names in title case, and scripts search for `Content-Length` and the like.
         .title_case_headers(true);
     let session =
         Arc::new(Session { gateway, is_open_ended: AtomicBool::new(false), upgrade: Mutex::new(None) });
@@ -70,10 +69,13 @@ pub async fn serve<B: Backend>(gateway: Gateway<B>, stream: Replay<Box<dyn Strea
     });
     let stream = SharedStream(Arc::new(Mutex::new(stream)));
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream.clone()), service).with_upgrades());
-    let mut has_left = poll_fn(|cx| match session.is_open_ended.load(Ordering::Relaxed) {
-        true => lock(&stream.0).poll_end(cx),
+    let mut has_left = poll_fn(|cx| {
         // Only the connection changes the flag, and it is polled just before this.
-        false => Poll::Pending,
+        if session.is_open_ended.load(Ordering::Relaxed) {
+            lock(&stream.0).poll_end(cx)
+        } else {
+            Poll::Pending
+        }
     });
     let mut is_stopping = false;
     loop {
@@ -81,7 +83,7 @@ pub async fn serve<B: Backend>(gateway: Gateway<B>, stream: Replay<Box<dyn Strea
             biased;
             ended = &mut connection => break ended?,
             () = &mut has_left => return Ok(()),
-            () = stopped(&mut stopping), if !is_stopping => {
+            () = &mut stopped, if !is_stopping => {
                 is_stopping = true;
                 connection.as_mut().graceful_shutdown();
             }
@@ -110,7 +112,7 @@ async fn respond<B: Backend>(session: Arc<Session<B>>, request: Request<Incoming
     let input = body.into_data_stream().take_while(|data| ready(data.is_ok()));
     let input = input.filter_map(|data| ready(data.ok()));
     let call = PlainCall { method: head.method, uri: head.uri, headers: head.headers };
-    let response = plain::respond(&session.gateway, &call, Box::pin(input)).await;
+    let response = routes::respond(&session.gateway, &call, Box::pin(input)).await;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
         *lock(&session.upgrade) = upgrade.map(|upgrade| (upgrade, call));
     }
@@ -119,7 +121,7 @@ async fn respond<B: Backend>(session: Arc<Session<B>>, request: Request<Incoming
 
 /// A stream that hyper uses while its task also watches for the end of the input.
 #[derive(Clone)]
-struct SharedStream(Arc<Mutex<Replay<Box<dyn Stream>>>>);
+struct SharedStream(Arc<Mutex<Replay<Stream>>>);
 
 impl AsyncRead for SharedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

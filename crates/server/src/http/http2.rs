@@ -43,10 +43,8 @@ use synod_grpc::{Connection, Event, Wire};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
-use super::calls::Calls;
+use super::calls::{Calls, Completed};
 use super::dispatch::Dispatch;
-use super::door::Door;
-use super::pending::Completed;
 use crate::backend::{Backend, Credentials};
 
 /// Rounds in a row before other tasks get their turn.
@@ -54,7 +52,7 @@ const ROUNDS_MAX: u32 = 16;
 /// How long a client may take to read the last bytes, which can say what it did wrong.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// An HTTP/2 connection with its calls.
 pub struct Http2Connection<B: Backend, S> {
     pub(super) wire: Wire<S>,
     pub(super) calls: Calls<B>,
@@ -89,17 +87,11 @@ impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         }
     }
 
-    /// Serves what the connection's listener serves.
-    pub fn behind(mut self, door: Door) -> Self {
-        self.calls.door = door;
-        self
-    }
-
     /// Serves until the client leaves, breaks the protocol or stays silent, or until all calls are
     /// answered after the server's shutdown.
     ///
     /// # Errors
-    /// Why it did not end in good order.
+    /// The reason why the connection did not end cleanly.
     pub async fn run(mut self) -> io::Result<()> {
         let mut result = self.wire.receive(&mut self.events);
         if result.is_ok() {
@@ -108,13 +100,13 @@ impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         }
         let is_violation = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
         if result.is_ok() || is_violation {
-            // Whether the client reads them is its own affair.
+            // The client may never read the last bytes.
             let _ = timeout(CLOSE_TIMEOUT, self.close(is_violation)).await;
         }
         result
     }
 
-    /// Writes what is left. `is_sending` says that the client may still be sending.
+    /// Writes the remaining output. With `is_sending` the client may still be sending.
     async fn close(mut self, is_sending: bool) -> io::Result<()> {
         std::future::poll_fn(|cx| self.wire.poll_write(cx)).await?;
         let mut stream = self.wire.into_stream();
@@ -189,7 +181,10 @@ impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         let signs = self.wire.signs_of_life();
         let is_silent = std::mem::replace(&mut self.signs_seen, signs) == signs;
         if is_silent && self.is_pinged {
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "it gave no sign of life")));
+            return Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "the client did not answer a ping",
+            )));
         }
         self.wire.http.tick();
         self.is_pinged = is_silent;

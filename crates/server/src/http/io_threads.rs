@@ -51,7 +51,7 @@ impl IoThreads {
             match IoThread::start() {
                 Ok(thread) => started.push(thread),
                 Err(error) => {
-                    tracing::warn!(%error, "there is no further thread to serve connections with");
+                    tracing::warn!(%error, "cannot start another thread for client connections");
                     break;
                 }
             }
@@ -85,7 +85,7 @@ impl IoThreads {
         let served = async move {
             match stream.and_then(TcpStream::from_std) {
                 Ok(stream) => serve(stream).await,
-                Err(error) => tracing::debug!(%error, "a connection cannot be given to another thread"),
+                Err(error) => tracing::debug!(%error, "cannot move a connection to another thread"),
             }
             drop(count);
         };

@@ -73,7 +73,7 @@ impl Listener {
         self
     }
 
-    /// Serves connections without TLS beside those with it, told apart by their first byte. It
+    /// Serves connections without TLS beside those with it, recognized by their first byte. It
     /// has no effect on a socket of the file system.
     #[must_use]
     pub fn accepting_plain(mut self) -> Listener {
@@ -92,7 +92,7 @@ impl Listener {
         }
     }
 
-    /// The next connection, and where it comes from. Whoever uses a socket of the file system is on
+    /// The next connection, and where it comes from. A client on a socket of the file system is on
     /// this machine.
     pub(super) async fn accept(&self) -> io::Result<(Accepted, IpAddr)> {
         match &self.socket {

@@ -1,156 +1,185 @@
-//! The RPC methods that are served: their paths, their kinds, and the counters of each.
+//! The table of methods: who may call each one, its paths in the JSON gateway, and its handler.
+//!
+//! The compiler demands a row for every [`Method`]. The callers matter while authentication is
+//! enabled; permissions for keys are checked later, where the keys are read or changed. The rules
+//! are etcd's, with those of later versions of etcd 3.5: an anonymous client may not grant leases,
+//! compact history or end an alarm, and only root may move the leader.
 
 use std::sync::Arc;
-use std::time::Instant;
 
-use tonic::{Code, Status};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use prost::Message;
+use synod_api::Method;
+use tonic::Status;
 
-use crate::metrics::{Metrics, Rpc, RpcCounters};
+use crate::api::{
+    AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, KvService, LeaseService,
+    LockService, MaintenanceService,
+};
+use crate::backend::{Backend, Credentials, Need};
 
-/// An RPC method.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the table has the path of each")]
-pub enum Method {
+/// An encoded response message.
+pub type ResponseFuture = BoxFuture<'static, Result<Bytes, Status>>;
+
+/// How a method is served. The variants without a function have code of their own in
+/// [`calls`](super::calls).
+pub enum Handler<B> {
+    /// The function takes the encoded request.
+    Unary(fn(Arc<Edge<B>>, Bytes) -> ResponseFuture),
+    /// The call waits in a queue, for as long as its client stays.
+    InLine(fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture),
     Range,
-    Put,
-    Txn,
-    DeleteRange,
-    Compact,
     Watch,
     LeaseKeepAlive,
-    LeaseGrant,
-    LeaseRevoke,
-    LeaseTimeToLive,
-    LeaseLeases,
-    Status,
-    MemberList,
-    MemberAdd,
-    MemberRemove,
-    MemberUpdate,
-    MemberPromote,
-    Alarm,
-    Defragment,
-    Hash,
-    HashKv,
     Snapshot,
-    MoveLeader,
-    Downgrade,
-    AuthEnable,
-    AuthDisable,
-    AuthStatus,
-    Authenticate,
-    UserAdd,
-    UserGet,
-    UserList,
-    UserDelete,
-    UserChangePassword,
-    UserGrantRole,
-    UserRevokeRole,
-    RoleAdd,
-    RoleGet,
-    RoleList,
-    RoleDelete,
-    RoleGrantPermission,
-    RoleRevokePermission,
-    Lock,
-    Unlock,
-    Campaign,
-    Proclaim,
-    Leader,
     Observe,
-    Resign,
-    HealthCheck,
     HealthWatch,
 }
 
-impl Method {
-    /// As gRPC's metrics name it.
-    fn kind(self) -> &'static str {
-        match self {
-            Method::Watch | Method::LeaseKeepAlive => "bidi_stream",
-            Method::Snapshot | Method::Observe | Method::HealthWatch => "server_stream",
-            _ => "unary",
+/// The clients that may call a method.
+enum Callers {
+    Anybody,
+    Users,
+    /// Users, and clients without any credentials. The service answers those itself, as etcd does:
+    /// they may list alarms, and locks and elections refuse them at the first key.
+    UsersOrAnonymous,
+    Root,
+}
+
+macro_rules! unary {
+    ($service:ident . $method:ident) => {
+        Handler::Unary(|edge, message| {
+            Box::pin(async move { encode($service(edge).$method(decode(message)?).await) })
+        })
+    };
+}
+
+macro_rules! in_line {
+    ($service:ident . $method:ident) => {
+        Handler::InLine(|edge, message, client| {
+            Box::pin(async move { encode($service(edge).$method(decode(message)?, client).await) })
+        })
+    };
+}
+
+macro_rules! table {
+    ($($method:ident: $callers:ident, [$($route:literal),*], $handler:expr;)*) => {
+        fn callers(method: Method) -> Callers {
+            match method {
+                $(Method::$method => Callers::$callers,)*
+            }
         }
-    }
 
-    /// Whether it has a stream of requests or of responses.
-    pub fn is_stream(self) -> bool {
-        self.kind() != "unary"
-    }
+        pub fn handler<B: Backend>(method: Method) -> Handler<B> {
+            match method {
+                $(Method::$method => $handler,)*
+            }
+        }
 
-    /// Whether a learner refuses it before the service sees it.
-    pub fn is_refused_by_learners(self) -> bool {
-        !matches!(
-            self,
-            Method::Range | Method::Status | Method::Snapshot | Method::HealthCheck | Method::HealthWatch
-        )
+        /// The method of a gateway path below `/v3/`.
+        pub fn from_route(route: &str) -> Option<Method> {
+            match route {
+                $($($route => Some(Method::$method),)*)*
+                _ => None,
+            }
+        }
+    };
+}
+
+table! {
+    Range: Users, ["kv/range"], Handler::Range;
+    Put: Users, ["kv/put"], unary!(KvService.put);
+    DeleteRange: Users, ["kv/deleterange"], unary!(KvService.delete_range);
+    Txn: Users, ["kv/txn"], unary!(KvService.txn);
+    Compact: Users, ["kv/compaction"], unary!(KvService.compact);
+    Watch: Users, ["watch"], Handler::Watch;
+
+    LeaseGrant: Users, ["lease/grant"], unary!(LeaseService.lease_grant);
+    LeaseRevoke: Users, ["lease/revoke", "kv/lease/revoke"], unary!(LeaseService.lease_revoke);
+    // A client whose token has expired must not lose its keys for that.
+    LeaseKeepAlive: Anybody, ["lease/keepalive"], Handler::LeaseKeepAlive;
+    LeaseTimeToLive: Users, ["lease/timetolive", "kv/lease/timetolive"],
+        unary!(LeaseService.lease_time_to_live);
+    LeaseLeases: Users, ["lease/leases", "kv/lease/leases"], unary!(LeaseService.lease_leases);
+
+    MemberAdd: Root, ["cluster/member/add"], unary!(ClusterService.member_add);
+    MemberRemove: Root, ["cluster/member/remove"], unary!(ClusterService.member_remove);
+    MemberUpdate: Root, ["cluster/member/update"], unary!(ClusterService.member_update);
+    MemberList: Anybody, ["cluster/member/list"], unary!(ClusterService.member_list);
+    MemberPromote: Root, ["cluster/member/promote"], unary!(ClusterService.member_promote);
+
+    // The service lets only root change alarms.
+    Alarm: UsersOrAnonymous, ["maintenance/alarm"], unary!(MaintenanceService.alarm);
+    Status: Anybody, ["maintenance/status"], unary!(MaintenanceService.status);
+    Defragment: Root, ["maintenance/defragment"], unary!(MaintenanceService.defragment);
+    Hash: Root, ["maintenance/hash"], unary!(MaintenanceService.hash);
+    HashKv: Root, ["maintenance/hashkv"], unary!(MaintenanceService.hash_kv);
+    Snapshot: Root, ["maintenance/snapshot"], Handler::Snapshot;
+    MoveLeader: Root, ["maintenance/transfer-leadership"], unary!(MaintenanceService.move_leader);
+    Downgrade: Root, ["maintenance/downgrade"], unary!(MaintenanceService.downgrade);
+
+    AuthEnable: Root, ["auth/enable"], unary!(AuthService.auth_enable);
+    AuthDisable: Root, ["auth/disable"], unary!(AuthService.auth_disable);
+    AuthStatus: Root, ["auth/status"], unary!(AuthService.auth_status);
+    Authenticate: Anybody, ["auth/authenticate"], unary!(AuthService.authenticate);
+    UserAdd: Root, ["auth/user/add"], unary!(AuthService.user_add);
+    // The service lets users other than root read only their own entry.
+    UserGet: Users, ["auth/user/get"], unary!(AuthService.user_get);
+    UserList: Root, ["auth/user/list"], unary!(AuthService.user_list);
+    UserDelete: Root, ["auth/user/delete"], unary!(AuthService.user_delete);
+    UserChangePassword: Root, ["auth/user/changepw"], unary!(AuthService.user_change_password);
+    UserGrantRole: Root, ["auth/user/grant"], unary!(AuthService.user_grant_role);
+    UserRevokeRole: Root, ["auth/user/revoke"], unary!(AuthService.user_revoke_role);
+    RoleAdd: Root, ["auth/role/add"], unary!(AuthService.role_add);
+    // The service lets users other than root read only their own roles.
+    RoleGet: Users, ["auth/role/get"], unary!(AuthService.role_get);
+    RoleList: Root, ["auth/role/list"], unary!(AuthService.role_list);
+    RoleDelete: Root, ["auth/role/delete"], unary!(AuthService.role_delete);
+    RoleGrantPermission: Root, ["auth/role/grant"], unary!(AuthService.role_grant_permission);
+    RoleRevokePermission: Root, ["auth/role/revoke"], unary!(AuthService.role_revoke_permission);
+
+    // Locks and elections check their keys with the permissions of the client.
+    Lock: UsersOrAnonymous, ["lock/lock"], in_line!(LockService.lock);
+    Unlock: UsersOrAnonymous, ["lock/unlock"], unary!(LockService.unlock);
+
+    Campaign: UsersOrAnonymous, ["election/campaign"], in_line!(ElectionService.campaign);
+    Proclaim: UsersOrAnonymous, ["election/proclaim"], unary!(ElectionService.proclaim);
+    Leader: UsersOrAnonymous, ["election/leader"], unary!(ElectionService.leader);
+    Observe: Users, ["election/observe"], Handler::Observe;
+    Resign: UsersOrAnonymous, ["election/resign"], unary!(ElectionService.resign);
+
+    HealthCheck: Anybody, [], Handler::Unary(check_health);
+    HealthWatch: Anybody, [], Handler::HealthWatch;
+}
+
+/// What a client with these credentials must be to call a method.
+pub fn need(method: Method, credentials: &Credentials) -> Need {
+    match callers(method) {
+        Callers::Anybody => Need::Nothing,
+        Callers::UsersOrAnonymous if *credentials == Credentials::default() => Need::Nothing,
+        Callers::Users | Callers::UsersOrAnonymous => Need::User,
+        Callers::Root => Need::Root,
     }
 }
 
-/// Searched from the front, so the most frequent methods come first.
-pub const METHODS: &[(Method, &str)] = &[
-    (Method::Range, "/etcdserverpb.KV/Range"),
-    (Method::Put, "/etcdserverpb.KV/Put"),
-    (Method::Txn, "/etcdserverpb.KV/Txn"),
-    (Method::DeleteRange, "/etcdserverpb.KV/DeleteRange"),
-    (Method::Compact, "/etcdserverpb.KV/Compact"),
-    (Method::Watch, "/etcdserverpb.Watch/Watch"),
-    (Method::LeaseKeepAlive, "/etcdserverpb.Lease/LeaseKeepAlive"),
-    (Method::LeaseGrant, "/etcdserverpb.Lease/LeaseGrant"),
-    (Method::LeaseRevoke, "/etcdserverpb.Lease/LeaseRevoke"),
-    (Method::LeaseTimeToLive, "/etcdserverpb.Lease/LeaseTimeToLive"),
-    (Method::LeaseLeases, "/etcdserverpb.Lease/LeaseLeases"),
-    (Method::Status, "/etcdserverpb.Maintenance/Status"),
-    (Method::MemberList, "/etcdserverpb.Cluster/MemberList"),
-    (Method::MemberAdd, "/etcdserverpb.Cluster/MemberAdd"),
-    (Method::MemberRemove, "/etcdserverpb.Cluster/MemberRemove"),
-    (Method::MemberUpdate, "/etcdserverpb.Cluster/MemberUpdate"),
-    (Method::MemberPromote, "/etcdserverpb.Cluster/MemberPromote"),
-    (Method::Alarm, "/etcdserverpb.Maintenance/Alarm"),
-    (Method::Defragment, "/etcdserverpb.Maintenance/Defragment"),
-    (Method::Hash, "/etcdserverpb.Maintenance/Hash"),
-    (Method::HashKv, "/etcdserverpb.Maintenance/HashKV"),
-    (Method::Snapshot, "/etcdserverpb.Maintenance/Snapshot"),
-    (Method::MoveLeader, "/etcdserverpb.Maintenance/MoveLeader"),
-    (Method::Downgrade, "/etcdserverpb.Maintenance/Downgrade"),
-    (Method::AuthEnable, "/etcdserverpb.Auth/AuthEnable"),
-    (Method::AuthDisable, "/etcdserverpb.Auth/AuthDisable"),
-    (Method::AuthStatus, "/etcdserverpb.Auth/AuthStatus"),
-    (Method::Authenticate, "/etcdserverpb.Auth/Authenticate"),
-    (Method::UserAdd, "/etcdserverpb.Auth/UserAdd"),
-    (Method::UserGet, "/etcdserverpb.Auth/UserGet"),
-    (Method::UserList, "/etcdserverpb.Auth/UserList"),
-    (Method::UserDelete, "/etcdserverpb.Auth/UserDelete"),
-    (Method::UserChangePassword, "/etcdserverpb.Auth/UserChangePassword"),
-    (Method::UserGrantRole, "/etcdserverpb.Auth/UserGrantRole"),
-    (Method::UserRevokeRole, "/etcdserverpb.Auth/UserRevokeRole"),
-    (Method::RoleAdd, "/etcdserverpb.Auth/RoleAdd"),
-    (Method::RoleGet, "/etcdserverpb.Auth/RoleGet"),
-    (Method::RoleList, "/etcdserverpb.Auth/RoleList"),
-    (Method::RoleDelete, "/etcdserverpb.Auth/RoleDelete"),
-    (Method::RoleGrantPermission, "/etcdserverpb.Auth/RoleGrantPermission"),
-    (Method::RoleRevokePermission, "/etcdserverpb.Auth/RoleRevokePermission"),
-    (Method::Lock, "/v3lockpb.Lock/Lock"),
-    (Method::Unlock, "/v3lockpb.Lock/Unlock"),
-    (Method::Campaign, "/v3electionpb.Election/Campaign"),
-    (Method::Proclaim, "/v3electionpb.Election/Proclaim"),
-    (Method::Leader, "/v3electionpb.Election/Leader"),
-    (Method::Observe, "/v3electionpb.Election/Observe"),
-    (Method::Resign, "/v3electionpb.Election/Resign"),
-    (Method::HealthCheck, "/grpc.health.v1.Health/Check"),
-    (Method::HealthWatch, "/grpc.health.v1.Health/Watch"),
-];
+/// Whether a learner passes a call on to its service.
+pub fn is_served_by_learners(method: Method) -> bool {
+    matches!(
+        method,
+        Method::Range | Method::Status | Method::Snapshot | Method::HealthCheck | Method::HealthWatch
+    )
+}
 
-/// The index of the method with that path.
+/// The method of a gRPC path.
 ///
 /// # Errors
-/// What the client is told when there is none.
-pub fn find(path: &[u8]) -> Result<usize, Status> {
-    METHODS.iter().position(|(_, known)| known.as_bytes() == path).ok_or_else(|| {
+/// Unimplemented, with the text of Go's gRPC.
+pub fn find(path: &[u8]) -> Result<Method, Status> {
+    Method::from_path(path).ok_or_else(|| {
         let path = String::from_utf8_lossy(path);
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or((&path, ""));
-        let prefix = format!("/{service}/");
-        Status::unimplemented(if METHODS.iter().any(|(_, known)| known.starts_with(&prefix)) {
+        Status::unimplemented(if Method::ALL.iter().any(|known| known.names().0 == service) {
             format!("unknown method {method} for service {service}")
         } else {
             format!("unknown service {service}")
@@ -158,73 +187,19 @@ pub fn find(path: &[u8]) -> Result<usize, Status> {
     })
 }
 
-/// The counters of every method, by its index.
-pub struct MethodCounters(Vec<RpcCounters>);
-
-impl MethodCounters {
-    pub fn new(metrics: &Metrics) -> Self {
-        let counters =
-            |(method, path): &(Method, &'static str)| metrics.rpc.call(Rpc { path, kind: method.kind() });
-        MethodCounters(METHODS.iter().map(counters).collect())
-    }
-
-    /// Counts the start of an RPC.
-    pub fn start(self: &Arc<Self>, index: usize) -> ActiveRpc {
-        self.0[index].begin();
-        let began = self.0[index].measures_time().then(Instant::now);
-        ActiveRpc { counters: Arc::clone(self), index, began, deadline: None, code: Code::Cancelled }
-    }
+/// Decodes a request.
+///
+/// # Errors
+/// Internal, as in Go's gRPC.
+pub fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
+    M::decode(message)
+        .map_err(|error| Status::internal(format!("grpc: error unmarshalling request: {error}")))
 }
 
-/// A started RPC. Its end is counted when it is dropped: as cancelled, unless [`ActiveRpc::end`]
-/// gives another code.
-pub struct ActiveRpc {
-    counters: Arc<MethodCounters>,
-    index: usize,
-    /// If the time is measured.
-    began: Option<Instant>,
-    /// When the client stops waiting.
-    pub deadline: Option<tokio::time::Instant>,
-    code: Code,
+pub fn encode(response: Result<impl Message, Status>) -> Result<Bytes, Status> {
+    Ok(response?.encode_to_vec().into())
 }
 
-impl ActiveRpc {
-    pub fn method(&self) -> Method {
-        METHODS[self.index].0
-    }
-
-    pub fn end(mut self, code: Code) {
-        self.code = code;
-    }
-}
-
-impl Drop for ActiveRpc {
-    fn drop(&mut self) {
-        let counters = &self.counters.0[self.index];
-        counters.end(self.code);
-        if let Some(began) = self.began {
-            counters.took(began.elapsed());
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_method_has_one_row_and_one_path() {
-        for (index, (method, path)) in METHODS.iter().enumerate() {
-            assert_eq!(find(path.as_bytes()).unwrap(), index);
-            assert_eq!(METHODS.iter().filter(|(other, _)| other == method).count(), 1);
-        }
-    }
-
-    #[test]
-    fn unknown_paths_are_named_in_the_error() {
-        let told = |path: &str| find(path.as_bytes()).unwrap_err().message().to_owned();
-        assert_eq!(told("/etcdserverpb.KV/Nothing"), "unknown method Nothing for service etcdserverpb.KV");
-        assert_eq!(told("/v2lockpb.Lock/Lock"), "unknown service v2lockpb.Lock");
-        assert_eq!(told("/"), "unknown service /");
-    }
+fn check_health<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
+    Box::pin(async move { encode(HealthService(edge.signals.clone()).check(decode(message)?).await) })
 }

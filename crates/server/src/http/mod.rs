@@ -16,9 +16,8 @@
 //! have [`Limits::shutdown_grace`] to end.
 
 mod calls;
-mod chunked_response;
 mod connection;
-mod debug_vars;
+mod counters;
 mod dispatch;
 mod door;
 mod gateway;
@@ -27,23 +26,18 @@ mod http2;
 mod io_threads;
 mod listener;
 mod methods;
-mod pending;
 mod plain;
 mod probes;
 mod refusals;
-mod rules;
+mod routes;
 mod sniff;
-mod streaming;
 #[cfg(test)]
 mod tests;
-mod unary;
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -61,11 +55,6 @@ pub use listener::Listener;
 
 /// The wait after a failed accept: the system may lack files or memory for another connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// Finds clients whose machine has vanished, within 90 s. HTTP/1.1 has no pings for that.
-const TCP_KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new()
-    .with_time(Duration::from_secs(30))
-    .with_interval(Duration::from_secs(10))
-    .with_retries(6);
 /// Election timeouts without a leader after which streams that require one end, as in etcd.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
@@ -74,7 +63,8 @@ const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 pub struct Options {
     /// Bounds on clients.
     pub limits: Limits,
-    /// The node's. Streams that require a leader end after a few of them without one.
+    /// The node's election timeout. Streams that require a leader end after a few of them without
+    /// one.
     pub election_timeout: Duration,
     /// How often an idle watch is sent its progress, if its client asked for that.
     pub watch_progress_interval: Duration,
@@ -111,7 +101,7 @@ pub async fn serve<B: Backend>(
         backend: Arc::clone(&backend),
         watch_progress_interval: options.watch_progress_interval,
         metrics,
-        signals: Signals { stopping: stopping.clone(), leaderless },
+        signals: Signals { stopping, leaderless },
         limits: options.limits,
     });
     let permits = Arc::new(Semaphore::new(edge.limits.connections_max.min(Semaphore::MAX_PERMITS)));
@@ -129,7 +119,6 @@ pub async fn serve<B: Backend>(
             dispatch: Arc::clone(&dispatch),
             permits: Arc::clone(&permits),
             threads: Arc::clone(&threads),
-            stopping: stopping.clone(),
             certificate_users: options.auth.certificate_users,
         };
         accepting.spawn(acceptor.run());
@@ -149,7 +138,6 @@ struct Acceptor<B: Backend> {
     /// One for each connection.
     permits: Arc<Semaphore>,
     threads: Arc<IoThreads>,
-    stopping: watch::Receiver<bool>,
     /// See [`AuthOptions`].
     certificate_users: bool,
 }
@@ -157,7 +145,7 @@ struct Acceptor<B: Backend> {
 impl<B: Backend> Acceptor<B> {
     /// Accepts until the server stops, then waits for the connections to end.
     async fn run(self) {
-        let Acceptor { listener, dispatch, permits, threads, mut stopping, certificate_users } = self;
+        let Acceptor { listener, dispatch, permits, threads, certificate_users } = self;
         let mut connections = JoinSet::new();
         loop {
             let (stream, address) = tokio::select! {
@@ -170,7 +158,7 @@ impl<B: Backend> Acceptor<B> {
                     }
                 },
                 Some(_) = connections.join_next() => continue,
-                () = stopped(&mut stopping) => break,
+                () = dispatch.edge.signals.stopped() => break,
             };
             let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
                 dispatch.edge.metrics.connections_refused.inc();
@@ -184,27 +172,22 @@ impl<B: Backend> Acceptor<B> {
                 client: address,
                 certificate_users,
             };
+            let serve = |socket| async move {
+                connection.run(socket).await;
+                drop(permit);
+            };
             match stream {
-                Accepted::Tcp(stream) => threads.spawn(stream, &mut connections, |stream| async move {
-                    connection.run(stream).await;
-                    drop(permit);
-                }),
-                Accepted::File(stream) => {
-                    connections.spawn(async move {
-                        connection.run_file(stream).await;
-                        drop(permit);
-                    });
+                Accepted::Tcp(stream) => {
+                    threads.spawn(stream, &mut connections, |stream| serve(Accepted::Tcp(stream)))
                 }
+                file => drop(connections.spawn(serve(file))),
             }
         }
         drop(listener);
         let grace = dispatch.edge.limits.shutdown_grace;
         let all = async { while connections.join_next().await.is_some() {} };
         if tokio::time::timeout(grace, all).await.is_err() {
-            tracing::warn!(
-                ?grace,
-                "requests were still open when the grace was over; their connections are cut"
-            );
+            tracing::warn!(?grace, "closing connections whose requests did not end within the grace period");
         }
     }
 }
@@ -218,20 +201,5 @@ async fn watch_leader<B: Backend>(backend: &B, election_timeout: Duration, leade
         leaderless_timeouts = if leader.is_some() { 0 } else { leaderless_timeouts + 1 };
         let is_lost = leaderless_timeouts >= LEADERLESS_TIMEOUTS_MAX;
         leaderless.send_if_modified(|was| std::mem::replace(was, is_lost) != is_lost);
-    }
-}
-
-/// Resolves when the server stops.
-async fn stopped(stopping: &mut watch::Receiver<bool>) {
-    // An error means that the sender is gone, and the server with it.
-    let _ = stopping.wait_for(|stopping| *stopping).await;
-}
-
-/// Small responses must not wait for more to send, and a watch must not outlive its client.
-fn tune(stream: &TcpStream) {
-    let tuned =
-        stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&TCP_KEEP_ALIVE));
-    if let Err(error) = tuned {
-        tracing::debug!(%error, "cannot set the options of a client's socket");
     }
 }

@@ -6,19 +6,15 @@
 //! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails `/health`
 //! and `/readyz`, but not `/livez`: a restart does not mend it.
 
-use std::time::Duration;
-
-use ::http::{Method, Response, StatusCode, Uri, header};
+use ::http::{Method, Response, StatusCode, Uri};
 use serde_json::json;
 use tokio::time::timeout;
 use tonic::Status;
 
+use super::plain::{self, Body, text};
 use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Edge, VERSION, errors};
 use crate::backend::{AlarmKind, Backend, Consistency};
 use crate::metrics::{CONTENT_TYPE, Metrics};
-
-const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
-const JSON: &str = "application/json";
 
 /// A check of `/livez` or `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +24,7 @@ enum Check {
     DataCorruption,
     SerializableRead,
     LinearizableRead,
-    /// Later versions of etcd have it. It runs only when it is asked for by name.
+    /// Later versions of etcd have it. It runs only when a request names it.
     NonLearner,
 }
 
@@ -69,20 +65,18 @@ impl Check {
     }
 }
 
-pub async fn respond<B: Backend>(edge: &Edge<B>, method: &Method, uri: &Uri) -> Response<String> {
+pub async fn respond<B: Backend>(edge: &Edge<B>, method: &Method, uri: &Uri) -> Response<Body> {
     let path = uri.path();
     let probe = path.split('/').nth(1).unwrap_or("");
     if !matches!(probe, "health" | "livez" | "readyz" | "version" | "metrics") {
-        return text(StatusCode::NOT_FOUND, PLAIN_TEXT, "404 page not found\n");
+        return plain::not_found();
     }
     if method != Method::GET && method != Method::HEAD {
-        let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, PLAIN_TEXT, "Method Not Allowed\n");
-        refused.headers_mut().insert(header::ALLOW, header::HeaderValue::from_static("GET"));
-        return refused;
+        return plain::expected_get();
     }
     match path {
         "/health" => health(edge, uri).await,
-        "/version" => text(StatusCode::OK, JSON, version()),
+        "/version" => plain::document("application/json", version()),
         "/metrics" => metrics(edge).await,
         _ => match path.strip_prefix("/livez") {
             Some(rest) => checks(edge, "livez", Check::LIVE, rest, uri).await,
@@ -93,18 +87,18 @@ pub async fn respond<B: Backend>(edge: &Edge<B>, method: &Method, uri: &Uri) -> 
     }
 }
 
-async fn health<B: Backend>(edge: &Edge<B>, uri: &Uri) -> Response<String> {
+async fn health<B: Backend>(edge: &Edge<B>, uri: &Uri) -> Response<Body> {
     let serializable = values(uri, "serializable").next() == Some("true");
     let result = check_health(edge, uri, serializable).await;
     let body = |health: &str, reason: &str| json!({ "health": health, "reason": reason }).to_string();
     match result {
         Ok(()) => {
             edge.metrics.health_success.inc();
-            text(StatusCode::OK, PLAIN_TEXT, body("true", ""))
+            text(StatusCode::OK, body("true", ""))
         }
         Err(reason) => {
             edge.metrics.health_failures.inc();
-            text(StatusCode::SERVICE_UNAVAILABLE, PLAIN_TEXT, body("false", &reason) + "\n")
+            text(StatusCode::SERVICE_UNAVAILABLE, body("false", &reason) + "\n")
         }
     }
 }
@@ -129,7 +123,7 @@ async fn checks<B: Backend>(
     all: &[Check],
     rest: &str,
     uri: &Uri,
-) -> Response<String> {
+) -> Response<Body> {
     let wanted = |check: &&Check| match rest.strip_prefix('/') {
         Some(name) => check.name() == name,
         None => {
@@ -138,7 +132,7 @@ async fn checks<B: Backend>(
     };
     let chosen: Vec<Check> = all.iter().filter(wanted).copied().collect();
     if !rest.is_empty() && chosen.is_empty() {
-        return text(StatusCode::NOT_FOUND, PLAIN_TEXT, "404 page not found\n");
+        return plain::not_found();
     }
     let mut report = String::new();
     let mut status = StatusCode::OK;
@@ -162,7 +156,7 @@ async fn checks<B: Backend>(
         let verbose = values(uri, "verbose").next().is_some();
         report = if verbose { report + "ok\n" } else { "ok\n".to_owned() };
     }
-    text(status, PLAIN_TEXT, report)
+    text(status, report)
 }
 
 fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed: bool) {
@@ -173,7 +167,7 @@ fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed:
     }
 }
 
-async fn metrics<B: Backend>(edge: &Edge<B>) -> Response<String> {
+async fn metrics<B: Backend>(edge: &Edge<B>) -> Response<Body> {
     let status = timeout(edge.limits.probe_timeout, edge.backend.status()).await.ok().and_then(Result::ok);
     edge.backend.measure(&edge.metrics);
     // While a part is stalled the last count stays: the disk may hang.
@@ -183,7 +177,7 @@ async fn metrics<B: Backend>(edge: &Edge<B>) -> Response<String> {
         edge.metrics.keys.set(keys);
     }
     edge.metrics.observe(edge.backend.identity(), edge.backend.position(), status.as_ref());
-    text(StatusCode::OK, CONTENT_TYPE, edge.metrics.expose())
+    plain::document(CONTENT_TYPE, edge.metrics.expose())
 }
 
 fn version() -> String {
@@ -197,8 +191,7 @@ fn check_progress<B: Backend>(edge: &Edge<B>) -> Result<(), String> {
 }
 
 async fn read<B: Backend>(edge: &Edge<B>, consistency: Consistency) -> Result<(), String> {
-    let wait: Duration = edge.limits.probe_timeout;
-    match timeout(wait, edge.backend.probe(consistency)).await {
+    match timeout(edge.limits.probe_timeout, edge.backend.probe(consistency)).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(Status::from(error).message().to_owned()),
         Err(_) => Err(errors::TIMEOUT.text.to_owned()),
@@ -209,11 +202,4 @@ async fn read<B: Backend>(edge: &Edge<B>, consistency: Consistency) -> Result<()
 fn values<'a>(uri: &'a Uri, name: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = uri.query().unwrap_or("").split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.filter(move |(key, _)| *key == name).map(|(_, value)| value)
-}
-
-fn text(status: StatusCode, content_type: &'static str, body: impl Into<String>) -> Response<String> {
-    let mut response = Response::new(body.into());
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(content_type));
-    response
 }

@@ -1,6 +1,6 @@
 //! Logs why clients' connections are refused: each reason for each address once per period.
 //!
-//! Whoever sets up a client needs to read what was wrong with its certificate. But a client that
+//! An operator who sets up a client needs to know why its certificate failed. But a client that
 //! retries every second, or a scanner, must not fill the disk.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ const PERIOD: Duration = Duration::from_secs(10 * 60);
 /// Lines that are logged within a period.
 const LINES_MAX: usize = 256;
 
-/// What was logged within the last period.
+/// The lines of the last period.
 #[derive(Debug, Default)]
 pub struct Refusals {
     recent: Mutex<BTreeMap<(IpAddr, String), Line>>,

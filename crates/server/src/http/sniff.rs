@@ -1,8 +1,8 @@
-//! Tells HTTP/2 from HTTP/1.1 by a client's first bytes.
+//! Distinguishes HTTP/2 from HTTP/1.1 by a client's first bytes.
 //!
 //! HTTP/2 begins with a fixed preface, and no HTTP/1.1 request shares more than a few bytes of it.
 //! So the protocol is known as soon as a byte differs, or the whole preface has come. The bytes are
-//! replayed to whoever reads next.
+//! replayed to the next reader.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -10,12 +10,20 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
 use synod_grpc::frame::PREFACE;
-use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// The first byte of every TLS connection, and of no HTTP request.
 pub const TLS_HANDSHAKE: u8 = 0x16;
 /// Bytes that are read ahead in search of the end of the input.
 const AHEAD_BYTES_MAX: usize = 4 * 1024;
+
+/// A connection of any kind. One type for all of them lets the compiler build HTTP once, and costs
+/// an indirect call for each system call.
+pub type Stream = Box<dyn Io>;
+
+pub trait Io: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Io for S {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
@@ -60,11 +68,6 @@ impl<S> Replay<S> {
     /// The stream, for writing.
     pub fn get_mut(&mut self) -> &mut S {
         &mut self.stream
-    }
-
-    /// Replaces the stream by one that wraps it.
-    pub fn map<T>(self, wrap: impl FnOnce(S) -> T) -> Replay<T> {
-        Replay { read: self.read, stream: wrap(self.stream) }
     }
 
     /// Ready when the input has ended or failed. Bytes that come before are kept for the next read,

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -17,8 +17,8 @@ use synod_grpc::{CallHead, Connection, Event, Limits, Wire};
 use tokio::sync::OnceCell;
 
 use super::endpoint::Endpoint;
-use super::maybe_tls_stream::MaybeTlsStream;
 use super::precise_sleep::PreciseSleep;
+use super::stream::Stream;
 use super::{Options, User, failure_of};
 use crate::failure::Failure;
 use crate::go_syntax::duration;
@@ -31,7 +31,7 @@ pub struct Dialer {
     endpoints: Vec<Endpoint>,
     dial_timeout: Duration,
     user: Option<User>,
-    /// All connections share it.
+    /// The token that all connections share.
     token: Arc<OnceCell<Option<String>>>,
 }
 
@@ -81,7 +81,7 @@ impl Dialer {
 
 #[derive(Debug)]
 pub struct ClientConnection {
-    wire: Wire<MaybeTlsStream>,
+    wire: Wire<Stream>,
     events: VecDeque<Event>,
     /// Kept from turn to turn, since most turns end before the deadline.
     timer: Option<PreciseSleep>,
@@ -107,18 +107,17 @@ impl ClientConnection {
 
     /// Waits for the server's first bytes: a process that hangs accepts connections too.
     async fn wait_for_server(&mut self) -> io::Result<()> {
-        std::future::poll_fn(|cx| {
-            if let Poll::Ready(Err(error)) = self.wire.poll_write(cx) {
-                return Poll::Ready(Err(error));
-            }
-            match self.wire.poll_read(cx, &mut self.events) {
-                Poll::Ready(Ok(0)) => Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
-                Poll::Ready(Ok(_)) => Poll::Ready(Ok(())),
-                Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-                Poll::Pending => Poll::Pending,
-            }
+        std::future::poll_fn(|cx| self.poll_exchange(cx)).await
+    }
+
+    /// Writes as much as the socket takes, and reads once.
+    fn poll_exchange(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // A full socket must not keep responses from being read.
+        let _ = self.wire.poll_write(cx)?;
+        Poll::Ready(match ready!(self.wire.poll_read(cx, &mut self.events))? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
         })
-        .await
     }
 
     /// Writes buffered calls, and waits for an event or the deadline.
@@ -130,21 +129,10 @@ impl ClientConnection {
             self.timer = deadline.map(PreciseSleep::until);
         }
         std::future::poll_fn(|cx| {
-            if let Poll::Ready(Err(error)) = self.wire.poll_write(cx) {
-                return Poll::Ready(Err(error));
-            }
-            loop {
-                match self.wire.poll_read(cx, &mut self.events) {
-                    Poll::Ready(Ok(0)) => return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
-                    Poll::Ready(Ok(_)) if !self.events.is_empty() => return Poll::Ready(Ok(())),
-                    // A window update or a ping, so there may be more to write.
-                    Poll::Ready(Ok(_)) => {
-                        if let Poll::Ready(Err(error)) = self.wire.poll_write(cx) {
-                            return Poll::Ready(Err(error));
-                        }
-                    }
-                    Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                    Poll::Pending => break,
+            // Bytes without an event are a window update or a ping, so there may be more to write.
+            while self.poll_exchange(cx)?.is_ready() {
+                if !self.events.is_empty() {
+                    return Poll::Ready(Ok(()));
                 }
             }
             match &mut self.timer {

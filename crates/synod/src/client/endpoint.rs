@@ -11,7 +11,7 @@ use synod_transport::explain_tls;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Uri};
 
-use super::maybe_tls_stream::MaybeTlsStream;
+use super::stream::{self, Stream};
 use super::{Options, http2_check, innermost, tls};
 use crate::failure::Failure;
 use crate::go_syntax::{duration, split_list};
@@ -24,7 +24,7 @@ const REDIAL_PAUSE: Duration = Duration::from_millis(100);
 pub struct Endpoint {
     name: String,
     authority: String,
-    /// Of a socket of the file system.
+    /// The path, if it is a socket of the file system.
     path: Option<PathBuf>,
     tls: Option<Arc<ClientConfig>>,
     server_name: Option<String>,
@@ -45,10 +45,8 @@ impl Endpoint {
         if addresses.is_empty() {
             return Err(Failure::usage("--endpoints: expected at least one, such as 127.0.0.1:2379"));
         }
-        let tls = match addresses.iter().any(|(_, address)| address.is_tls) {
-            true => Some(tls::read(options)?),
-            false => None,
-        };
+        let tls =
+            addresses.iter().any(|(_, address)| address.is_tls).then(|| tls::read(options)).transpose()?;
         let endpoint = |(name, address): (&str, Address)| {
             let tls = tls.clone().filter(|_| address.is_tls);
             Self::new(name, address, tls, options)
@@ -98,17 +96,17 @@ impl Endpoint {
     }
 
     /// Opens a connection. The server may not speak HTTP/2.
-    pub async fn open(&self) -> io::Result<MaybeTlsStream> {
+    pub async fn open(&self) -> io::Result<Stream> {
         self.open_with(self.tls.as_ref()).await
     }
 
     /// Opens a connection without TLS, for bytes that are not this program's.
-    pub async fn open_plain(&self) -> io::Result<MaybeTlsStream> {
+    pub async fn open_plain(&self) -> io::Result<Stream> {
         self.open_with(None).await
     }
 
     /// Opens a connection for requests without gRPC.
-    pub async fn open_for_http1(&self) -> io::Result<MaybeTlsStream> {
+    pub async fn open_for_http1(&self) -> io::Result<Stream> {
         let tls = self.tls.as_ref().map(|tls| {
             let mut config = ClientConfig::clone(tls);
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -117,8 +115,8 @@ impl Endpoint {
         self.open_with(tls.as_ref()).await
     }
 
-    async fn open_with(&self, tls: Option<&Arc<ClientConfig>>) -> io::Result<MaybeTlsStream> {
-        MaybeTlsStream::open(&self.authority, self.path.as_deref(), tls, self.server_name.as_deref()).await
+    async fn open_with(&self, tls: Option<&Arc<ClientConfig>>) -> io::Result<Stream> {
+        stream::open(&self.authority, self.path.as_deref(), tls, self.server_name.as_deref()).await
     }
 
     /// Connects to a server that speaks HTTP/2. The error is the reason alone.
@@ -163,7 +161,7 @@ impl Endpoint {
     }
 }
 
-/// Where an endpoint is.
+/// The address of an endpoint.
 #[derive(Debug, PartialEq, Eq)]
 struct Address {
     /// Host and port. For a socket of the file system, the host that servers and their certificates
@@ -174,9 +172,9 @@ struct Address {
 }
 
 impl Address {
-    /// Parses `host:port`, `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`.
-    /// Without a scheme, TLS is used if there are certificates. As in Go, a socket needs no `//`,
-    /// an empty host is this machine, and the path of a URL is ignored.
+    /// Parses `host:port`, `http://host:port`, `https://host:port`, `unix://path` or
+    /// `unixs://path`. Without a scheme, TLS is used if there are certificates. As in Go, a socket
+    /// needs no `//`, an empty host is this machine, and the path of a URL is ignored.
     fn parse(name: &str, is_tls_wanted: bool) -> Result<Self, Failure> {
         let socket = name.split_once(':').filter(|(scheme, _)| ["unix", "unixs"].contains(scheme));
         let (scheme, address) = match name.split_once("://").or(socket) {

@@ -1,26 +1,30 @@
 //! A fake server for tests, in the test's own process, whose answers are scripted.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use bytes::{Bytes, BytesMut};
+use prost::Message;
+use rustls::ServerConfig;
 use simple_dns::rdata::{RData, SRV};
 use simple_dns::{CLASS, Name, Packet, ResourceRecord};
-use synod_server::proto::etcdserverpb::kv_server::{Kv, KvServer};
-use synod_server::proto::etcdserverpb::lease_server::{Lease, LeaseServer};
+use synod_grpc::{Connection, Event, Limits, Messages, Request, StreamId, Wire};
 use synod_server::proto::etcdserverpb::watch_request::RequestUnion;
-use synod_server::proto::etcdserverpb::watch_server::{Watch, WatchServer};
 use synod_server::proto::etcdserverpb::*;
+use synod_server::tls::ServerFiles;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::server::TcpIncoming;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tokio_rustls::TlsAcceptor;
+use tonic::{Code, Status};
 
-/// How the server answers requests for keys.
+use super::stream::Stream;
+
+/// How the server answers all calls but watches.
 #[derive(Clone, Copy, Debug)]
 pub enum Behaviour {
     Serve,
@@ -115,9 +119,8 @@ async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, is_cut: Arc<Atomi
 /// Messages of a watch, in order. The last one may be a failure.
 pub type WatchScript = Vec<Result<WatchResponse, Status>>;
 
-/// The services' state.
-#[derive(Debug)]
-pub struct Fake {
+/// The state that all connections share.
+struct Fake {
     behaviour: Behaviour,
     watch: WatchScript,
     requests: AtomicUsize,
@@ -128,13 +131,12 @@ pub struct Fake {
 pub struct FakeServer {
     pub endpoint: String,
     /// The watches that were requested.
-    /// What it was asked to watch.
     pub created: mpsc::UnboundedReceiver<WatchCreateRequest>,
     fake: Arc<Fake>,
 }
 
 impl FakeServer {
-    /// Number of requests for keys.
+    /// The number of calls other than watches.
     pub fn requests(&self) -> usize {
         self.fake.requests.load(Ordering::SeqCst)
     }
@@ -142,146 +144,131 @@ impl FakeServer {
 
 /// Starts a server, which runs until the test's runtime ends.
 pub async fn start(behaviour: Behaviour, watch: WatchScript) -> FakeServer {
-    start_on(tonic::transport::Server::builder(), behaviour, watch).await
+    start_on(None, behaviour, watch).await
 }
 
-/// Starts a server with other settings.
-pub async fn start_on(
-    mut builder: tonic::transport::Server,
-    behaviour: Behaviour,
-    watch: WatchScript,
-) -> FakeServer {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let endpoint = listener.local_addr().expect("an address").to_string();
+async fn start_on(tls: Option<Arc<ServerConfig>>, behaviour: Behaviour, watch: WatchScript) -> FakeServer {
+    let (endpoint, listener) = hanging().await;
     let (sender, created) = mpsc::unbounded_channel();
     let fake = Arc::new(Fake { behaviour, watch, requests: AtomicUsize::new(0), created: sender });
-    let server = builder
-        .add_service(KvServer::from_arc(fake.clone()))
-        .add_service(LeaseServer::from_arc(fake.clone()))
-        .add_service(WatchServer::from_arc(fake.clone()));
-    tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
+    let shared = Arc::clone(&fake);
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(Arc::clone(&shared).serve(stream, tls.clone()));
+        }
+    });
     FakeServer { endpoint, created, fake }
 }
 
+struct Call {
+    head: Request,
+    messages: Messages,
+    /// The number of request messages so far.
+    received: usize,
+}
+
 impl Fake {
-    async fn answer<T: Default>(&self) -> Result<Response<T>, Status> {
-        self.requests.fetch_add(1, Ordering::SeqCst);
+    async fn serve(
+        self: Arc<Self>,
+        stream: TcpStream,
+        tls: Option<Arc<ServerConfig>>,
+    ) -> std::io::Result<()> {
+        let stream: Stream = match tls {
+            Some(tls) => Box::new(TlsAcceptor::from(tls).accept(stream).await?),
+            None => Box::new(stream),
+        };
+        let mut wire = Wire::new(stream, Connection::server(Limits::default()), BytesMut::new());
+        let (mut events, mut calls) = (VecDeque::new(), BTreeMap::new());
+        loop {
+            poll_fn(|cx| wire.poll_write(cx)).await?;
+            if poll_fn(|cx| wire.poll_read(cx, &mut events)).await? == 0 {
+                return Ok(());
+            }
+            for event in events.drain(..) {
+                match event {
+                    Event::Request { stream, request, .. } => {
+                        calls.insert(
+                            stream,
+                            Call { head: request, messages: Messages::default(), received: 0 },
+                        );
+                    }
+                    Event::Data { stream, data, .. } => {
+                        let call = calls.get_mut(&stream).expect("a head comes first");
+                        wire.http.release(stream, data.len());
+                        call.messages.push(data);
+                        while let Some(message) = call.messages.next(usize::MAX).expect("gRPC messages") {
+                            call.received += 1;
+                            self.respond(&mut wire.http, stream, call, message);
+                        }
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    /// Unary calls get an empty response. A lease is renewed three times for a second each, and
+    /// then it is gone.
+    fn respond(&self, http: &mut Connection, stream: StreamId, call: &Call, message: Bytes) {
+        if call.head.path.ends_with(b"/Watch") {
+            assert!(call.head.field("hasleader").is_some(), "a watch must require a leader");
+            return self.watch(http, stream, WatchRequest::decode(message).expect("a request"));
+        }
+        self.requests.fetch_add(usize::from(call.received == 1), Ordering::SeqCst);
         match self.behaviour {
-            Behaviour::Serve => Ok(Response::new(T::default())),
-            Behaviour::Refuse(code) => Err(Status::new(code, "etcdserver: refused")),
-            Behaviour::Hang => std::future::pending().await,
+            Behaviour::Hang => {}
+            Behaviour::Refuse(code) => http.finish(stream, code as u32, "etcdserver: refused"),
+            Behaviour::Serve if call.head.path.ends_with(b"/LeaseKeepAlive") => {
+                let LeaseKeepAliveRequest { id } = Message::decode(message).expect("a request");
+                send(
+                    http,
+                    stream,
+                    &LeaseKeepAliveResponse { header: None, id, ttl: i64::from(call.received <= 3) },
+                );
+            }
+            Behaviour::Serve => drop(http.answer(stream, |_| {})),
+        }
+    }
+
+    /// Sends the script for a creation, and answers progress requests.
+    fn watch(&self, http: &mut Connection, stream: StreamId, request: WatchRequest) {
+        http.begin_answer(stream);
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(create)) => {
+                // The test may have dropped the receiver.
+                let _ = self.created.send(create);
+                for response in &self.watch {
+                    match response {
+                        Ok(response) => send(http, stream, response),
+                        Err(status) => http.finish(stream, status.code() as u32, status.message()),
+                    }
+                }
+            }
+            Some(RequestUnion::ProgressRequest(_)) => {
+                let header = Some(ResponseHeader { revision: 77, ..ResponseHeader::default() });
+                send(http, stream, &WatchResponse { header, watch_id: -1, ..WatchResponse::default() });
+            }
+            _ => http.finish(stream, 0, ""),
         }
     }
 }
 
-#[tonic::async_trait]
-impl Kv for Fake {
-    async fn range(&self, _: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
-        self.answer().await
-    }
-    async fn put(&self, _: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
-        self.answer().await
-    }
-    async fn delete_range(
-        &self,
-        _: Request<DeleteRangeRequest>,
-    ) -> Result<Response<DeleteRangeResponse>, Status> {
-        self.answer().await
-    }
-    async fn txn(&self, _: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        self.answer().await
-    }
-    async fn compact(&self, _: Request<CompactionRequest>) -> Result<Response<CompactionResponse>, Status> {
-        self.answer().await
-    }
+fn send(http: &mut Connection, stream: StreamId, message: &impl Message) {
+    http.begin_answer(stream);
+    http.message(stream, |out| message.encode(out).expect("the buffer grows"));
 }
 
-#[tonic::async_trait]
-impl Lease for Fake {
-    type LeaseKeepAliveStream = ReceiverStream<Result<LeaseKeepAliveResponse, Status>>;
-
-    /// Renews a lease three times for a second each, then reports that it is gone.
-    async fn lease_keep_alive(
-        &self,
-        request: Request<Streaming<LeaseKeepAliveRequest>>,
-    ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        self.answer::<()>().await?;
-        let mut requests = request.into_inner();
-        let (answers, queue) = mpsc::channel(16);
-        tokio::spawn(async move {
-            for ttl in [1, 1, 1, 0] {
-                let Some(Ok(LeaseKeepAliveRequest { id })) = requests.next().await else { return };
-                let answer = LeaseKeepAliveResponse { id, ttl, ..LeaseKeepAliveResponse::default() };
-                if answers.send(Ok(answer)).await.is_err() {
-                    return;
-                }
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(queue)))
-    }
-    async fn lease_grant(
-        &self,
-        _: Request<LeaseGrantRequest>,
-    ) -> Result<Response<LeaseGrantResponse>, Status> {
-        self.answer().await
-    }
-    async fn lease_revoke(
-        &self,
-        _: Request<LeaseRevokeRequest>,
-    ) -> Result<Response<LeaseRevokeResponse>, Status> {
-        self.answer().await
-    }
-    async fn lease_time_to_live(
-        &self,
-        _: Request<LeaseTimeToLiveRequest>,
-    ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
-        self.answer().await
-    }
-    async fn lease_leases(
-        &self,
-        _: Request<LeaseLeasesRequest>,
-    ) -> Result<Response<LeaseLeasesResponse>, Status> {
-        self.answer().await
-    }
+/// Writes a self-signed certificate for `host` and its key into a directory.
+pub fn certificate(directory: &std::path::Path, name: &str, host: &str) -> ServerFiles {
+    let signed = rcgen::generate_simple_self_signed([host.to_owned()]).expect("a certificate");
+    let (cert_file, key_file) =
+        (directory.join(format!("{name}.pem")), directory.join(format!("{name}.key")));
+    std::fs::write(&cert_file, signed.cert.pem()).expect("written");
+    std::fs::write(&key_file, signed.signing_key.serialize_pem()).expect("written");
+    ServerFiles { cert_file, key_file, ..ServerFiles::default() }
 }
 
-#[tonic::async_trait]
-impl Watch for Fake {
-    type WatchStream = ReceiverStream<Result<WatchResponse, Status>>;
-
-    /// Sends the script, then answers progress requests until the client disconnects.
-    async fn watch(
-        &self,
-        request: Request<Streaming<WatchRequest>>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
-        let requires_leader = request.metadata().get("hasleader").is_some();
-        let mut requests = request.into_inner();
-        let (answers, queue) = mpsc::channel(16);
-        let (script, created) = (self.watch.clone(), self.created.clone());
-        tokio::spawn(async move {
-            while let Some(Ok(request)) = requests.next().await {
-                match request.request_union {
-                    Some(RequestUnion::CreateRequest(create)) if requires_leader => {
-                        // Fails if the test no longer looks.
-                        let _ = created.send(create);
-                        for answer in &script {
-                            let is_failure = answer.is_err();
-                            if answers.send(answer.clone()).await.is_err() || is_failure {
-                                return;
-                            }
-                        }
-                    }
-                    Some(RequestUnion::ProgressRequest(_)) => {
-                        let header = Some(ResponseHeader { revision: 77, ..ResponseHeader::default() });
-                        let progress = WatchResponse { header, watch_id: -1, ..WatchResponse::default() };
-                        if answers.send(Ok(progress)).await.is_err() {
-                            return;
-                        }
-                    }
-                    _ => return,
-                }
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(queue)))
-    }
+/// Starts a server with TLS.
+pub async fn start_with_tls(files: &ServerFiles) -> FakeServer {
+    start_on(Some(files.load().expect("valid certificates").current()), Behaviour::Serve, Vec::new()).await
 }

@@ -1,8 +1,9 @@
-//! The user for whom a client asks: a password is exchanged for a token, which all calls carry.
+//! The client's user: a password is exchanged for a token, which all calls carry.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures_util::future::LocalBoxFuture;
 use synod_server::api::errors;
 use synod_server::proto::etcdserverpb::AuthenticateRequest;
 use synod_server::proto::etcdserverpb::auth_client::AuthClient;
@@ -13,6 +14,9 @@ use tonic::{Code, Request, Status, transport};
 
 /// A connection whose calls carry the user's token.
 pub type Channel = InterceptedService<transport::Channel, Token>;
+
+/// A function that sends a request.
+pub type Attempt<'a> = dyn Fn(Channel) -> LocalBoxFuture<'a, Result<(), Status>> + 'a;
 
 /// A user with a password.
 #[derive(Clone)]
@@ -38,13 +42,13 @@ impl User {
         self.last_token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A token; `None` if the servers do not want to know who asks.
+    /// A token; `None` if authentication is disabled.
     pub async fn token(&self, channel: transport::Channel) -> Result<Option<String>, Status> {
         let request = AuthenticateRequest { name: self.name.clone(), password: self.password.clone() };
         match AuthClient::new(channel).authenticate(request).await {
             Ok(response) => Ok(Some(response.into_inner().token)),
             Err(status) if status.message() == errors::AUTH_NOT_ENABLED.text => Ok(None),
-            // An older server, which knows of no users.
+            // An older server, which has no authentication.
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
             Err(status) => Err(status),
         }
@@ -74,11 +78,11 @@ pub async fn log_in(channel: transport::Channel, user: Option<&User>) -> Result<
 }
 
 /// Sends a request with the last token, and logs in if there is none or the server refuses it.
-pub async fn call<T>(
+pub async fn call(
     channel: transport::Channel,
     user: Option<&User>,
-    send: &impl AsyncFn(Channel) -> Result<T, Status>,
-) -> Result<T, Status> {
+    send: &Attempt<'_>,
+) -> Result<(), Status> {
     let outdated = [errors::INVALID_AUTH_TOKEN.text, errors::AUTH_OLD_REVISION.text, errors::USER_EMPTY.text];
     if let Some(token) = user.and_then(|user| user.last_token().clone()) {
         match send(InterceptedService::new(channel.clone(), token)).await {

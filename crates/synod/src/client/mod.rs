@@ -17,18 +17,19 @@ pub mod fake;
 mod happy_eyeballs;
 mod http2_check;
 mod login;
-mod maybe_tls_stream;
 mod metrics;
 mod precise_sleep;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod tls;
 
+use std::cell::Cell;
 use std::error::Error;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use synod_server::proto::etcdserverpb::auth_client::AuthClient;
 use synod_server::proto::etcdserverpb::cluster_client::ClusterClient;
@@ -66,7 +67,7 @@ pub struct Options {
     pub private_key: Option<PathBuf>,
     /// The name that the servers' certificates must have, instead of each endpoint's host.
     pub server_name: Option<String>,
-    /// Endpoints without a scheme are spoken to without TLS, unless there are certificates.
+    /// Endpoints without a scheme use no TLS, unless there are certificates.
     pub insecure_transport: bool,
     /// Accept every certificate of a server.
     pub skip_verification: bool,
@@ -83,7 +84,7 @@ pub struct Options {
     pub keepalive_time: Duration,
     /// A server that does not answer a ping for this long is considered dead.
     pub keepalive_timeout: Duration,
-    /// Who asks, where the servers want to know it.
+    /// The user, for servers with authentication.
     pub user: Option<User>,
 }
 
@@ -121,9 +122,6 @@ pub enum Repeat {
     Allowed,
     Forbidden,
 }
-
-/// A request in flight: the endpoint's index and its answer.
-type Asked<'a, T> = Pin<Box<dyn Future<Output = (usize, Result<Response<T>, Status>)> + 'a>>;
 
 /// A client of the endpoints of one cluster.
 #[derive(Debug)]
@@ -182,8 +180,8 @@ impl Client {
         self.call_within(self.command_timeout.unwrap_or(FOREVER), repeat, send).await
     }
 
-    /// Sends a request that waits for others, and so may take forever: `--command-timeout` is not
-    /// for it.
+    /// Sends a request that waits for others, and so may take forever: `--command-timeout` does not
+    /// apply.
     pub async fn call_endlessly<T>(
         &self,
         repeat: Repeat,
@@ -198,11 +196,27 @@ impl Client {
         repeat: Repeat,
         send: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
     ) -> Result<T, Failure> {
+        let response = Cell::new(None);
+        let send = |channel| -> LocalBoxFuture<'_, _> {
+            Box::pin(async { send(channel).await.map(|received| response.set(Some(received.into_inner()))) })
+        };
+        self.fail_over(patience, repeat, &send).await?;
+        Ok(response.take().expect("a call that succeeded has stored its response"))
+    }
+
+    /// Sends a request to one endpoint after the other, until one succeeds. It is not generic, so
+    /// it is compiled once for all requests.
+    async fn fail_over(
+        &self,
+        patience: Duration,
+        repeat: Repeat,
+        send: &login::Attempt<'_>,
+    ) -> Result<(), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, 0);
-        let mut asked: FuturesUnordered<Asked<'_, T>> = FuturesUnordered::new();
+        let mut sent = FuturesUnordered::new();
         let mut names = Vec::new();
-        // Each endpoint may use the whole timeout. When a part of it has passed, the next endpoint
-        // is asked too.
+        // Each endpoint may use the whole timeout. When a part of it has passed, the request goes
+        // to the next endpoint too.
         let late = tokio::time::sleep(patience);
         let another = tokio::time::sleep(patience);
         tokio::pin!(late, another);
@@ -210,11 +224,8 @@ impl Client {
         loop {
             tokio::select! {
                 biased;
-                Some((index, answer)) = asked.next() => {
-                    let status = match answer {
-                        Ok(response) => return Ok(response.into_inner()),
-                        Err(status) => status,
-                    };
+                Some((index, answer)) = sent.next() => {
+                    let Err(status) = answer else { return Ok(()) };
                     if !is_lost_connection(&status) {
                         return Err(failure_of(&status));
                     }
@@ -233,13 +244,13 @@ impl Client {
                         names.push(self.endpoints[index].name());
                         another.as_mut().reset(now + patience / self.endpoints.len() as u32);
                         wants_another = false;
-                        let answer = login::call(channel, self.user.as_ref(), &send);
-                        asked.push(Box::pin(async move { (index, answer.await) }));
+                        let answer = login::call(channel, self.user.as_ref(), send);
+                        sent.push(async move { (index, answer.await) });
                     }
-                    None if asked.is_empty() => return Err(self.nobody(&connecting)),
+                    None if sent.is_empty() => return Err(self.nobody(&connecting)),
                     None => wants_another = false,
                 },
-                () = &mut late, if !asked.is_empty() => {
+                () = &mut late, if !sent.is_empty() => {
                     let waited = duration::format(patience);
                     let names = names.join(", ");
                     let message = format!("{names} did not answer within {waited} (--command-timeout)");

@@ -26,9 +26,10 @@ pub fn is_wanted(options: &Options) -> bool {
 /// Reads the files. Without `--cacert` the system's certificate authorities are trusted.
 pub fn read(options: &Options) -> Result<Arc<ClientConfig>, Failure> {
     let provider = synod_transport::provider();
-    let verifier: Arc<dyn ServerCertVerifier> = match options.skip_verification {
-        true => Arc::new(AnyServer(Arc::clone(&provider))),
-        false => known_servers(options, &provider)?,
+    let verifier: Arc<dyn ServerCertVerifier> = if options.skip_verification {
+        Arc::new(AnyServer(Arc::clone(&provider)))
+    } else {
+        known_servers(options, &provider)?
     };
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()

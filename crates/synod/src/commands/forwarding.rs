@@ -205,10 +205,9 @@ impl Member {
 mod tests {
     use synod_testing::free_ports;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tonic::transport::{Identity, Server, ServerTlsConfig};
 
     use super::*;
-    use crate::client::fake::{self, Behaviour};
+    use crate::client::fake;
 
     /// A member that says its name and then what it hears.
     async fn member(name: u8, port: u16) {
@@ -276,11 +275,9 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let (mut authorities, mut records, mut urls) = (String::new(), Vec::new(), Vec::new());
         for name in ["example.com", "localhost"] {
-            let signed = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
-            authorities += &signed.cert.pem();
-            let identity = Identity::from_pem(signed.cert.pem(), signed.signing_key.serialize_pem());
-            let builder = Server::builder().tls_config(ServerTlsConfig::new().identity(identity));
-            let server = fake::start_on(builder.expect("valid"), Behaviour::Serve, vec![]).await;
+            let files = fake::certificate(directory.path(), name, name);
+            authorities += &std::fs::read_to_string(&files.cert_file).expect("readable");
+            let server = fake::start_with_tls(&files).await;
             let port = server.endpoint.parse::<SocketAddr>().expect("an address").port();
             records.push(("_etcd-client-ssl._tcp.example.com", "localhost", port));
             urls.push(format!("https://localhost:{port}"));

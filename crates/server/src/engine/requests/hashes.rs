@@ -11,7 +11,7 @@ use synod_storage::mvcc::Revision;
 
 use crate::backend::HashKv;
 
-/// As many as etcd keeps.
+/// The number of hashes that etcd keeps.
 const HASHES_MAX: usize = 10;
 
 /// The last hashes that were answered, the newest first.

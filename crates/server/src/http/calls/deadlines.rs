@@ -14,6 +14,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Status;
 
 use super::Calls;
+use crate::api::errors::deadline_exceeded;
 use crate::backend::Backend;
 
 /// The timer fires at most this often, since each time all open calls are visited.
@@ -32,11 +33,6 @@ pub(super) fn deadline(request: &Request) -> Result<Option<Instant>, Status> {
         ))
     })?;
     Ok(Instant::now().checked_add(timeout))
-}
-
-/// The status of a call whose deadline has passed.
-fn exceeded() -> Status {
-    Status::deadline_exceeded("context deadline exceeded")
 }
 
 /// Fires at the earliest deadline of a connection's calls.
@@ -61,7 +57,9 @@ impl<B: Backend> Calls<B> {
             return false;
         }
         let now = Instant::now();
-        self.end_all(http, &exceeded(), |call| call.rpc.deadline.is_some_and(|deadline| deadline <= now));
+        self.end_all(http, &deadline_exceeded(), |call| {
+            call.rpc.deadline.is_some_and(|deadline| deadline <= now)
+        });
         if let Some(next) = self.open.values().filter_map(|call| call.rpc.deadline).min() {
             self.deadline_timer.cover(next.max(now + SCAN_INTERVAL));
         }

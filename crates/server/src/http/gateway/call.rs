@@ -5,21 +5,22 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
-use synod_grpc::{CallHead, Connection, Event, Limits, Messages, StreamId, Wire};
+use synod_grpc::{CallHead, Connection, Event, Limits, Messages, Response, StreamId, Wire};
 use tokio::io::{DuplexStream, duplex};
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
-use super::super::dispatch::Dispatch;
-use super::super::http2::Http2Connection;
 use super::metadata::Metadata;
 use crate::backend::{Backend, Credentials};
+use crate::http::dispatch::Dispatch;
+use crate::http::http2::Http2Connection;
+use crate::http::sniff::Stream;
 
 /// Bytes in the pipe.
 const PIPE_BYTES: usize = 64 * 1024;
 const USER_AGENT: &str = "gateway";
 
-/// See the module. Dropping it cancels the call.
+/// The client's side of a call. Dropping it cancels the call.
 pub struct Call {
     wire: Wire<DuplexStream>,
     stream: StreamId,
@@ -39,10 +40,11 @@ impl Call {
     ) -> Call {
         let (client, server) = duplex(PIPE_BYTES);
         let credentials = Credentials { token: metadata.token, common_name: None };
+        let server: Stream = Box::new(server);
         let connection = Http2Connection::new(Arc::clone(dispatch), server, BytesMut::new(), credentials);
         let server = tokio::spawn(async move {
             if let Err(error) = connection.run().await {
-                tracing::debug!(%error, "a call of the gateway ended badly");
+                tracing::debug!(%error, "a call of the gateway failed");
             }
         });
         let mut http = Connection::client(Limits::default());
@@ -107,14 +109,9 @@ impl Call {
                 self.wire.http.release(stream, data.len());
                 self.messages.push(data);
             }
-            Event::End { end, .. } => {
+            Event::End { end, .. } | Event::Response { response: Response { end, .. }, ended: true, .. } => {
                 let (code, text) =
                     end.map_or((Code::Unknown as u32, String::new()), |end| (end.code, end.text()));
-                self.status = Some(Status::new(Code::from(code as i32), text));
-            }
-            Event::Response { response, ended: true, .. } => {
-                let (code, text) =
-                    response.end.map_or((Code::Unknown as u32, String::new()), |end| (end.code, end.text()));
                 self.status = Some(Status::new(Code::from(code as i32), text));
             }
             Event::Reset { .. } => {

@@ -6,23 +6,31 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use prost_reflect::MessageDescriptor;
+use synod_api::{Kind, Method};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 use tonic::Status;
 
 use super::call::Call;
+use super::json;
 use super::metadata::Metadata;
 use super::requests::Requests;
-use super::{Gateway, Input, Route, json};
+use crate::api::errors::deadline_exceeded;
 use crate::backend::Backend;
+use crate::http::dispatch::Dispatch;
+use crate::http::door::Door;
+use crate::http::plain::Input;
 
-/// See the module. Dropping it cancels the call.
+/// A call with its JSON requests. Dropping it cancels the call.
 pub struct Exchange {
     call: Call,
-    route: Route,
-    /// Until the last request has been read.
+    method: Method,
+    output: MessageDescriptor,
+    /// The requests, until the last one has been read.
     requests: Option<Requests>,
     timer: Option<Pin<Box<Sleep>>>,
     _turn: Option<OwnedSemaphorePermit>,
@@ -34,15 +42,19 @@ impl Exchange {
     /// # Errors
     /// When the request is invalid, or the deadline has passed.
     pub async fn start<B: Backend>(
-        gateway: &Gateway<B>,
-        route: Route,
+        dispatch: &Arc<Dispatch<B>>,
+        door: &Door,
+        method: Method,
         metadata: Metadata,
         deadline: Option<Instant>,
         input: Input,
     ) -> Result<Option<Exchange>, Status> {
-        let mut requests = Requests::new(route.method.input(), gateway.request_bytes_max(), input);
-        let waiting =
-            async { (poll_fn(|cx| requests.poll_next(cx)).await, gateway.door.gateway_turn().await) };
+        let mut requests = Requests::new(
+            json::descriptor(method).input(),
+            json::request_bytes_max(&dispatch.edge.limits),
+            input,
+        );
+        let waiting = async { (poll_fn(|cx| requests.poll_next(cx)).await, door.gateway_turn().await) };
         let (first, turn) = match deadline {
             None => waiting.await,
             // Timers count milliseconds, and would let a shorter timeout pass.
@@ -50,16 +62,23 @@ impl Exchange {
             Some(deadline) => timeout_at(deadline, waiting).await.map_err(|_| deadline_exceeded())?,
         };
         let first = match first? {
-            None if route.method.is_client_streaming() => return Ok(None),
+            None if method.kind() == Kind::BidiStream => return Ok(None),
             // As in etcd, an empty body is an empty request.
             first => first.unwrap_or_default(),
         };
-        let mut call = Call::start(&gateway.dispatch, route.path, metadata, &first);
-        if !route.method.is_client_streaming() {
+        let mut call = Call::start(dispatch, method.path(), metadata, &first);
+        if method.kind() != Kind::BidiStream {
             call.end_requests();
         }
         let timer = deadline.map(|deadline| Box::pin(sleep_until(deadline)));
-        Ok(Some(Exchange { call, route, requests: Some(requests), timer, _turn: turn }))
+        Ok(Some(Exchange {
+            call,
+            method,
+            output: json::descriptor(method).output(),
+            requests: Some(requests),
+            timer,
+            _turn: turn,
+        }))
     }
 
     /// The next response; `None` after the last.
@@ -80,13 +99,13 @@ impl Exchange {
                 }
             }
         });
-        response.await?.map(|response| json::decode(self.route.method.output(), response)).transpose()
+        response.await?.map(|response| json::decode(self.output.clone(), response)).transpose()
     }
 
     /// Sends the requests that have arrived, while the call has room.
     fn forward_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         let Some(requests) = &mut self.requests else { return Ok(()) };
-        if !self.route.method.is_client_streaming() {
+        if self.method.kind() != Kind::BidiStream {
             // Unread input would hide from the connection that the client has left.
             if requests.poll_discard(cx).is_ready() {
                 self.requests = None;
@@ -98,7 +117,7 @@ impl Exchange {
         {
             let Some(request) = request else {
                 // A watch goes on without further requests. Keep-alives end with the last.
-                if !self.route.is_open_ended() {
+                if self.method != Method::Watch {
                     self.call.end_requests();
                 }
                 self.requests = None;
@@ -108,8 +127,4 @@ impl Exchange {
         }
         Ok(())
     }
-}
-
-fn deadline_exceeded() -> Status {
-    Status::deadline_exceeded("context deadline exceeded")
 }

@@ -12,16 +12,25 @@ use prost_reflect::{
     DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
 };
 use serde_json::Value;
-use synod_api::DESCRIPTORS;
+use synod_api::{DESCRIPTORS, Method};
 use tonic::Status;
+
+use crate::api::Limits;
 
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));
 
-/// The method of a gRPC path.
-pub fn method(path: &str) -> Option<MethodDescriptor> {
-    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    POOL.get_service_by_name(service)?.methods().find(|found| found.name() == method)
+pub fn descriptor(method: Method) -> MethodDescriptor {
+    let (service, name) = method.names();
+    let found = POOL
+        .get_service_by_name(service)
+        .and_then(|service| service.methods().find(|found| found.name() == name));
+    found.expect("the table of methods and the descriptors have one source")
+}
+
+/// The largest request in JSON: base64 is a third longer than its bytes, and fields have names.
+pub fn request_bytes_max(limits: &Limits) -> usize {
+    limits.message_bytes_max() * 2
 }
 
 /// Encodes a request.

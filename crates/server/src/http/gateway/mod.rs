@@ -15,118 +15,34 @@ mod metadata;
 mod requests;
 pub mod websocket;
 
-use std::convert::Infallible;
-use std::pin::Pin;
 use std::sync::Arc;
 
-use ::http::{HeaderValue, Method, Response, StatusCode, header};
+use ::http::{Response, StatusCode, header};
 use bytes::Bytes;
-use futures_util::stream::{BoxStream, Stream, StreamExt as _, iter, unfold};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Full, StreamBody};
+use futures_util::stream::{BoxStream, StreamExt as _, iter, unfold};
+use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
-use prost_reflect::MethodDescriptor;
 use serde_json::json;
+use synod_api::{Kind, Method};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::dispatch::Dispatch;
 use super::door::Door;
-use super::plain::PlainCall;
+use super::methods;
+use super::plain::{self, Body, Input, PlainCall};
 use crate::backend::Backend;
 use exchange::Exchange;
 use metadata::Metadata;
 
-/// The body of a response.
-pub type Body = UnsyncBoxBody<Bytes, Infallible>;
-/// The body of a request. It ends early if the client goes away.
-pub type Input = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
-
-/// The paths below `/v3/` and `/v3beta/`, with their methods.
-const ROUTES: &[(&str, &str)] = &[
-    ("kv/range", "/etcdserverpb.KV/Range"),
-    ("kv/put", "/etcdserverpb.KV/Put"),
-    ("kv/deleterange", "/etcdserverpb.KV/DeleteRange"),
-    ("kv/txn", "/etcdserverpb.KV/Txn"),
-    ("kv/compaction", "/etcdserverpb.KV/Compact"),
-    ("watch", "/etcdserverpb.Watch/Watch"),
-    ("lease/grant", "/etcdserverpb.Lease/LeaseGrant"),
-    ("lease/revoke", "/etcdserverpb.Lease/LeaseRevoke"),
-    ("lease/keepalive", "/etcdserverpb.Lease/LeaseKeepAlive"),
-    ("lease/timetolive", "/etcdserverpb.Lease/LeaseTimeToLive"),
-    ("lease/leases", "/etcdserverpb.Lease/LeaseLeases"),
-    ("kv/lease/revoke", "/etcdserverpb.Lease/LeaseRevoke"),
-    ("kv/lease/timetolive", "/etcdserverpb.Lease/LeaseTimeToLive"),
-    ("kv/lease/leases", "/etcdserverpb.Lease/LeaseLeases"),
-    ("cluster/member/add", "/etcdserverpb.Cluster/MemberAdd"),
-    ("cluster/member/remove", "/etcdserverpb.Cluster/MemberRemove"),
-    ("cluster/member/update", "/etcdserverpb.Cluster/MemberUpdate"),
-    ("cluster/member/list", "/etcdserverpb.Cluster/MemberList"),
-    ("cluster/member/promote", "/etcdserverpb.Cluster/MemberPromote"),
-    ("maintenance/alarm", "/etcdserverpb.Maintenance/Alarm"),
-    ("maintenance/status", "/etcdserverpb.Maintenance/Status"),
-    ("maintenance/defragment", "/etcdserverpb.Maintenance/Defragment"),
-    ("maintenance/hash", "/etcdserverpb.Maintenance/Hash"),
-    ("maintenance/hashkv", "/etcdserverpb.Maintenance/HashKV"),
-    ("maintenance/snapshot", "/etcdserverpb.Maintenance/Snapshot"),
-    ("maintenance/transfer-leadership", "/etcdserverpb.Maintenance/MoveLeader"),
-    ("maintenance/downgrade", "/etcdserverpb.Maintenance/Downgrade"),
-    ("auth/enable", "/etcdserverpb.Auth/AuthEnable"),
-    ("auth/disable", "/etcdserverpb.Auth/AuthDisable"),
-    ("auth/status", "/etcdserverpb.Auth/AuthStatus"),
-    ("auth/authenticate", "/etcdserverpb.Auth/Authenticate"),
-    ("auth/user/add", "/etcdserverpb.Auth/UserAdd"),
-    ("auth/user/get", "/etcdserverpb.Auth/UserGet"),
-    ("auth/user/list", "/etcdserverpb.Auth/UserList"),
-    ("auth/user/delete", "/etcdserverpb.Auth/UserDelete"),
-    ("auth/user/changepw", "/etcdserverpb.Auth/UserChangePassword"),
-    ("auth/user/grant", "/etcdserverpb.Auth/UserGrantRole"),
-    ("auth/user/revoke", "/etcdserverpb.Auth/UserRevokeRole"),
-    ("auth/role/add", "/etcdserverpb.Auth/RoleAdd"),
-    ("auth/role/get", "/etcdserverpb.Auth/RoleGet"),
-    ("auth/role/list", "/etcdserverpb.Auth/RoleList"),
-    ("auth/role/delete", "/etcdserverpb.Auth/RoleDelete"),
-    ("auth/role/grant", "/etcdserverpb.Auth/RoleGrantPermission"),
-    ("auth/role/revoke", "/etcdserverpb.Auth/RoleRevokePermission"),
-    ("lock/lock", "/v3lockpb.Lock/Lock"),
-    ("lock/unlock", "/v3lockpb.Lock/Unlock"),
-    ("election/campaign", "/v3electionpb.Election/Campaign"),
-    ("election/proclaim", "/v3electionpb.Election/Proclaim"),
-    ("election/leader", "/v3electionpb.Election/Leader"),
-    ("election/observe", "/v3electionpb.Election/Observe"),
-    ("election/resign", "/v3electionpb.Election/Resign"),
-];
-
-/// Whether a path is the gateway's.
-pub fn serves(path: &str) -> bool {
-    below(path).is_some()
-}
-
-fn below(path: &str) -> Option<&str> {
-    path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
+/// The method of a path.
+fn find(path: &str) -> Option<Method> {
+    methods::from_route(plain::gateway_route(path)?)
 }
 
 /// Whether a call of this path may wait for as long as its client stays.
 pub fn is_open_ended(path: &str) -> bool {
-    Route::find(path).is_some_and(|route| route.is_open_ended())
-}
-
-/// A gRPC method that the gateway serves.
-struct Route {
-    path: &'static str,
-    method: MethodDescriptor,
-}
-
-impl Route {
-    fn find(http_path: &str) -> Option<Route> {
-        let below = below(http_path)?;
-        let (_, path) = ROUTES.iter().find(|(known, _)| *known == below)?;
-        Some(Route { path, method: json::method(path)? })
-    }
-
-    fn is_open_ended(&self) -> bool {
-        matches!(self.method.name(), "Watch" | "Lock" | "Campaign" | "Observe")
-    }
+    matches!(find(path), Some(Method::Watch | Method::Lock | Method::Campaign | Method::Observe))
 }
 
 /// The services, as one listener offers them without gRPC.
@@ -142,7 +58,7 @@ impl<B: Backend> Gateway<B> {
         if websocket::is_requested(headers) {
             return websocket::handshake(&self.door, method, headers);
         }
-        let answer = if method != Method::POST && Route::find(uri.path()).is_some() {
+        let answer = if method != ::http::Method::POST && find(uri.path()).is_some() {
             Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)
         } else {
             match metadata::deadline(headers, Instant::now()) {
@@ -155,12 +71,14 @@ impl<B: Backend> Gateway<B> {
 
     /// Makes a call, and waits for its first response.
     async fn call(&self, path: &str, metadata: Metadata, deadline: Option<Instant>, input: Input) -> Answer {
-        let Some(route) = Route::find(path) else {
+        let Some(method) = find(path) else {
             return Answer::refusal(&Status::not_found("Not Found"), false);
         };
-        let is_stream = route.method.is_server_streaming();
+        let is_stream = method.kind() != Kind::Unary;
         let first = async {
-            let Some(mut exchange) = Exchange::start(self, route, metadata, deadline, input).await? else {
+            let Some(mut exchange) =
+                Exchange::start(&self.dispatch, &self.door, method, metadata, deadline, input).await?
+            else {
                 return Ok(None);
             };
             Ok(exchange.next().await?.map(|first| (first, exchange)))
@@ -172,11 +90,6 @@ impl<B: Backend> Gateway<B> {
             Ok(None) => Answer::refusal(&Status::internal("synod: the call has no response"), false),
             Err(status) => Answer::refusal(&status, is_stream),
         }
-    }
-
-    /// The largest request in JSON: base64 is a third longer than its bytes, and fields have names.
-    fn request_bytes_max(&self) -> usize {
-        self.dispatch.edge.limits.message_bytes_max() * 2
     }
 }
 
@@ -212,17 +125,14 @@ impl Answer {
     }
 
     fn into_response(self) -> Response<Body> {
-        let (status, body) = match self {
-            Answer::Whole(status, object) => (status, Full::from(object).boxed_unsync()),
+        let response = match self {
+            Answer::Whole(status, object) => plain::text(status, object),
             Answer::Stream(objects) => {
                 let lines = objects.map(|object| Ok(Frame::data(Bytes::from(object + "\n"))));
-                (StatusCode::OK, StreamBody::new(lines).boxed_unsync())
+                Response::new(StreamBody::new(lines).boxed_unsync())
             }
         };
-        let mut response = Response::new(body);
-        *response.status_mut() = status;
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        response
+        plain::with_header(response, header::CONTENT_TYPE, "application/json")
     }
 }
 

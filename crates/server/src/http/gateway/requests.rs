@@ -8,17 +8,18 @@ use prost_reflect::MessageDescriptor;
 use serde_json::Value;
 use tonic::Status;
 
-use super::{Input, json};
+use super::json;
 use crate::api::errors;
+use crate::http::plain::Input;
 
-/// See the module.
+/// The request messages of a call.
 pub struct Requests {
     input: Input,
     message: MessageDescriptor,
     /// The beginning of the next object.
     read: BytesMut,
     scan: Scan,
-    /// Of one object.
+    /// The size limit of one object.
     bytes_max: usize,
     has_ended: bool,
 }
@@ -71,9 +72,12 @@ impl Requests {
         if object.trim_ascii().is_empty() {
             return Ok(None);
         }
-        serde_json::from_slice(&object).map(Some).map_err(|error| match error.is_eof() {
-            true => Status::invalid_argument("unexpected EOF"),
-            false => Status::invalid_argument(format!("invalid JSON: {error}")),
+        serde_json::from_slice(&object).map(Some).map_err(|error| {
+            Status::invalid_argument(if error.is_eof() {
+                "unexpected EOF".to_owned()
+            } else {
+                format!("invalid JSON: {error}")
+            })
         })
     }
 }
@@ -100,7 +104,7 @@ impl Scan {
                 b'{' | b'[' => self.depth += 1,
                 b'}' | b']' if self.depth > 1 => self.depth -= 1,
                 b'}' | b']' => return Some(self.scanned),
-                // This is no object, as the parser will say.
+                // This is no object, and the parser will refuse it.
                 byte if self.depth == 0 && !byte.is_ascii_whitespace() => return Some(self.scanned),
                 _ => {}
             }

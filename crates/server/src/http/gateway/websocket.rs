@@ -6,13 +6,14 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use ::http::{HeaderMap, HeaderName, Method, Response, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::stream::{Stream, once, poll_fn};
 use futures_util::{SinkExt as _, StreamExt as _};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use synod_api::Kind;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
@@ -20,13 +21,12 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::super::door::Door;
-use super::super::plain::text;
-use super::super::stopped;
 use super::metadata::Metadata;
-use super::{Body, Gateway, Route};
+use super::{Gateway, find, json};
 use crate::api::errors;
 use crate::backend::Backend;
+use crate::http::door::Door;
+use crate::http::plain::{Body, text, with_header};
 
 /// Appended to the client's key for the answer (RFC 6455, section 1.3).
 const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -53,9 +53,7 @@ pub fn handshake(door: &Door, method: &Method, headers: &HeaderMap) -> Response<
     let Some(key) = headers.get(header::SEC_WEBSOCKET_KEY).filter(|key| has_version && !key.is_empty())
     else {
         let expected = "Expected Sec-WebSocket-Version: 13 and a Sec-WebSocket-Key.\n";
-        let mut refusal = text(StatusCode::BAD_REQUEST, expected);
-        refusal.headers_mut().insert(header::SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
-        return refusal;
+        return with_header(text(StatusCode::BAD_REQUEST, expected), header::SEC_WEBSOCKET_VERSION, VERSION);
     };
     // Browsers leave this check to the server.
     if door.access.origins.is_some() && door.is_foreign_page(headers) {
@@ -83,7 +81,7 @@ pub async fn serve<B: Backend>(
     headers: &HeaderMap,
     stream: impl AsyncRead + AsyncWrite + Unpin,
 ) {
-    let bytes_max = Some(gateway.request_bytes_max());
+    let bytes_max = Some(json::request_bytes_max(&gateway.dispatch.edge.limits));
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BYTES)
         .max_message_size(bytes_max)
@@ -96,7 +94,7 @@ pub async fn serve<B: Backend>(
     let ended = relay(gateway, &mut socket, requests, responses).await;
     let closed = tokio::time::timeout(CLOSE_TIMEOUT, close(socket, path, ended)).await;
     if let Ok(Err(error)) = closed {
-        tracing::debug!(%error, "a client's WebSocket ended badly");
+        tracing::debug!(%error, "a client's WebSocket failed");
     }
 }
 
@@ -108,7 +106,7 @@ async fn relay<B: Backend>(
     responses: impl Stream<Item = String>,
 ) -> Result<Option<CloseCode>, Error> {
     let mut responses = pin!(responses);
-    let mut stopping = gateway.dispatch.edge.signals.stopping.clone();
+    let signals = &gateway.dispatch.edge.signals;
     // Nothing more is read until the call has taken this message.
     let mut held: Option<Bytes> = None;
     let mut has_request = false;
@@ -116,7 +114,7 @@ async fn relay<B: Backend>(
         tokio::select! {
             response = responses.next() => match response {
                 Some(response) => socket.send(Message::text(response)).await?,
-                None if *stopping.borrow() => return Ok(Some(CloseCode::Away)),
+                None if *signals.stopping.borrow() => return Ok(Some(CloseCode::Away)),
                 None => return Ok(Some(CloseCode::Normal)),
             },
             message = socket.next(), if held.is_none() => match message.transpose()? {
@@ -132,7 +130,7 @@ async fn relay<B: Backend>(
                 }
             }
             // A call that has begun ends by itself.
-            () = stopped(&mut stopping), if !has_request => return Ok(Some(CloseCode::Away)),
+            () = signals.stopped(), if !has_request => return Ok(Some(CloseCode::Away)),
         }
     }
 }
@@ -146,7 +144,7 @@ async fn close(
     let frame = match ended {
         Ok(code) => code.map(|code| (code, "")),
         Err(Error::Capacity(_)) => {
-            let is_stream = Route::find(path).is_some_and(|route| route.method.is_server_streaming());
+            let is_stream = find(path).is_some_and(|method| method.kind() != Kind::Unary);
             let refusal = super::Answer::refusal(&errors::REQUEST_TOO_LARGE.status(), is_stream);
             socket.send_all(&mut refusal.into_stream().map(|refusal| Ok(Message::text(refusal)))).await?;
             Some((CloseCode::Size, errors::REQUEST_TOO_LARGE.text))

@@ -1,6 +1,5 @@
 //! Arbitrary bytes from clients: decoding, checking and converting them never panics.
 
-use bytes::Bytes;
 use pb::request_op::Request;
 use proptest::prelude::*;
 use prost::Message;

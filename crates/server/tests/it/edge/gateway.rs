@@ -1,20 +1,14 @@
-//! The JSON gateway, over HTTP/1.1 and HTTP/2. What is expected was answered by etcd 3.5.16.
+//! The JSON gateway, over HTTP/1.1 and HTTP/2. The expected responses are those of etcd 3.5.16.
 
 use std::net::SocketAddr;
 
 use ::http::{Method, Request, Response, StatusCode};
-use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use serde_json::{Value, json};
-use synod_server::api::Limits;
-use synod_server::http::Options;
-use tokio::net::TcpStream;
 
-use super::support::{IDENTITY, Running, TERM, soon};
-use super::{Kv, put};
+use super::*;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Version {
@@ -75,39 +69,27 @@ async fn line(response: &mut Response<Incoming>) -> Value {
     serde_json::from_slice(&frame.into_data().expect("data")).expect("a JSON object a line")
 }
 
-/// Waits until a condition holds.
-pub async fn until(condition: impl Fn() -> bool) {
-    soon(async {
-        while !condition() {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-}
-
-/// Waits until so many keys have a prefix.
-pub async fn until_keys(kv: &mut Kv, prefix: &'static str, count: i64) {
-    soon(async {
-        while kv.range(super::prefix(prefix)).await.unwrap().into_inner().count != count {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-}
-
-fn header(revision: u32) -> Value {
+fn header_of(server: &Server, revision: i64) -> Value {
+    let header = server.header(revision);
     json!({
-        "cluster_id": IDENTITY.cluster_id.to_string(),
-        "member_id": IDENTITY.member_id.to_string(),
+        "cluster_id": header.cluster_id.to_string(),
+        "member_id": header.member_id.to_string(),
         "revision": revision.to_string(),
-        "raft_term": TERM.to_string(),
+        "raft_term": header.raft_term.to_string(),
     })
+}
+
+/// The status of a read of the key `a`, with further header fields.
+pub async fn range_with(address: SocketAddr, version: Version, fields: &[(&str, &str)]) -> StatusCode {
+    let (fields, body) = ([&[("host", "x")], fields].concat(), r#"{"key":"YQ==","serializable":true}"#);
+    send_with(address, version, Method::POST, "/v3/kv/range", &fields, body).await.status()
 }
 
 #[tokio::test]
 async fn requests_and_responses_have_etcds_forms() {
     for version in [Version::Http1, Version::Http2] {
-        let running = Running::start();
+        let server = Server::start().await;
+        let header = |revision| header_of(&server, revision);
         let first = json!({ "key": "YQ==", "create_revision": "2", "mod_revision": "2", "version": "1", "value": "MQ==" });
         let second = json!({ "key": "YQ==", "create_revision": "2", "mod_revision": "3", "version": "2", "value": "Mg==" });
         let absent = json!([{ "target": "CREATE", "key": "YQ==", "createRevision": 0 }]);
@@ -139,40 +121,40 @@ async fn requests_and_responses_have_etcds_forms() {
             ("kv/lease/leases", json!({}), json!({ "header": header(3), "leases": [{ "ID": "77" }] })),
         ];
         for (path, request, expected) in exchanges {
-            let found = post(running.address, version, &format!("/v3/{path}"), &request).await;
+            let found = post(server.address, version, &format!("/v3/{path}"), &request).await;
             assert_eq!(found, (StatusCode::OK, expected), "{path} {request} over {version:?}");
         }
-        let (_, beta) = post(running.address, version, "/v3beta/kv/range", &json!({ "key": "YQ==" })).await;
+        let (_, beta) = post(server.address, version, "/v3beta/kv/range", &json!({ "key": "YQ==" })).await;
         assert_eq!(beta["count"], "1");
     }
 }
 
 #[tokio::test]
 async fn errors_have_a_code_and_a_text() {
-    let running = Running::start();
+    let server = Server::start().await;
     let cases = [
         ("/v3/kv/range", json!({}), 400, 3, "etcdserver: key is not provided"),
         ("/v3/lease/revoke", json!({ "ID": 9 }), 404, 5, "etcdserver: requested lease not found"),
         ("/v3/nothing", json!({}), 404, 5, "Not Found"),
     ];
     for (path, request, status, code, text) in cases {
-        let found = post(running.address, Version::Http1, path, &request).await;
+        let found = post(server.address, Version::Http1, path, &request).await;
         let expected = json!({ "error": text, "message": text, "code": code });
         assert_eq!(found, (StatusCode::from_u16(status).unwrap(), expected), "{path} {request}");
     }
     let large = "x".repeat(5 << 20);
     for wrong in ["{\"key\":", "[]", "nonsense", &large, "{\"key\":7}", "{\"key\":\"%%\"}"] {
         let body = wrong.to_owned();
-        let response = send(running.address, Version::Http2, Method::POST, "/v3/kv/range", body).await;
+        let response = send(server.address, Version::Http2, Method::POST, "/v3/kv/range", body).await;
         assert_eq!(response.status(), 400, "{wrong:.20}");
     }
     for wrong in ["{\"create_request\":", "[]", "{\"create_request\":{\"key\":7}}"] {
-        let response = send(running.address, Version::Http1, Method::POST, "/v3/watch", wrong).await;
+        let response = send(server.address, Version::Http1, Method::POST, "/v3/watch", wrong).await;
         assert_eq!(response.status(), 400, "{wrong}");
     }
-    let got = send(running.address, Version::Http1, Method::GET, "/v3/kv/range", "").await;
+    let got = send(server.address, Version::Http1, Method::GET, "/v3/kv/range", "").await;
     assert_eq!(got.status(), 501);
-    let asked = send(running.address, Version::Http1, Method::OPTIONS, "/v3/kv/range", "").await;
+    let asked = send(server.address, Version::Http1, Method::OPTIONS, "/v3/kv/range", "").await;
     assert_eq!(asked.status(), 200);
     assert!(asked.headers().contains_key("access-control-allow-methods"));
 }
@@ -180,13 +162,13 @@ async fn errors_have_a_code_and_a_text() {
 #[tokio::test]
 async fn requests_hold_a_bounded_amount() {
     let limits = Limits { partial_request_bytes_max: 300_000, ..Limits::default() };
-    let running = Running::start_with(Options { limits, ..Options::default() }, None);
-    let stream = TokioIo::new(TcpStream::connect(running.address).await.unwrap());
+    let server = Server::with_limits(limits).await;
+    let stream = TokioIo::new(TcpStream::connect(server.address).await.unwrap());
     let (mut client, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
     tokio::spawn(connection);
     let mut put = async |value_bytes: usize| {
         let body = json!({ "key": "YQ==", "value": "A".repeat(value_bytes) }).to_string();
-        let uri = format!("http://{}/v3/kv/put", running.address);
+        let uri = format!("http://{}/v3/kv/put", server.address);
         let request = Request::builder().method(Method::POST).uri(uri).body(Full::new(Bytes::from(body)));
         soon(client.send_request(request.unwrap())).await.map(|response| response.status())
     };
@@ -198,11 +180,12 @@ async fn requests_hold_a_bounded_amount() {
 
 #[tokio::test]
 async fn each_request_of_a_stream_gets_a_line() {
-    let running = Running::start();
-    post(running.address, Version::Http1, "/v3/lease/grant", &json!({ "TTL": 60, "ID": 77 })).await;
+    let server = Server::start().await;
+    server.grant([77]).await;
+    let header = |revision| header_of(&server, revision);
     for version in [Version::Http1, Version::Http2] {
         let body = r#"{"ID":"77"} {"ID":78}"#;
-        let mut response = send(running.address, version, Method::POST, "/v3/lease/keepalive", body).await;
+        let mut response = send(server.address, version, Method::POST, "/v3/lease/keepalive", body).await;
         let renewed = json!({ "result": { "header": header(1), "ID": "77", "TTL": "60" } });
         assert_eq!(line(&mut response).await, renewed, "over {version:?}");
         assert_eq!(line(&mut response).await, json!({ "result": { "header": header(1), "ID": "78" } }));
@@ -212,34 +195,32 @@ async fn each_request_of_a_stream_gets_a_line() {
 
 #[tokio::test]
 async fn a_watch_goes_on_until_its_client_leaves() {
-    let running = Running::start();
-    let mut kv = Kv::new(running.channel().await);
+    let server = Server::start().await;
+    let mut kv = server.kv().await;
     for (version, revision) in [(Version::Http1, 2), (Version::Http2, 3)] {
         let body = json!({ "create_request": { "key": "YQ==" } }).to_string();
-        let mut response = send(running.address, version, Method::POST, "/v3/watch", body).await;
-        let created = json!({ "result": { "header": header(revision - 1), "created": true } });
+        let mut response = send(server.address, version, Method::POST, "/v3/watch", body).await;
+        let created = json!({ "result": { "header": header_of(&server, revision - 1), "created": true } });
         assert_eq!(line(&mut response).await, created, "over {version:?}");
         kv.put(put("a", "1")).await.unwrap();
         let told = line(&mut response).await;
         assert_eq!(told["result"]["events"][0]["kv"]["mod_revision"], revision.to_string(), "{told}");
-        assert_eq!(running.metrics.watchers.get(), 1);
+        assert_eq!(server.metrics.watchers.get(), 1);
         drop(response);
-        until(|| running.metrics.watchers.get() == 0).await;
+        until(|| server.metrics.watchers.get() == 0).await;
     }
 }
 
 #[tokio::test]
-async fn who_hangs_up_while_waiting_for_a_lock_leaves_the_line() {
-    let running = Running::start();
-    let mut kv = Kv::new(running.channel().await);
+async fn a_client_that_hangs_up_while_waiting_for_a_lock_leaves_the_line() {
+    let server = Server::start().await;
+    let mut kv = server.kv().await;
     let body = |lease: u32| json!({ "name": "bA==", "lease": lease });
-    for lease in [1, 2] {
-        post(running.address, Version::Http1, "/v3/lease/grant", &json!({ "TTL": 60, "ID": lease })).await;
-    }
-    let (_, held) = post(running.address, Version::Http1, "/v3/lock/lock", &body(1)).await;
-    assert_eq!(held, json!({ "header": header(2), "key": "bC8x" }));
+    server.grant([1, 2]).await;
+    let (_, held) = post(server.address, Version::Http1, "/v3/lock/lock", &body(1)).await;
+    assert_eq!(held, json!({ "header": header_of(&server, 2), "key": "bC8x" }));
     for version in [Version::Http1, Version::Http2] {
-        let (address, body) = (running.address, body(2).to_string());
+        let (address, body) = (server.address, body(2).to_string());
         let waiting = tokio::spawn(send(address, version, Method::POST, "/v3/lock/lock", body));
         until_keys(&mut kv, "l/", 2).await;
         waiting.abort();
@@ -253,46 +234,50 @@ async fn who_hangs_up_while_waiting_for_a_lock_leaves_the_line() {
 
 #[tokio::test]
 async fn header_fields_become_the_metadata_of_the_call() {
-    let running = Running::start();
-    running.memory.set(|state| (state.is_guarded, state.leader) = (true, None));
+    let mut server = Server::start().await;
+    let token = server.enable_auth().await;
+    server.lose_leader().await;
+    let root = ("Authorization", token.as_str());
+    let cases: [(&[_], u16); _] = [
+        (&[], 400),
+        (&[root], 200),
+        (&[("Grpc-Metadata-Token", &token)], 200),
+        (&[("Grpc-Metadata-Authorization", &token)], 200),
+        (&[root, ("Grpc-Metadata-hasleader", "true")], 503),
+        (&[root, ("Grpc-Timeout", "1M")], 200),
+        (&[root, ("Grpc-Timeout", "1n")], 504),
+        (&[root, ("Grpc-Timeout", "1s")], 400),
+    ];
     for version in [Version::Http1, Version::Http2] {
-        let ask = async |name, value| {
-            let (fields, body) = ([("host", "x"), (name, value)], r#"{"key":"YQ==","serializable":true}"#);
-            send_with(running.address, version, Method::POST, "/v3/kv/range", &fields, body).await.status()
-        };
-        for name in ["Authorization", "Grpc-Metadata-Token", "Grpc-Metadata-Authorization"] {
-            assert_eq!(ask(name, "a.1").await, 200);
-            let shown = running.memory.credentials.lock().unwrap().pop().unwrap();
-            assert_eq!(shown.token.as_deref(), Some(&b"a.1"[..]), "{name} over {version:?}");
+        for (fields, status) in cases {
+            assert_eq!(
+                range_with(server.address, version, fields).await,
+                status,
+                "{fields:?} over {version:?}"
+            );
         }
-        assert_eq!(ask("Grpc-Metadata-hasleader", "true").await, 503);
-        assert_eq!(ask("Grpc-Timeout", "1M").await, 200);
-        assert_eq!(ask("Grpc-Timeout", "1n").await, 504);
-        assert_eq!(ask("Grpc-Timeout", "1s").await, 400);
     }
 }
 
 #[tokio::test]
 async fn a_deadline_ends_a_watch() {
-    let running = Running::start();
+    let server = Server::start().await;
     let (fields, body) = ([("host", "x"), ("grpc-timeout", "100m")], r#"{"create_request":{"key":"YQ=="}}"#);
-    let response = send_with(running.address, Version::Http1, Method::POST, "/v3/watch", &fields, body).await;
+    let response = send_with(server.address, Version::Http1, Method::POST, "/v3/watch", &fields, body).await;
     let lines = soon(response.into_body().collect()).await.unwrap().to_bytes();
     let last: Value = serde_json::from_str(str::from_utf8(&lines).unwrap().lines().last().unwrap()).unwrap();
     assert_eq!((&last["error"]["code"], &last["error"]["http_code"]), (&json!(4), &json!(504)), "{last}");
-    until(|| running.metrics.watchers.get() == 0).await;
+    until(|| server.metrics.watchers.get() == 0).await;
 }
 
 #[tokio::test]
 async fn a_lowered_limit_on_streams_holds_for_all_calls_together() {
     let limits = Limits { streams_max: 1, ..Limits::default() };
-    let running = Running::start_with(Options { limits, ..Options::default() }, None);
-    let range = async |timeout| {
-        let (fields, body) = ([("host", "x"), ("grpc-timeout", timeout)], r#"{"key":"YQ=="}"#);
-        send_with(running.address, Version::Http1, Method::POST, "/v3/kv/range", &fields, body).await.status()
-    };
+    let server = Server::with_limits(limits).await;
+    let range =
+        async |timeout| range_with(server.address, Version::Http1, &[("grpc-timeout", timeout)]).await;
     let body = r#"{"create_request":{"key":"YQ=="}}"#;
-    let watch = send(running.address, Version::Http1, Method::POST, "/v3/watch", body).await;
+    let watch = send(server.address, Version::Http1, Method::POST, "/v3/watch", body).await;
     assert_eq!(range("50m").await, 504);
     drop(watch);
     assert_eq!(range("1M").await, 200);
@@ -300,12 +285,12 @@ async fn a_lowered_limit_on_streams_holds_for_all_calls_together() {
 
 #[tokio::test]
 async fn web_pages_may_read_every_path() {
-    let running = Running::start();
+    let server = Server::start().await;
     let paths =
         [("/version", 200), ("/health", 200), ("/metrics", 200), ("/debug/vars", 200), ("/nothing", 404)];
     for (path, status) in paths {
         for (method, status) in [(Method::GET, status), (Method::OPTIONS, 200)] {
-            let response = send(running.address, Version::Http1, method.clone(), path, "").await;
+            let response = send(server.address, Version::Http1, method.clone(), path, "").await;
             assert_eq!(response.status(), status, "{method} {path}");
             assert_eq!(response.headers()["access-control-allow-origin"], "*", "{method} {path}");
         }
@@ -314,9 +299,10 @@ async fn web_pages_may_read_every_path() {
 
 #[tokio::test]
 async fn the_debug_variables_name_the_leader() {
-    let running = Running::start();
-    let response = send(running.address, Version::Http2, Method::GET, "/debug/vars", "").await;
+    let server = Server::start().await;
+    let response = send(server.address, Version::Http2, Method::GET, "/debug/vars", "").await;
     let variables: Value = serde_json::from_slice(&response.collect().await.unwrap().to_bytes()).unwrap();
-    let status = json!({ "id": "beef", "term": TERM, "lead": "beef", "raftState": "StateLeader" });
+    let status =
+        json!({ "id": "1", "term": server.header(0).raft_term, "lead": "1", "raftState": "StateLeader" });
     assert_eq!(variables["raft.status"], status);
 }

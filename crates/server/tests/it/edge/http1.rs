@@ -1,14 +1,10 @@
 //! HTTP/1.1 as simple programs speak it.
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-
-use super::gateway::until;
-use super::support::{Running, soon};
+use super::*;
 
 /// Sends requests, closes the sending side as `nc -N` does, and reads to the end.
-async fn exchange(running: &Running, requests: &str) -> String {
-    let mut stream = TcpStream::connect(running.address).await.unwrap();
+async fn exchange(server: &Server, requests: &str) -> String {
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(requests.as_bytes()).await.unwrap();
     stream.shutdown().await.unwrap();
     let mut responses = String::new();
@@ -22,7 +18,7 @@ fn post(path: &str, body: &str) -> String {
 
 #[tokio::test]
 async fn a_client_that_closes_its_sending_side_is_answered() {
-    let running = Running::start();
+    let server = Server::start().await;
     let put = post("/v3/kv/put", r#"{"key":"YQ=="}"#);
     let cases = [
         ("GET /health HTTP/1.0\r\n\r\n".to_owned(), r#""health":"true""#),
@@ -33,25 +29,25 @@ async fn a_client_that_closes_its_sending_side_is_answered() {
         (put[..put.len() - 1].to_owned(), "unexpected EOF"),
     ];
     for (requests, expected) in cases {
-        let responses = exchange(&running, &requests).await;
+        let responses = exchange(&server, &requests).await;
         assert!(responses.contains(expected), "expected {expected} for {requests}, found {responses:?}");
     }
 }
 
 #[tokio::test]
 async fn a_watch_ends_when_its_client_leaves_after_sending_more() {
-    let running = Running::start();
-    let mut stream = TcpStream::connect(running.address).await.unwrap();
+    let server = Server::start().await;
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(post("/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#).as_bytes()).await.unwrap();
-    until(|| running.metrics.watchers.get() == 1).await;
+    until(|| server.metrics.watchers.get() == 1).await;
     stream.write_all(b"\r\n").await.unwrap();
     stream.shutdown().await.unwrap();
-    until(|| running.metrics.watchers.get() == 0).await;
+    until(|| server.metrics.watchers.get() == 0).await;
 }
 
 #[tokio::test]
 async fn invalid_requests_are_refused_with_the_reason() {
-    let running = Running::start();
+    let server = Server::start().await;
     let upgrade = "/v3/watch HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n";
     let cases = [
         ("GET /version HTTP/1.1\r\n".to_owned(), "400", "one Host header"),
@@ -67,7 +63,7 @@ async fn invalid_requests_are_refused_with_the_reason() {
         ),
     ];
     for (request, status, expected) in cases {
-        let response = exchange(&running, &format!("{request}\r\n")).await;
+        let response = exchange(&server, &format!("{request}\r\n")).await;
         assert!(response[9..].starts_with(status) && response.contains(expected), "{request}: {response}");
     }
 }

@@ -1,31 +1,57 @@
 //! Responses that are larger than the memory that they may take.
 
 use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use prost::Message as _;
 use synod_grpc::{CallHead, Connection, Event, Messages, StreamId};
-use synod_server::api::large_range::{KEPT_BYTES_MAX, PIECE_BYTES};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use synod_server::api::large_range::{self, KEPT_BYTES_MAX, PIECE_BYTES, RangeMessage};
+use synod_server::backend::{Consistency, Frozen};
+use synod_storage::mvcc::{RangeCursor, RangePage, RangeRequest, RangeTotal, StoreError};
 
-use super::support::{Running, soon};
 use super::*;
 
-const KEYS: usize = 1_600;
+const KEYS: usize = 1_100;
+const KEYS_PER_TXN: usize = 50;
 const VALUE_BYTES: usize = 16 << 10;
 /// The size of all keys and values.
 const ANSWER_BYTES: usize = KEYS * VALUE_BYTES;
 
-async fn filled(running: &Running) -> Kv {
-    let mut kv = Kv::new(running.channel().await).max_decoding_message_size(usize::MAX);
-    for number in 0..KEYS {
-        let value = vec![number as u8; VALUE_BYTES];
-        let key = format!("k/{number:05}");
-        kv.put(pb::PutRequest { key: key.into(), value: value.into(), ..Default::default() }).await.unwrap();
+async fn filled(server: &Server) -> Kv {
+    let mut kv = server.kv().await.max_decoding_message_size(usize::MAX);
+    let numbered = |number: usize| pb::PutRequest {
+        value: vec![number as u8; VALUE_BYTES].into(),
+        ..put(&format!("k/{number:05}"), "")
+    };
+    for first in (0..KEYS).step_by(KEYS_PER_TXN) {
+        ok(kv.txn(put_all((first..first + KEYS_PER_TXN).map(numbered)))).await;
     }
     kv
+}
+
+/// A view that counts the pieces that are read.
+struct Counted(Box<dyn Frozen>, Arc<AtomicUsize>);
+
+impl Frozen for Counted {
+    fn revision(&self) -> i64 {
+        self.0.revision()
+    }
+
+    fn range_total(&self, request: &RangeRequest) -> Result<RangeTotal, StoreError> {
+        self.0.range_total(request)
+    }
+
+    fn range_piece(
+        &self,
+        request: &RangeRequest,
+        at: &RangeCursor,
+        bytes: usize,
+    ) -> Result<RangePage, StoreError> {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.range_piece(request, at, bytes)
+    }
 }
 
 /// A client that controls how much it reads.
@@ -37,8 +63,8 @@ struct Reader {
 }
 
 impl Reader {
-    async fn asking(running: &Running, request: &pb::RangeRequest) -> (Reader, StreamId) {
-        let socket = TcpStream::connect(running.address).await.unwrap();
+    async fn request(server: &Server, request: &pb::RangeRequest) -> (Reader, StreamId) {
+        let socket = TcpStream::connect(server.address).await.unwrap();
         let mut http = Connection::client(synod_grpc::Limits::default());
         let mut head = CallHead::new("/etcdserverpb.KV/Range", false, "here", "test");
         let stream = http.call(&mut head, true, |out| request.encode(out).unwrap()).unwrap();
@@ -74,9 +100,9 @@ impl Reader {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_answer_is_made_as_it_is_taken() {
-    let running = Running::start();
-    let mut kv = filled(&running).await;
-    let (mut reader, stream) = Reader::asking(&running, &prefix("k/")).await;
+    let server = Server::start().await;
+    let mut kv = filled(&server).await;
+    let (mut reader, stream) = Reader::request(&server, &prefix("k/")).await;
     let mut taken = Vec::new();
     // The server sends no more than the windows allow, however long the client waits.
     while taken.is_empty() {
@@ -85,12 +111,8 @@ async fn a_large_answer_is_made_as_it_is_taken() {
     for _ in 0..200 {
         reader.round_trip(&mut taken).await;
     }
-    let counted = ANSWER_BYTES.div_ceil(PIECE_BYTES);
-    let made = running.memory.pieces.load(Ordering::Relaxed);
-    assert!(
-        made <= counted + 3,
-        "{made} pieces were read of {counted} to be counted, for a client that takes none"
-    );
+    let sent = server.metrics.sent_bytes.get() as usize;
+    assert!(sent < ANSWER_BYTES / 2, "{sent} bytes were made for a client that takes none");
     const { assert!(ANSWER_BYTES > 2 * KEPT_BYTES_MAX) };
     // The response does not have keys that are written meanwhile.
     kv.put(put("k/00000x", "late")).await.unwrap();
@@ -120,30 +142,32 @@ async fn a_large_answer_is_made_as_it_is_taken() {
         assert_eq!(kv.key, format!("k/{number:05}"));
         assert!(kv.value.len() == VALUE_BYTES && kv.value.iter().all(|byte| *byte == number as u8));
     }
-    assert_eq!(answer.header.unwrap().revision, KEYS as i64 + 1);
+    assert_eq!(answer.header.unwrap().revision, (KEYS / KEYS_PER_TXN) as i64 + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_old_revisions_and_who_goes_away() {
-    let running = Running::start();
-    let mut kv = filled(&running).await;
-    let revision = kv.put(put("k/00000", "newer")).await.unwrap().into_inner().header.unwrap().revision;
-    let page = pb::RangeRequest { limit: 1_500, ..prefix("k/") };
-    let page = kv.range(page).await.unwrap().into_inner();
-    assert_eq!((page.kvs.len(), page.count, page.more), (1_500, KEYS as i64, true));
+    let server = Server::start().await;
+    let mut kv = filled(&server).await;
+    let revision = ok(kv.put(put("k/00000", "newer"))).await.header.unwrap().revision;
+    let page = pb::RangeRequest { limit: 1_050, ..prefix("k/") };
+    let page = ok(kv.range(page)).await;
+    assert_eq!((page.kvs.len(), page.count, page.more), (1_050, KEYS as i64, true));
     let old = pb::RangeRequest { revision: revision - 1, ..prefix("k/") };
-    let old = kv.range(old).await.unwrap().into_inner();
+    let old = ok(kv.range(old)).await;
     assert_eq!((old.kvs.len(), old.count, old.kvs[0].value.len()), (KEYS, KEYS as i64, VALUE_BYTES));
     let bare = pb::RangeRequest { keys_only: true, ..prefix("k/") };
-    let bare = kv.range(bare).await.unwrap().into_inner();
+    let bare = ok(kv.range(bare)).await;
     assert!(bare.kvs.len() == KEYS && bare.kvs.iter().all(|kv| kv.value.is_empty()));
 
-    let before = running.memory.pieces.load(Ordering::Relaxed);
-    let (mut reader, _) = Reader::asking(&running, &prefix("k/")).await;
-    while !matches!(reader.turn().await, Event::Data { .. }) {}
-    drop(reader);
-    let (mut other, stream) = Reader::asking(&running, &get("k/00001")).await;
-    while !matches!(other.turn().await, Event::End { stream: ended, .. } if ended == stream) {}
-    let made = running.memory.pieces.load(Ordering::Relaxed) - before;
-    assert!(made < 2 * ANSWER_BYTES.div_ceil(PIECE_BYTES), "an answer was made for a client that has gone");
+    let reads = Arc::new(AtomicUsize::new(0));
+    let view = Counted(server.backend().frozen(Consistency::Serializable).await.unwrap(), Arc::clone(&reads));
+    let request = synod_server::api::convert::range_request(prefix("k/"));
+    let response = large_range::range(Box::new(view), None, request).await.unwrap();
+    let RangeMessage::InPieces { mut pieces, .. } = response else { panic!("expected pieces") };
+    soon(pieces.recv()).await.unwrap().unwrap();
+    drop(pieces);
+    wait_until("the release of the view", async || Arc::strong_count(&reads) == 1).await;
+    let (read, once) = (reads.load(Ordering::Relaxed), ANSWER_BYTES.div_ceil(PIECE_BYTES));
+    assert!(read <= once + 3, "{read} pieces were read for a client that took one of {once}");
 }

@@ -1,30 +1,26 @@
-//! Lock and Election: who has the turn, what is left behind by those who go away, and the errors.
-//! What is expected was answered by etcd 3.5.16.
+//! Lock and Election: the order of turns, clients that go away, and the errors. The expected
+//! responses are those of etcd 3.5.16.
 
-use pb::lease_client::LeaseClient;
 use synod_server::proto::v3electionpb::election_client::ElectionClient;
 use synod_server::proto::v3electionpb::{
     CampaignRequest, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest,
 };
 use synod_server::proto::v3lockpb::lock_client::LockClient;
-use synod_server::proto::v3lockpb::{LockRequest, UnlockRequest};
-use tonic::Code;
+use synod_server::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest};
+use tokio::task::JoinHandle;
+use tonic::Response;
 
-use super::support::{Running, soon};
 use super::*;
 
 type Lock = LockClient<Channel>;
 type Election = ElectionClient<Channel>;
 
 /// A member with the leases 1 to 10, of which the last is 0xa.
-async fn start() -> (Running, Channel, Kv) {
-    let running = Running::start();
-    let channel = running.channel().await;
-    let mut leases = LeaseClient::new(channel.clone());
-    for id in 1..=10 {
-        leases.lease_grant(pb::LeaseGrantRequest { ttl: 60, id }).await.unwrap();
-    }
-    (running, channel.clone(), Kv::new(channel))
+async fn start() -> (Server, Channel, Kv) {
+    let server = Server::start().await;
+    let channel = server.channel().await;
+    server.grant(1..=10).await;
+    (server, channel.clone(), Kv::new(channel))
 }
 
 fn lock(lease: i64) -> LockRequest {
@@ -41,17 +37,14 @@ fn election() -> LeaderRequest {
 
 /// Waits until the line has exactly these keys.
 async fn line(kv: &mut Kv, name: &'static str, expected: &[&str]) {
-    soon(async {
-        loop {
-            let found = kv.range(prefix(name)).await.unwrap().into_inner().kvs;
-            let found: Vec<_> = found.iter().map(|kv| String::from_utf8_lossy(&kv.key)).collect();
-            if found == expected {
-                return;
-            }
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    let has_them = async || ok(kv.range(prefix(name))).await.kvs.iter().map(|kv| &kv.key).eq(expected);
+    wait_until("the keys of a line", has_them).await;
+}
+
+/// Waits for a lock in a task.
+fn wait(channel: &Channel, request: LockRequest) -> JoinHandle<Result<Response<LockResponse>, Status>> {
+    let mut client = Lock::new(channel.clone());
+    tokio::spawn(async move { client.lock(request).await })
 }
 
 #[track_caller]
@@ -62,17 +55,16 @@ fn unknown<T: std::fmt::Debug>(answer: Result<T, Status>, text: &str) {
 
 #[tokio::test]
 async fn a_lock_goes_to_those_who_wait_in_their_order() {
-    let (_running, channel, mut kv) = start().await;
-    let held = soon(Lock::new(channel.clone()).lock(lock(10))).await.unwrap().into_inner();
+    let (_server, channel, mut kv) = start().await;
+    let held = ok(Lock::new(channel.clone()).lock(lock(10))).await;
     assert_eq!(held.key, "l/a", "the lease in hexadecimal");
     assert_eq!(held.header.unwrap().revision, 2);
-    let again = soon(Lock::new(channel.clone()).lock(lock(10))).await.unwrap().into_inner();
-    assert_eq!(again.key, "l/a", "who holds it has it at once");
+    let again = ok(Lock::new(channel.clone()).lock(lock(10))).await;
+    assert_eq!(again.key, "l/a", "the holder gets it at once");
 
     let mut waiting = Vec::new();
     for (lease, keys) in [(1, &["l/1", "l/a"][..]), (2, &["l/1", "l/2", "l/a"])] {
-        let mut client = Lock::new(channel.clone());
-        waiting.push(tokio::spawn(async move { client.lock(lock(lease)).await }));
+        waiting.push(wait(&channel, lock(lease)));
         line(&mut kv, "l/", keys).await;
     }
     let unlock = async |key: &Bytes| {
@@ -91,16 +83,14 @@ async fn a_lock_goes_to_those_who_wait_in_their_order() {
 
 #[tokio::test]
 async fn who_goes_away_leaves_the_line_and_the_next_does_not_notice() {
-    let (running, channel, mut kv) = start().await;
-    let held = soon(Lock::new(channel.clone()).lock(lock(10))).await.unwrap().into_inner();
-    let start =
-        |channel: Channel, lease| tokio::spawn(async move { Lock::new(channel).lock(lock(lease)).await });
-    let resets = start(channel.clone(), 1);
+    let (server, channel, mut kv) = start().await;
+    let held = ok(Lock::new(channel.clone()).lock(lock(10))).await;
+    let resets = wait(&channel, lock(1));
     line(&mut kv, "l/", &["l/1", "l/a"]).await;
     // This connection ends as a whole.
-    let leaves = start(running.channel().await, 2);
+    let leaves = wait(&server.channel().await, lock(2));
     line(&mut kv, "l/", &["l/1", "l/2", "l/a"]).await;
-    let stays = start(channel.clone(), 3);
+    let stays = wait(&channel, lock(3));
     line(&mut kv, "l/", &["l/1", "l/2", "l/3", "l/a"]).await;
     resets.abort();
     line(&mut kv, "l/", &["l/2", "l/3", "l/a"]).await;
@@ -113,23 +103,19 @@ async fn who_goes_away_leaves_the_line_and_the_next_does_not_notice() {
 
 #[tokio::test]
 async fn a_request_without_a_lease_gets_one_that_goes_with_it() {
-    let (_running, channel, mut kv) = start().await;
+    let (_server, channel, mut kv) = start().await;
     let request = || LockRequest { name: Bytes::from_static(b"own"), lease: 0 };
-    let held = soon(Lock::new(channel.clone()).lock(request())).await.unwrap().into_inner();
-    let own = kv.range(prefix("own/")).await.unwrap().into_inner().kvs.pop().unwrap();
+    let held = ok(Lock::new(channel.clone()).lock(request())).await;
+    let own = ok(kv.range(prefix("own/"))).await.kvs.pop().unwrap();
     assert_eq!((&own.key, held.key), (&Bytes::from(format!("own/{:x}", own.lease)), own.key.clone()));
     let mut leases = LeaseClient::new(channel.clone());
     let ask = pb::LeaseTimeToLiveRequest { id: own.lease, keys: false };
-    assert_eq!(leases.lease_time_to_live(ask).await.unwrap().into_inner().granted_ttl, 60);
-    let waiting = tokio::spawn(async move { Lock::new(channel).lock(request()).await });
-    let count = async |expected: usize| {
-        let all = async || leases.clone().lease_leases(pb::LeaseLeasesRequest {}).await.unwrap().into_inner();
-        soon(async {
-            while all().await.leases.len() != expected {
-                tokio::task::yield_now().await;
-            }
-        })
-        .await;
+    assert_eq!(ok(leases.lease_time_to_live(ask)).await.granted_ttl, 60);
+    let waiting = wait(&channel, request());
+    let mut count = async |expected: usize| {
+        let has_them =
+            async || ok(leases.lease_leases(pb::LeaseLeasesRequest {})).await.leases.len() == expected;
+        wait_until("a number of leases", has_them).await;
     };
     count(12).await;
     waiting.abort();
@@ -138,11 +124,10 @@ async fn a_request_without_a_lease_gets_one_that_goes_with_it() {
 
 #[tokio::test]
 async fn who_loses_the_lease_does_not_wait_on_and_does_not_win() {
-    let (_running, channel, mut kv) = start().await;
+    let (_server, channel, mut kv) = start().await;
     soon(Lock::new(channel.clone()).lock(lock(10))).await.unwrap();
     soon(Election::new(channel.clone()).campaign(campaign(10, "a"))).await.unwrap();
-    let mut locks = Lock::new(channel.clone());
-    let locks = tokio::spawn(async move { locks.lock(lock(1)).await });
+    let locks = wait(&channel, lock(1));
     let mut campaigns = Election::new(channel.clone());
     let campaigns = tokio::spawn(async move { campaigns.campaign(campaign(1, "b")).await });
     line(&mut kv, "l/", &["l/1", "l/a"]).await;
@@ -154,12 +139,12 @@ async fn who_loses_the_lease_does_not_wait_on_and_does_not_win() {
 
 #[tokio::test]
 async fn leaders_proclaim_and_resign_and_observers_see_it() {
-    let (running, channel, mut kv) = start().await;
+    let (server, channel, mut kv) = start().await;
     let mut client = Election::new(channel.clone());
     unknown(client.leader(election()).await, "election: no leader");
-    let mut observed = client.observe(election()).await.unwrap().into_inner();
+    let mut observed = ok(client.observe(election())).await;
     let mut seen = async |revision: i64, key: &str, value: &str| {
-        let LeaderResponse { header, kv } = soon(observed.message()).await.unwrap().expect("a leader");
+        let LeaderResponse { header, kv } = next(&mut observed).await;
         let kv = kv.unwrap();
         assert_eq!(
             (header.unwrap().revision, &*kv.key, &*kv.value),
@@ -167,7 +152,7 @@ async fn leaders_proclaim_and_resign_and_observers_see_it() {
         );
     };
 
-    let won = soon(client.campaign(campaign(10, "a"))).await.unwrap().into_inner();
+    let won = ok(client.campaign(campaign(10, "a"))).await;
     let leader = won.leader.unwrap();
     let expected = LeaderKey { name: "e".into(), key: "e/a".into(), rev: 2, lease: 10 };
     assert_eq!((won.header.unwrap().revision, &leader), (2, &expected));
@@ -175,38 +160,33 @@ async fn leaders_proclaim_and_resign_and_observers_see_it() {
     let proclaim = |leader, value| ProclaimRequest { leader, value: Bytes::from(value) };
     client.proclaim(proclaim(Some(leader.clone()), "b")).await.unwrap();
     seen(3, "e/a", "b").await;
-    // Another value in a campaign of who leads already is a proclamation, too.
+    // The leader's campaign with another value is a proclamation, too.
     soon(client.campaign(campaign(10, "c"))).await.unwrap();
     seen(4, "e/a", "c").await;
 
-    let mut next = Election::new(channel.clone());
-    let next = tokio::spawn(async move { next.campaign(campaign(1, "d")).await });
+    let mut rival = Election::new(channel.clone());
+    let rival = tokio::spawn(async move { rival.campaign(campaign(1, "d")).await });
     line(&mut kv, "e/", &["e/1", "e/a"]).await;
-    let led = client.leader(election()).await.unwrap().into_inner().kv.unwrap();
+    let led = ok(client.leader(election())).await.kv.unwrap();
     assert_eq!((&*led.key, &*led.value), (&b"e/a"[..], &b"c"[..]));
     client.resign(ResignRequest { leader: Some(leader.clone()) }).await.unwrap();
-    let won = soon(next).await.unwrap().unwrap().into_inner();
+    let won = soon(rival).await.unwrap().unwrap().into_inner();
     assert_eq!((won.header.unwrap().revision, won.leader.unwrap().rev), (5, 5), "of the candidacy");
     seen(6, "e/1", "d").await;
 
     unknown(client.proclaim(proclaim(Some(leader.clone()), "x")).await, "election: not leader");
     client.resign(ResignRequest { leader: Some(leader) }).await.expect("it does nothing");
-    assert_eq!(kv.range(prefix("e/")).await.unwrap().into_inner().count, 1);
+    assert_eq!(ok(kv.range(prefix("e/"))).await.count, 1);
 
     drop(observed);
     let rpc = r#"grpc_method="Observe",grpc_service="v3electionpb.Election",grpc_type="server_stream"}"#;
     let ended = format!(r#"{{grpc_code="Canceled",{rpc} 1"#);
-    soon(async {
-        while !running.metrics.expose().contains(&ended) {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until(|| server.metrics.expose().contains(&ended)).await;
 }
 
 #[tokio::test]
 async fn errors_are_etcds() {
-    let (_running, channel, _kv) = start().await;
+    let (_server, channel, _kv) = start().await;
     let (mut locks, mut client) = (Lock::new(channel.clone()), Election::new(channel));
     unknown(locks.lock(lock(99)).await, "etcdserver: requested lease not found");
     unknown(locks.unlock(UnlockRequest::default()).await, "etcdserver: key is not provided");
@@ -224,13 +204,13 @@ async fn errors_are_etcds() {
 
 #[tokio::test]
 async fn a_shutdown_ends_every_wait() {
-    let (mut running, channel, mut kv) = start().await;
+    let (mut server, channel, mut kv) = start().await;
     soon(Lock::new(channel.clone()).lock(lock(10))).await.unwrap();
     let mut observed = Election::new(channel.clone()).observe(election()).await.unwrap().into_inner();
-    let waiting = tokio::spawn(async move { Lock::new(channel).lock(lock(1)).await });
+    let waiting = wait(&channel, lock(1));
     line(&mut kv, "l/", &["l/1", "l/a"]).await;
-    running.stop();
-    refused(soon(waiting).await.unwrap(), synod_server::api::errors::STOPPED);
-    refused(soon(observed.message()).await, synod_server::api::errors::STOPPED);
-    soon(running.serving.take().unwrap()).await.unwrap();
+    let stopping = server.stop();
+    assert_refused(soon(waiting).await.unwrap(), errors::STOPPED);
+    assert_refused(soon(observed.message()).await, errors::STOPPED);
+    soon(stopping).await.unwrap();
 }

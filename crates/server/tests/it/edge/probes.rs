@@ -2,15 +2,10 @@
 
 use std::net::SocketAddr;
 
-use serde_json::{Value, json};
-use synod_server::api::Limits;
 use synod_server::backend::{Alarm, AlarmKind};
-use synod_server::http::Options;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
-use super::support::{Running, soon};
 use super::*;
+use crate::cluster::support::figure_in;
 
 /// Sends a request on a new connection, and returns the status, the header and the body.
 pub async fn request(address: SocketAddr, line: &str) -> (u16, String, String) {
@@ -28,17 +23,20 @@ pub async fn request(address: SocketAddr, line: &str) -> (u16, String, String) {
 
 #[tokio::test]
 async fn health_says_why_it_is_bad() {
-    let running = Running::start();
-    let ask = |path: &'static str| request(running.address, path);
+    let mut server = Server::start().await;
+    let address = server.address;
+    let ask = |path: &'static str| request(address, path);
     let (code, _, body) = ask("GET /health").await;
     assert_eq!((code, body.as_str()), (200, r#"{"health":"true","reason":""}"#));
-    running.memory.set(|state| state.leader = None);
-    let (code, _, body) = ask("GET /health").await;
-    assert_eq!((code, body.trim()), (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#));
-    assert_eq!(ask("GET /health?serializable=true").await.0, 200);
-    running.memory.set(|state| state.alarms = vec![Alarm { member_id: 1, kind: AlarmKind::NoSpace }]);
+    assert_eq!(ask("GET /readyz").await.2, "ok\n");
+    let (_, _, verbose) = ask("GET /readyz?verbose").await;
+    assert!(verbose.contains("[+]linearizable_read ok\n") && verbose.ends_with("ok\n"), "{verbose}");
+    server.backend().set_alarm(Alarm { member_id: 3, kind: AlarmKind::NoSpace }, true).await.unwrap();
     let (code, _, body) = ask("GET /health").await;
     assert_eq!((code, body.trim()), (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#));
+    server.lose_leader().await;
+    let (code, _, body) = ask("GET /health?exclude=NOSPACE").await;
+    assert_eq!((code, body.trim()), (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#));
     assert_eq!(ask("GET /health?exclude=NOSPACE&serializable=true").await.0, 200);
     let (code, head, _) = ask("POST /health").await;
     assert_eq!(code, 405);
@@ -47,13 +45,11 @@ async fn health_says_why_it_is_bad() {
 
 #[tokio::test]
 async fn a_member_that_cannot_read_through_consensus_lives_but_is_not_ready() {
-    let limits = Limits { probe_timeout: std::time::Duration::from_millis(10), ..Limits::default() };
-    let running = Running::start_with(Options { limits, ..Options::default() }, None);
-    let ask = |path: &'static str| request(running.address, path);
-    assert_eq!(ask("GET /readyz").await.2, "ok\n");
-    let (_, _, verbose) = ask("GET /readyz?verbose").await;
-    assert!(verbose.contains("[+]linearizable_read ok\n") && verbose.ends_with("ok\n"), "{verbose}");
-    running.memory.set(|state| state.hang = true);
+    let limits = Limits { probe_timeout: Duration::from_millis(10), ..Limits::default() };
+    let mut server = Server::with_limits(limits).await;
+    let address = server.address;
+    let ask = |path: &'static str| request(address, path);
+    server.lose_leader().await;
     let (code, _, body) = ask("GET /readyz").await;
     assert_eq!(code, 503);
     assert!(body.contains("[-]linearizable_read failed: etcdserver: request timed out"), "{body}");
@@ -67,8 +63,8 @@ async fn a_member_that_cannot_read_through_consensus_lives_but_is_not_ready() {
 
 #[tokio::test]
 async fn versions_are_etcds_beside_our_own() {
-    let running = Running::start();
-    let (code, head, body) = request(running.address, "GET /version").await;
+    let server = Server::start().await;
+    let (code, head, body) = request(server.address, "GET /version").await;
     assert_eq!(code, 200);
     assert!(head.contains("content-type: application/json"));
     let expected = json!({
@@ -77,28 +73,26 @@ async fn versions_are_etcds_beside_our_own() {
         "synod": env!("CARGO_PKG_VERSION"),
     });
     assert_eq!(serde_json::from_str::<Value>(&body).unwrap(), expected);
-    assert_eq!(request(running.address, "GET /nothing").await.0, 404);
+    assert_eq!(request(server.address, "GET /nothing").await.0, 404);
 }
 
 #[tokio::test]
 async fn metrics_have_etcds_names_and_count_calls_by_code() {
-    let running = Running::start();
-    let mut kv = Kv::new(running.channel().await);
+    let server = Server::start().await;
+    let mut kv = server.kv().await;
     kv.put(put("a", "v")).await.unwrap();
     kv.put(put("", "v")).await.unwrap_err();
-    let (code, head, body) = request(running.address, "GET /metrics").await;
+    let (code, head, body) = request(server.address, "GET /metrics").await;
     assert_eq!(code, 200);
     assert!(head.contains("content-type: text/plain; version=0.0.4"));
     let has = |line: &str| assert!(body.lines().any(|found| found == line), "{line} is missing in\n{body}");
     has("etcd_server_has_leader 1");
     has("etcd_server_is_leader 1");
     has("# TYPE etcd_server_leader_changes_seen_total counter");
-    has("etcd_server_leader_changes_seen_total 0");
+    has("etcd_server_leader_changes_seen_total 1");
     has("etcd_server_quota_backend_bytes 2147483648");
-    has("etcd_mvcc_db_total_size_in_bytes 4096");
     has("etcd_debugging_mvcc_current_revision 2");
     has("etcd_debugging_mvcc_keys_total 1");
-    has("etcd_disk_wal_fsync_duration_seconds_count 0");
     has(r#"etcd_server_version{server_version="3.5.16"} 1"#);
     let rpc = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}"#;
     has(&format!("grpc_server_started_total{{{rpc} 2"));
@@ -111,13 +105,16 @@ async fn metrics_have_etcds_names_and_count_calls_by_code() {
     assert_eq!(body.lines().filter(|line| line.contains("grpc_code=") && line.contains(rpc)).count(), 17);
     for line in body.lines().filter(|line| !line.starts_with('#')) {
         let labels = line.split_once('{').map_or("", |(_, labels)| labels).split("\",");
-        let names: Vec<&str> = labels.filter_map(|label| Some(label.split_once('=')?.0)).collect();
-        assert!(names.is_sorted(), "scripts look for labels in the order of Go's client, sorted: {line}");
+        let names = labels.filter_map(|label| Some(label.split_once('=')?.0));
+        // The bound of a bucket comes last.
+        assert!(
+            names.filter(|name| *name != "le").is_sorted(),
+            "scripts look for labels in the order of Go's client, sorted: {line}"
+        );
     }
-    let value = |name: &str| -> f64 {
-        let line = body.lines().find_map(|line| line.strip_prefix(&format!("{name} "))).expect(name);
-        line.parse().unwrap()
-    };
+    let value = |name| figure_in(&body, name);
+    assert!(value("etcd_mvcc_db_total_size_in_bytes") > 0.0);
+    assert!(value("etcd_disk_wal_fsync_duration_seconds_count") > 0.0);
     assert!(value("process_resident_memory_bytes") > 1_000_000.0);
     assert!(value("etcd_network_client_grpc_received_bytes_total") > 0.0);
     assert!(value("process_start_time_seconds") > 1.6e9);

@@ -2,26 +2,21 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use ::http::Request;
-use http_body_util::Full;
-use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa,
     KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
 };
+use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
-use synod_server::backend::Credentials;
 use synod_server::engine::AuthOptions;
-use synod_server::http::Options;
 use synod_server::tls::{ClientFiles, ClientRestrictions, ServerFiles};
 use tempfile::TempDir;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tonic::transport::Endpoint;
+use tokio_rustls::client::TlsStream;
 
-use super::support::Running;
 use super::*;
 
 /// A directory with an authority and certificates that it has signed.
@@ -51,9 +46,13 @@ impl Authority {
 
     /// A certificate with that common name, and its key.
     fn sign(&self, name: &str) -> (PathBuf, PathBuf) {
-        let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
+        self.sign_with(name, &params)
+    }
+
+    fn sign_with(&self, name: &str, params: &CertificateParams) -> (PathBuf, PathBuf) {
+        let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         let cert_file = self.write(&format!("{name}.pem"), &certificate.pem());
         (cert_file, self.write(&format!("{name}.key"), &key.serialize_pem()))
@@ -69,19 +68,20 @@ impl Authority {
     }
 }
 
+async fn start(files: &ServerFiles, options: Options) -> Server {
+    Server::on(vec![listener(Some(files.load().unwrap()))], options, Metrics::new()).await
+}
+
+async fn connect(server: &Server, config: Arc<ClientConfig>) -> std::io::Result<TlsStream<TcpStream>> {
+    let stream = TcpStream::connect(server.address).await?;
+    TlsConnector::from(config).connect(ServerName::try_from("localhost").unwrap(), stream).await
+}
+
 /// A put over TLS.
-async fn try_put(running: &Running, files: &ClientFiles) -> Result<(), Box<dyn std::error::Error>> {
-    let connector = TlsConnector::from(files.load()?);
-    let address = running.address;
-    let connect = tower::service_fn(move |_| {
-        let connector = connector.clone();
-        async move {
-            let stream = TcpStream::connect(address).await?;
-            let stream = connector.connect(ServerName::try_from("localhost").unwrap(), stream).await?;
-            std::io::Result::Ok(TokioIo::new(stream))
-        }
-    });
-    let channel = Endpoint::from_static("http://localhost").connect_with_connector(connect).await?;
+async fn try_put(server: &Server, files: &ClientFiles) -> Result<(), Box<dyn std::error::Error>> {
+    let mut stream = Some(TokioIo::new(connect(server, files.load()?).await?));
+    let connector = tower::service_fn(move |_| std::future::ready(stream.take().ok_or("it is closed")));
+    let channel = Endpoint::from_static("http://localhost").connect_with_connector(connector).await?;
     Kv::new(channel).put(put("a", "v")).await?;
     Ok(())
 }
@@ -89,11 +89,11 @@ async fn try_put(running: &Running, files: &ClientFiles) -> Result<(), Box<dyn s
 #[tokio::test]
 async fn a_server_certificate_is_shown_and_no_other_asked_for() {
     let authority = Authority::new();
-    let running = Running::start_with(Options::default(), Some(authority.server().load().unwrap()));
-    try_put(&running, &authority.client()).await.unwrap();
+    let server = start(&authority.server(), Options::default()).await;
+    try_put(&server, &authority.client()).await.unwrap();
     let stranger = Authority::new();
-    try_put(&running, &stranger.client()).await.expect_err("it does not trust this server");
-    let plain = Endpoint::from_shared(format!("http://{}", running.address)).unwrap().connect().await;
+    try_put(&server, &stranger.client()).await.expect_err("it does not trust this server");
+    let plain = Endpoint::from_shared(format!("http://{}", server.address)).unwrap().connect().await;
     if let Ok(channel) = plain {
         Kv::new(channel).put(put("a", "v")).await.expect_err("this port speaks TLS only");
     }
@@ -110,13 +110,13 @@ async fn with_an_authority_a_client_must_show_what_it_signed() {
             client_cert_auth,
             ..authority.server()
         };
-        let running = Running::start_with(Options::default(), Some(files.load().unwrap()));
+        let server = start(&files, Options::default()).await;
         let known = ClientFiles { identity: Some(authority.sign("client")), ..authority.client() };
-        try_put(&running, &known).await.unwrap();
-        try_put(&running, &authority.client()).await.expect_err("it shows no certificate");
+        try_put(&server, &known).await.unwrap();
+        try_put(&server, &authority.client()).await.expect_err("it shows no certificate");
         let stranger =
             ClientFiles { identity: Some(Authority::new().sign("stranger")), ..authority.client() };
-        try_put(&running, &stranger).await.expect_err("its certificate is signed by someone else");
+        try_put(&server, &stranger).await.expect_err("its certificate is signed by someone else");
     }
 }
 
@@ -124,13 +124,9 @@ async fn with_an_authority_a_client_must_show_what_it_signed() {
 async fn revoked_clients_and_those_with_other_names_are_refused() {
     let authority = Authority::new();
     let sign = |name: &str, serial: u64| {
-        let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![format!("{name}.example")]).unwrap();
         params.serial_number = Some(SerialNumber::from(serial));
-        let certificate = params.signed_by(&key, &authority.issuer).unwrap();
-        let cert_file = authority.write(&format!("{name}.pem"), &certificate.pem());
-        let key_file = authority.write(&format!("{name}.key"), &key.serialize_pem());
-        ClientFiles { identity: Some((cert_file, key_file)), ..authority.client() }
+        ClientFiles { identity: Some(authority.sign_with(name, &params)), ..authority.client() }
     };
     let (good, revoked) = (sign("good", 7), sign("revoked", 8));
     let list = CertificateRevocationListParams {
@@ -149,24 +145,25 @@ async fn revoked_clients_and_those_with_other_names_are_refused() {
     let list = list.signed_by(&authority.issuer).unwrap();
     let crl_file = authority.write("crl.pem", &list.pem().unwrap());
     let files = ServerFiles { trusted_ca_file: Some(authority.path("ca.pem")), ..authority.server() };
-    let serve = |restrictions: &ClientRestrictions| {
-        Running::start_with(Options::default(), Some(files.load_with(restrictions).unwrap()))
+    let serve = async |restrictions: &ClientRestrictions| {
+        let listeners = vec![listener(Some(files.load_with(restrictions).unwrap()))];
+        Server::on(listeners, Options::default(), Metrics::new()).await
     };
 
     let mut restrictions = ClientRestrictions::default();
-    try_put(&serve(&restrictions), &revoked).await.expect("nobody has said that it is revoked");
+    try_put(&serve(&restrictions).await, &revoked).await.expect("there is no revocation list yet");
     restrictions.crl_file = Some(crl_file.clone());
-    let running = serve(&restrictions);
-    try_put(&running, &good).await.unwrap();
-    try_put(&running, &revoked).await.expect_err("it is revoked");
+    let server = serve(&restrictions).await;
+    try_put(&server, &good).await.unwrap();
+    try_put(&server, &revoked).await.expect_err("it is revoked");
     fs::write(&crl_file, list.der()).unwrap();
-    try_put(&serve(&restrictions), &revoked).await.expect_err("DER says the same");
+    try_put(&serve(&restrictions).await, &revoked).await.expect_err("the list may be in DER");
 
     let mut restrictions = ClientRestrictions::default();
     restrictions.allowed_host_names = vec![ServerName::try_from("good.example").unwrap()];
-    let running = serve(&restrictions);
-    try_put(&running, &good).await.unwrap();
-    try_put(&running, &revoked).await.expect_err("it has another name");
+    let server = serve(&restrictions).await;
+    try_put(&server, &good).await.unwrap();
+    try_put(&server, &revoked).await.expect_err("it has another name");
 
     fs::write(&crl_file, "nothing").unwrap();
     restrictions.crl_file = Some(crl_file);
@@ -174,29 +171,28 @@ async fn revoked_clients_and_those_with_other_names_are_refused() {
     assert!(error.contains("crl.pem") && error.contains("revocation list"), "{error}");
 }
 
-/// As in etcd, whose gateway has a certificate of its own.
+/// etcd behaves the same, since its gateway has a certificate of its own.
 #[tokio::test]
 async fn a_certificate_names_its_user_over_grpc_and_not_over_the_gateway() {
     let authority = Authority::new();
     let files = ServerFiles { trusted_ca_file: Some(authority.path("ca.pem")), ..authority.server() };
     let auth = AuthOptions { certificate_users: true, ..AuthOptions::default() };
     let options = Options { auth, ..Options::default() };
-    let running = Running::start_with(options, Some(files.load().unwrap()));
-    running.memory.set(|state| state.is_guarded = true);
-    let ann = ClientFiles { identity: Some(authority.sign("ann")), ..authority.client() };
-    try_put(&running, &ann).await.unwrap();
-    let connector = TlsConnector::from(ann.load().unwrap());
-    let stream = TcpStream::connect(running.address).await.unwrap();
-    let stream = connector.connect(ServerName::try_from("localhost").unwrap(), stream).await.unwrap();
-    let (mut client, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
-    tokio::spawn(connection);
-    let request = Request::post("/v3/kv/range").header("host", "x").header("authorization", "a token");
-    let request = request.body(Full::new(Bytes::from(r#"{"key":"YQ=="}"#))).unwrap();
-    assert_eq!(client.send_request(request).await.unwrap().status(), 200);
-    let shown = running.memory.credentials.lock().unwrap().clone();
-    let over_grpc = Credentials { token: None, common_name: Some("ann".into()) };
-    let over_the_gateway = Credentials { token: Some("a token".into()), common_name: None };
-    assert_eq!(shown, [over_grpc, over_the_gateway]);
+    let server = start(&files, options).await;
+    let token = server.enable_auth().await;
+    let root = ClientFiles { identity: Some(authority.sign("root")), ..authority.client() };
+    try_put(&server, &root).await.unwrap();
+    for (field, expected) in
+        [(String::new(), errors::USER_EMPTY.text), (format!("Authorization: {token}\r\n"), "200 OK")]
+    {
+        let mut stream = connect(&server, root.load().unwrap()).await.unwrap();
+        let request =
+            format!("POST /v3/kv/range HTTP/1.0\r\n{field}Content-Length: 14\r\n\r\n{{\"key\":\"YQ==\"}}");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        soon(stream.read_to_string(&mut response)).await.unwrap();
+        assert!(response.contains(expected), "{response}");
+    }
 }
 
 #[test]
@@ -229,31 +225,27 @@ fn errors_name_the_file_and_what_was_expected() {
 async fn renewed_files_are_shown_to_new_connections_and_bad_ones_are_not() {
     let (old, new) = (Authority::new(), Authority::new());
     let files = old.server();
-    let running = Running::start_with(Options::default(), Some(files.load().unwrap()));
+    let server = start(&files, Options::default()).await;
     let renewed = new.server();
     // Between the steps of a renewal the files do not match, and the old ones stay in use.
     fs::copy(&renewed.cert_file, &files.cert_file).unwrap();
-    try_put(&running, &old.client()).await.unwrap();
+    try_put(&server, &old.client()).await.unwrap();
     fs::copy(&renewed.key_file, &files.key_file).unwrap();
-    try_put(&running, &new.client()).await.unwrap();
-    try_put(&running, &old.client()).await.expect_err("the old certificate is gone");
+    try_put(&server, &new.client()).await.unwrap();
+    try_put(&server, &old.client()).await.expect_err("the old certificate is gone");
 }
 
 #[tokio::test]
 async fn half_a_handshake_is_cut_off() {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let authority = Authority::new();
-    let limits = synod_server::api::Limits {
-        handshake_timeout: std::time::Duration::from_millis(50),
-        ..Default::default()
-    };
+    let limits = Limits { handshake_timeout: Duration::from_millis(50), ..Default::default() };
     let options = Options { limits, ..Options::default() };
-    let running = Running::start_with(options, Some(authority.server().load().unwrap()));
-    let mut stream = TcpStream::connect(running.address).await.unwrap();
+    let server = start(&authority.server(), options).await;
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(&[0x16, 3, 1]).await.unwrap();
-    let _ = super::support::soon(stream.read_to_end(&mut Vec::new())).await;
-    assert_eq!(running.metrics.connections_failed.get(), 1);
-    try_put(&running, &authority.client()).await.unwrap();
+    let _ = soon(stream.read_to_end(&mut Vec::new())).await;
+    assert_eq!(server.metrics.connections_failed.get(), 1);
+    try_put(&server, &authority.client()).await.unwrap();
 }
 
 /// A resumed session would admit a certificate that has expired since.
@@ -269,12 +261,10 @@ fn a_server_that_demands_certificates_resumes_no_session() {
 #[tokio::test]
 async fn a_websocket_is_served_over_tls() {
     let authority = Authority::new();
-    let running = Running::start_with(Options::default(), Some(authority.server().load().unwrap()));
+    let server = start(&authority.server(), Options::default()).await;
     let mut config = (*authority.client().load().unwrap()).clone();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let stream = TcpStream::connect(running.address).await.unwrap();
-    let connector = TlsConnector::from(std::sync::Arc::new(config));
-    let stream = connector.connect(ServerName::try_from("localhost").unwrap(), stream).await.unwrap();
+    let stream = connect(&server, Arc::new(config)).await.unwrap();
     let (_, mut socket) = websocket::Socket::shake_hands(stream, "/v3/watch", "").await;
     assert_eq!(socket.ask(r#"{"create_request":{"key":"YQ=="}}"#).await["result"]["created"], true);
 }

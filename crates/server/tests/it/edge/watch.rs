@@ -1,22 +1,16 @@
 //! Watch: ids, order, refusals, filters, splitting, progress, slow clients.
 
-use std::time::Duration;
-
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
-use synod_server::api::Limits;
-use synod_server::http::Options;
 use synod_server::proto::mvccpb::event::EventType;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
 
-use super::support::{IDENTITY, Running, soon};
 use super::*;
 
 /// A watch stream, and a client for changes.
 struct Watching {
-    running: Running,
+    server: Server,
     ask: mpsc::Sender<pb::WatchRequest>,
     answers: Streaming<pb::WatchResponse>,
     kv: Kv,
@@ -24,17 +18,15 @@ struct Watching {
 
 impl Watching {
     async fn start() -> Self {
-        Watching::start_with(Options::default()).await
+        Watching::on(Server::start().await).await
     }
 
-    async fn start_with(options: Options) -> Self {
-        let running = Running::start_with(options, None);
-        let channel = running.channel().await;
+    async fn on(server: Server) -> Self {
+        let channel = server.channel().await;
         let (ask, asked) = mpsc::channel(64);
-        let mut client =
-            pb::watch_client::WatchClient::new(channel.clone()).max_decoding_message_size(1 << 30);
-        let answers = soon(client.watch(ReceiverStream::new(asked))).await.unwrap().into_inner();
-        Watching { running, ask, answers, kv: Kv::new(channel) }
+        let mut client = WatchClient::new(channel.clone()).max_decoding_message_size(1 << 30);
+        let answers = ok(client.watch(ReceiverStream::new(asked))).await;
+        Watching { server, ask, answers, kv: Kv::new(channel) }
     }
 
     async fn send(&self, union: RequestUnion) {
@@ -46,7 +38,7 @@ impl Watching {
     }
 
     async fn next(&mut self) -> pb::WatchResponse {
-        soon(self.answers.message()).await.unwrap().expect("the stream goes on")
+        next(&mut self.answers).await
     }
 
     async fn created(&mut self, request: pb::WatchCreateRequest) -> i64 {
@@ -57,7 +49,7 @@ impl Watching {
     }
 
     async fn put(&mut self, key: &'static str, value: &'static str) -> i64 {
-        self.kv.put(put(key, value)).await.unwrap().into_inner().header.unwrap().revision
+        ok(self.kv.put(put(key, value))).await.header.unwrap().revision
     }
 
     async fn delete(&mut self, key: &'static str) {
@@ -67,6 +59,10 @@ impl Watching {
 
 fn on(key: &'static str) -> pb::WatchCreateRequest {
     pb::WatchCreateRequest { key: key.into(), ..Default::default() }
+}
+
+fn with_id(watch_id: i64) -> pb::WatchCreateRequest {
+    pb::WatchCreateRequest { watch_id, ..on("a") }
 }
 
 fn under(key: &'static str) -> pb::WatchCreateRequest {
@@ -85,19 +81,15 @@ async fn identities_count_from_zero_and_a_taken_one_is_refused() {
     let mut watching = Watching::start().await;
     assert_eq!(watching.created(on("a")).await, 0);
     assert_eq!(watching.created(on("a")).await, 1);
-    assert_eq!(watching.created(pb::WatchCreateRequest { watch_id: 2, ..on("a") }).await, 2);
+    assert_eq!(watching.created(with_id(2)).await, 2);
     assert_eq!(watching.created(on("a")).await, 3, "the next free one");
-    assert_eq!(watching.created(pb::WatchCreateRequest { watch_id: -1, ..on("a") }).await, -1);
-    watching.create(pb::WatchCreateRequest { watch_id: 2, ..on("a") }).await;
+    assert_eq!(watching.created(with_id(-1)).await, -1);
+    watching.create(with_id(2)).await;
     assert_eq!(refusal(&watching.next().await), "mvcc: duplicate watch ID provided on the WatchStream");
     watching.send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: 2 })).await;
     let canceled = watching.next().await;
     assert!(canceled.canceled && !canceled.created && canceled.cancel_reason.is_empty());
-    assert_eq!(
-        watching.created(pb::WatchCreateRequest { watch_id: 2, ..on("a") }).await,
-        2,
-        "it is free again"
-    );
+    assert_eq!(watching.created(with_id(2)).await, 2, "it is free again");
 }
 
 #[tokio::test]
@@ -124,7 +116,7 @@ async fn an_identity_is_free_as_soon_as_the_end_of_its_watch_was_asked_for() {
     }
     let answer = watching.next().await;
     assert_eq!((answer.watch_id, &answer.events[0].kv.as_ref().unwrap().key[..]), (5, &b"c"[..]));
-    assert_eq!(watching.running.metrics.watchers.get(), 1);
+    assert_eq!(watching.server.metrics.watchers.get(), 1);
 }
 
 #[tokio::test]
@@ -151,11 +143,12 @@ async fn events_follow_the_creation_with_headers_and_what_was_asked_for() {
     watching.put("k/a", "2").await;
     watching.delete("k/a").await;
     let mut seen = Vec::new();
-    for _ in 0..4 {
+    while seen.len() < 4 {
         let answer = watching.next().await;
-        assert_eq!(answer.header.as_ref().unwrap().member_id, IDENTITY.member_id);
-        let event = answer.events[0].clone();
-        seen.push((answer.watch_id, event.r#type(), event.kv.unwrap(), event.prev_kv));
+        assert_eq!(answer.header.unwrap().member_id, watching.server.header(0).member_id);
+        for event in answer.events {
+            seen.push((answer.watch_id, event.r#type(), event.kv.unwrap(), event.prev_kv));
+        }
     }
     for (id, prev) in [(plain, false), (with_prev, true)] {
         let mine: Vec<_> = seen.iter().filter(|(of, ..)| *of == id).collect();
@@ -192,7 +185,7 @@ async fn a_start_revision_is_history_or_a_promise() {
     watching.put("b", "at 5").await;
     watching.put("b", "at 6").await;
     let mut seen = Vec::new();
-    for _ in 0..3 {
+    while seen.len() < 3 {
         let answer = watching.next().await;
         seen.extend(
             answer.events.iter().map(|event| (answer.watch_id, event.kv.as_ref().unwrap().mod_revision)),
@@ -238,26 +231,17 @@ async fn a_revision_comes_whole_unless_it_is_large_and_may_be_split() {
     let whole = watching.created(under("k")).await;
     let split = watching.created(pb::WatchCreateRequest { fragment: true, ..under("k") }).await;
     // Only a single revision can exceed the limit, so this needs one large transaction.
-    let put = |n: u8| pb::PutRequest {
-        key: vec![b'k', n].into(),
-        value: vec![n; 200_000].into(),
-        ..Default::default()
-    };
-    let puts = (0..7).map(|n| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put(n))) });
-    watching.kv.txn(pb::TxnRequest { success: puts.collect(), ..Default::default() }).await.unwrap();
+    let large = put_all((0..7).map(|n| put_bytes(&format!("k{n}"), 200_000)));
+    ok(watching.kv.txn(large.clone())).await;
     // With previous values each event is twice as large.
     let with_prev = pb::WatchCreateRequest { prev_kv: true, fragment: true, watch_id: 9, ..under("k") };
-    let mut answers = Vec::new();
-    for _ in 0..2 {
-        answers.push(watching.next().await);
-    }
+    let answers = [watching.next().await, watching.next().await];
     assert!(answers.iter().all(|answer| answer.events.len() == 7 && !answer.fragment), "1.4 MB is not split");
     assert!(
         answers.iter().any(|answer| answer.watch_id == whole) && answers.iter().any(|a| a.watch_id == split)
     );
     watching.created(with_prev).await;
-    let again = (0..7).map(|n| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put(n))) });
-    watching.kv.txn(pb::TxnRequest { success: again.collect(), ..Default::default() }).await.unwrap();
+    ok(watching.kv.txn(large)).await;
     let mut parts = Vec::new();
     while parts.last().is_none_or(|part: &pb::WatchResponse| part.fragment) {
         let answer = watching.next().await;
@@ -271,7 +255,7 @@ async fn a_revision_comes_whole_unless_it_is_large_and_may_be_split() {
 }
 
 #[tokio::test]
-async fn progress_is_told_on_request_for_the_whole_stream() {
+async fn progress_is_sent_on_request_for_the_whole_stream() {
     let mut watching = Watching::start().await;
     watching.created(on("a")).await;
     let revision = watching.put("elsewhere", "v").await;
@@ -283,9 +267,9 @@ async fn progress_is_told_on_request_for_the_whole_stream() {
 }
 
 #[tokio::test]
-async fn a_quiet_watch_that_asked_for_it_is_told_so_now_and_then() {
+async fn an_idle_watch_gets_the_progress_notifications_that_it_requested() {
     let options = Options { watch_progress_interval: Duration::from_millis(20), ..Options::default() };
-    let mut watching = Watching::start_with(options).await;
+    let mut watching = Watching::on(Server::with(options).await).await;
     watching.created(on("a")).await;
     let notified = watching.created(pb::WatchCreateRequest { progress_notify: true, ..on("a") }).await;
     let progress = watching.next().await;
@@ -296,25 +280,24 @@ async fn a_quiet_watch_that_asked_for_it_is_told_so_now_and_then() {
 #[tokio::test]
 async fn a_stream_has_so_many_watches_and_no_more() {
     let limits = Limits { watches_per_stream_max: 2, ..Limits::default() };
-    let mut watching = Watching::start_with(Options { limits, ..Options::default() }).await;
+    let mut watching = Watching::on(Server::with_limits(limits).await).await;
     watching.created(on("a")).await;
     watching.created(on("a")).await;
     watching.create(on("a")).await;
     assert_eq!(refusal(&watching.next().await), "synod: too many watches on one stream");
-    assert_eq!(watching.running.metrics.watchers.get(), 2);
+    assert_eq!(watching.server.metrics.watchers.get(), 2);
 }
 
 #[tokio::test]
 async fn a_client_that_does_not_read_holds_a_bounded_amount_and_loses_nothing() {
     let limits = Limits { send_buffer_bytes_max: 64 * 1024, ..Limits::default() };
-    let mut watching = Watching::start_with(Options { limits, ..Options::default() }).await;
+    let mut watching = Watching::on(Server::with_limits(limits).await).await;
     watching.created(under("k")).await;
-    let count = 2_000_i64;
+    let count = 200_i64;
     for _ in 0..count {
-        let request = pb::PutRequest { value: vec![7; 2_000].into(), ..put("k", "") };
-        watching.kv.put(request).await.unwrap();
+        ok(watching.kv.put(put_bytes("k", 20_000))).await;
     }
-    let sent = watching.running.metrics.sent_bytes.get();
+    let sent = watching.server.metrics.sent_bytes.get();
     assert!(sent < 3_000_000, "of 4 MB of events {sent} bytes were sent to a client that does not read");
     let mut next = 2;
     while next < 2 + count {

@@ -1,27 +1,27 @@
 //! Calls with one request message and one response message.
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use synod_grpc::{Connection, Encoding, MessageError, Messages, Request, StreamId};
 use tonic::{Code, Status};
 
-use super::calls::{Call, CallState, Calls, Identified, end};
-use super::dispatch::Dispatched;
-use super::methods::Method;
-use super::pending::Pending;
+use super::pending::{Completed, Pending};
+use super::{Call, CallState, Calls, StreamingCall, end};
 use crate::api::large_range::RangeMessage;
-use crate::api::requires_leader;
 use crate::backend::{Backend, Credentials, SnapshotFormat};
+use crate::http::dispatch::Dispatched;
+use crate::http::methods::{self, Handler};
 
 /// A request message that is arriving.
 #[derive(Default)]
 pub struct PartialRequest {
     messages: Messages,
     message: Option<Bytes>,
-    /// Received so far, or more if the message was compressed.
-    pub(super) bytes: usize,
-    /// While users count.
+    /// The bytes received so far, or more if the message was compressed.
+    pub bytes: usize,
+    /// Present while authentication is enabled.
     credentials: Option<Credentials>,
-    /// Of a request for a snapshot.
+    /// The format, if this is a request for a snapshot.
     snapshot_format: SnapshotFormat,
     /// Whether the response, if it is a stream, ends when there has been no leader for long.
     requires_leader: bool,
@@ -29,12 +29,17 @@ pub struct PartialRequest {
 
 impl PartialRequest {
     /// A request with this head.
-    pub fn new(head: &Request, encoding: Encoding, credentials: Option<Credentials>) -> Self {
+    pub fn new(
+        head: &Request,
+        encoding: Encoding,
+        credentials: Option<Credentials>,
+        requires_leader: bool,
+    ) -> Self {
         Self {
             messages: Messages::encoded(encoding),
             credentials,
             snapshot_format: snapshot_format(head),
-            requires_leader: requires_leader(head),
+            requires_leader,
             ..Self::default()
         }
     }
@@ -56,12 +61,12 @@ impl PartialRequest {
 }
 
 impl<B: Backend> Calls<B> {
-    /// Answers a request that has arrived in full, or has that done.
+    /// Hands a request that has arrived in full to its handler.
     pub(super) fn respond(&mut self, http: &mut Connection, stream: StreamId) {
         let Some(Call { rpc, state: CallState::Receiving(mut request) }) = self.remove(stream) else {
             return;
         };
-        // Users may count since the request began.
+        // Authentication may have been enabled since the request began.
         let is_guarded = self.dispatch.edge.backend.is_guarded();
         let credentials = request.credentials.take().or_else(|| is_guarded.then(|| self.credentials.clone()));
         let snapshot_format = request.snapshot_format;
@@ -70,40 +75,41 @@ impl<B: Backend> Calls<B> {
             Ok(message) => message,
             Err(status) => return end(http, stream, rpc, &status),
         };
-        match rpc.method() {
-            Method::HealthWatch => return self.start_health_watch(http, stream, rpc, &message),
-            Method::Snapshot => match credentials {
-                None => return self.start_snapshot(http, stream, rpc, snapshot_format),
-                Some(credentials) => {
-                    let next = Identified::Snapshot(snapshot_format);
-                    return self.identify(stream, rpc, next, credentials);
-                }
-            },
-            Method::Observe => match credentials {
-                None => return self.start_observing(http, stream, rpc, &message, requires_leader, None),
-                Some(credentials) => {
-                    let next = Identified::Observe { request: message, requires_leader };
-                    return self.identify(stream, rpc, next, credentials);
-                }
-            },
-            _ => {}
-        }
-        match self.dispatch.call(rpc.method(), message, credentials) {
-            Dispatched::Ready(Ok(response)) => {
-                let bytes = http.answer(stream, |out| response.encode(out));
-                self.metrics().sent_bytes.inc_by(bytes as u64);
+        let dispatch = &self.dispatch;
+        let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
+        let dispatched = match methods::handler(rpc.method) {
+            Handler::Unary(handler) => Ok(dispatch.unary(handler, message, caller(credentials))),
+            Handler::InLine(handler) => dispatch.in_line(handler, message, caller(credentials)),
+            Handler::Range => dispatch.range(message, caller(credentials)),
+            Handler::HealthWatch => return self.start_health_watch(http, stream, rpc, message),
+            Handler::Snapshot => {
+                let call = StreamingCall::Snapshot(snapshot_format);
+                return self.identify_and_start(http, stream, rpc, call, credentials);
+            }
+            Handler::Observe => {
+                let call = StreamingCall::Observe { request: message, requires_leader };
+                return self.identify_and_start(http, stream, rpc, call, credentials);
+            }
+            Handler::Watch | Handler::LeaseKeepAlive => {
+                unreachable!("expected a method with one request message, found {:?}", rpc.method)
+            }
+        };
+        match dispatched {
+            Err(status) => end(http, stream, rpc, &status),
+            Ok(Dispatched::Ready(response)) => {
+                self.count_sent(http.answer(stream, |out| response.encode(out)));
                 rpc.end(Code::Ok);
             }
-            Dispatched::Ready(Err(status)) => end(http, stream, rpc, &status),
-            Dispatched::Pending(response) => {
+            Ok(Dispatched::Pending(response)) => {
                 self.pending.push(Pending::Response(stream, response));
                 self.insert(stream, rpc, CallState::Responding);
             }
-            Dispatched::LargeRange(response, task) => {
-                self.pending.push(Pending::Range(stream, response));
+            Ok(Dispatched::LargeRange(response, task)) => {
+                self.pending
+                    .push(Pending::other(response.map(move |response| Completed::Range(stream, response))));
                 self.insert(stream, rpc, CallState::ReadingRange { _task: task });
             }
-            Dispatched::InLine(response, client) => {
+            Ok(Dispatched::InLine(response, client)) => {
                 self.pending.push(Pending::Response(stream, response));
                 self.insert(stream, rpc, CallState::InLine { _client: client });
             }
@@ -123,11 +129,18 @@ impl<B: Backend> Calls<B> {
                 http.begin_answer(stream);
                 let bytes = http.shared_message(stream, &[], &message);
                 http.finish(stream, 0, "");
-                self.metrics().sent_bytes.inc_by(bytes as u64);
+                self.count_sent(bytes);
                 rpc.end(Code::Ok);
             }
             Ok(RangeMessage::InPieces { bytes, pieces }) => {
-                self.start_range(http, stream, rpc, bytes, pieces)
+                self.start_pieces(
+                    http,
+                    stream,
+                    rpc,
+                    pieces,
+                    CallState::SendingRange { bytes_left: bytes as usize },
+                );
+                http.begin_message(stream, bytes);
             }
             Err(status) => end(http, stream, rpc, &status),
         }
@@ -146,8 +159,8 @@ pub(super) fn encoding(head: &Request) -> Result<Encoding, Status> {
     }
 }
 
-/// `synod snapshot save` restores its own format. It names the format, or did not know of another
-/// one. All other clients are etcd's.
+/// `synod snapshot save` restores its own format. It names the format; its older versions name
+/// none. All other clients get etcd's format.
 fn snapshot_format(head: &Request) -> SnapshotFormat {
     let is_synod = || head.field("user-agent").is_some_and(|agent| agent.starts_with(b"synod/"));
     match head.field("snapshot-format") {
@@ -157,7 +170,7 @@ fn snapshot_format(head: &Request) -> SnapshotFormat {
     }
 }
 
-/// As Go's gRPC refuses a message that it cannot read.
+/// The status that Go's gRPC sends for a message that it cannot read.
 pub(super) fn message_status(error: MessageError) -> Status {
     match error {
         MessageError::TooLarge { found, bytes_max } => Status::resource_exhausted(format!(
@@ -189,7 +202,7 @@ mod tests {
         let mut encoder = flate2::bufread::GzEncoder::new(&message[..], flate2::Compression::fast());
         encoder.read_to_end(&mut data).unwrap();
         let data = [&[1][..], &(data.len() as u32).to_be_bytes(), &data].concat();
-        let mut request = PartialRequest::new(&Request::default(), Encoding::Gzip, None);
+        let mut request = PartialRequest::new(&Request::default(), Encoding::Gzip, None, false);
         request.push(data.into(), 1 << 20).unwrap();
         assert_eq!((request.bytes, request.finish().unwrap()), (100_000, message.into()));
     }

@@ -4,32 +4,32 @@
 //! are not released, so the client's window closes. While a client reads too slowly, no more of its
 //! requests are taken and no more responses are made ([`Calls::wait_for`]).
 
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message;
+use futures_util::FutureExt as _;
+use prost::Message as _;
 use synod_database::auth::Caller;
 use synod_grpc::{Connection, Encoding, Messages, StreamId};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::calls::{Call, CallState, Calls, Identified, end};
-use super::dispatch::decode;
-use super::methods::ActiveRpc;
-use super::pending::Pending;
+use super::pending::{Completed, Pending};
 use super::unary::message_status;
+use super::{Call, CallState, Calls, StreamingCall, end, send_message};
 use crate::api::watch::{Answer, Session};
 use crate::api::{HealthService, errors};
 use crate::backend::{Backend, Credentials, WatchOutput, WatchStream};
+use crate::http::counters::ActiveRpc;
+use crate::http::methods::decode;
 
 /// The request messages of one call.
 #[derive(Default)]
 pub struct Inbound {
     messages: Messages,
     /// Bytes that were received and not released.
-    pub(super) held_bytes: usize,
+    pub held_bytes: usize,
     ended: bool,
 }
 
@@ -69,18 +69,20 @@ impl<B: Backend> Calls<B> {
         }
     }
 
-    /// Finds out whose call it is. What the client sends meanwhile is kept.
-    pub(super) fn identify(
+    /// Starts a call, once its user is known if there are credentials to check. Data that the
+    /// client sends meanwhile is kept.
+    pub(super) fn identify_and_start(
         &mut self,
+        http: &mut Connection,
         stream: StreamId,
         rpc: ActiveRpc,
-        next: Identified,
-        credentials: Credentials,
+        call: StreamingCall,
+        credentials: Option<Credentials>,
     ) {
-        let (backend, need) = (Arc::clone(&self.dispatch.edge.backend), rpc.method().need());
-        let caller = Box::pin(async move { backend.identify(credentials, need).await });
-        self.pending.push(Pending::Caller(stream, caller));
-        self.insert(stream, rpc, CallState::Identifying(next));
+        let Some(credentials) = credentials else { return self.start_stream(http, stream, rpc, call, None) };
+        let caller = self.dispatch.identify(rpc.method, credentials);
+        self.pending.push(Pending::other(caller.map(move |caller| Completed::Caller(stream, caller))));
+        self.insert(stream, rpc, CallState::Identifying(call));
     }
 
     pub(super) fn handle_caller(
@@ -90,25 +92,40 @@ impl<B: Backend> Calls<B> {
         caller: Result<Caller, Status>,
     ) {
         // The client may have reset the stream.
-        let Some(Call { rpc, state }) = self.remove(stream) else { return };
-        let CallState::Identifying(next) = state else { return };
-        match (next, caller) {
-            (Identified::Watch { inbound, requires_leader }, caller) => {
-                self.start_watch(http, stream, rpc, inbound, requires_leader, Some(caller));
-            }
-            (Identified::Snapshot(format), Ok(_)) => self.start_snapshot(http, stream, rpc, format),
-            (Identified::Observe { request, requires_leader }, Ok(caller)) => {
-                self.start_observing(http, stream, rpc, &request, requires_leader, Some(caller));
-            }
-            (Identified::Snapshot(_) | Identified::Observe { .. }, Err(status)) => {
-                end(http, stream, rpc, &status);
-            }
+        if let Some(Call { rpc, state: CallState::Identifying(call) }) = self.remove(stream) {
+            self.start_stream(http, stream, rpc, call, Some(caller));
         }
     }
 
-    /// `caller` is there while users count. A client that is nobody known is told so when it
-    /// creates a watch, as in etcd.
-    pub(super) fn start_watch(
+    /// There is a caller only while authentication is enabled.
+    fn start_stream(
+        &mut self,
+        http: &mut Connection,
+        stream: StreamId,
+        rpc: ActiveRpc,
+        call: StreamingCall,
+        caller: Option<Result<Caller, Status>>,
+    ) {
+        let started = match call {
+            StreamingCall::Watch { inbound, requires_leader } => {
+                return self.start_watch(http, stream, rpc, inbound, requires_leader, caller);
+            }
+            StreamingCall::Snapshot(format) => caller
+                .transpose()
+                .and_then(|_| Ok((self.dispatch.edge.backend.snapshot(format)?, CallState::SendingSnapshot))),
+            StreamingCall::Observe { request, requires_leader } => caller.transpose().and_then(|caller| {
+                let (leaders, task) = self.dispatch.observe(request, caller)?;
+                Ok((leaders, CallState::Observing { requires_leader, _task: task }))
+            }),
+        };
+        match started {
+            Ok((pieces, state)) => self.start_pieces(http, stream, rpc, pieces, state),
+            Err(status) => end(http, stream, rpc, &status),
+        }
+    }
+
+    /// As in etcd, an unknown user gets its error when it creates a watch.
+    fn start_watch(
         &mut self,
         http: &mut Connection,
         stream: StreamId,
@@ -127,7 +144,8 @@ impl<B: Backend> Calls<B> {
         http.begin_answer(stream);
         let WatchStream { controls, outputs } = self.dispatch.edge.backend.watch_stream();
         let edge = Arc::clone(&self.dispatch.edge);
-        // Users may count before the stream ends, and a certificate names one all the time.
+        // Authentication may be enabled before the stream ends, and a certificate names its user
+        // then.
         let certified = self.credentials.common_name.as_deref().map(|name| Ok(Caller::certified(name)));
         let session = match caller.or(certified) {
             None => Session::new(edge, controls),
@@ -152,7 +170,7 @@ impl<B: Backend> Calls<B> {
                 return;
             }
             let next = inbound.next(http, stream, bytes_max);
-            match next.and_then(|message| message.map(|message| decode(&message)).transpose()) {
+            match next.and_then(|message| message.map(decode).transpose()) {
                 Ok(Some(request)) => session.request(request),
                 Ok(None) => return,
                 Err(status) => return self.end(http, stream, &status),
@@ -198,9 +216,7 @@ impl<B: Backend> Calls<B> {
         let mut sent_bytes = 0;
         while let Some(response) = session.take_answer() {
             sent_bytes += match response {
-                Answer::Own(message) => http.message(stream, |out| {
-                    message.encode(out).expect("the buffer grows");
-                }),
+                Answer::Own(message) => send_message(http, stream, &message),
                 Answer::Shared(begin, events) => {
                     self.scratch.clear();
                     begin.encode(&mut self.scratch).expect("the buffer grows");
@@ -209,13 +225,13 @@ impl<B: Backend> Calls<B> {
             };
         }
         let has_stopped = session.has_stopped();
-        self.metrics().sent_bytes.inc_by(sent_bytes as u64);
+        self.count_sent(sent_bytes);
         if has_stopped {
             self.end(http, stream, &errors::STOPPED.status());
         }
     }
 
-    /// Asks for the progress of idle watches, as their clients wished.
+    /// Requests the progress of idle watches whose clients want it.
     pub(super) fn notify_progress(&mut self) {
         self.has_progress_timer = false;
         let mut has_watches = false;
@@ -230,12 +246,12 @@ impl<B: Backend> Calls<B> {
         }
     }
 
-    /// A jitter of up to a tenth keeps connections that began together from asking together.
+    /// A jitter of up to a tenth spreads the timers of connections that began together.
     fn start_progress_timer(&mut self) {
         let interval = self.dispatch.edge.watch_progress_interval;
-        let random = RandomState::new().build_hasher().finish();
-        let jitter = interval / 1_000 * u32::try_from(random % 100).unwrap_or(0);
-        self.pending.push(Pending::progress_timer((interval + jitter).max(Duration::from_millis(1))));
+        let jitter = (interval / 10).mul_f64(synod_transport::random_fraction());
+        let timer = tokio::time::sleep((interval + jitter).max(Duration::from_millis(1)));
+        self.pending.push(Pending::other(timer.map(|()| Completed::ProgressTimer)));
         self.has_progress_timer = true;
     }
 
@@ -269,7 +285,7 @@ impl<B: Backend> Calls<B> {
             Err(status) => return self.end(http, stream, &status),
         };
         let bytes = http.shared_message(stream, &[], &message);
-        self.metrics().sent_bytes.inc_by(bytes as u64);
+        self.count_sent(bytes);
         if let Some(CallState::LeaseKeepAlive { is_busy, .. }) = self.state(stream) {
             *is_busy = false;
         }
@@ -282,25 +298,19 @@ impl<B: Backend> Calls<B> {
         http: &mut Connection,
         stream: StreamId,
         rpc: ActiveRpc,
-        message: &Bytes,
+        message: Bytes,
     ) {
         let request = match decode(message) {
             Ok(request) => request,
             Err(status) => return end(http, stream, rpc, &status),
         };
-        let response = self.dispatch.health.watch(&request);
+        let response = HealthService(self.dispatch.edge.signals.clone()).watch(&request);
         http.begin_answer(stream);
-        http.message(stream, |out| response.encode(out).expect("the buffer grows"));
+        send_message(http, stream, &response);
         self.insert(stream, rpc, CallState::HealthWatch);
     }
 
     fn state(&mut self, stream: StreamId) -> Option<&mut CallState<B>> {
         self.open.get_mut(&stream).map(|call| &mut call.state)
     }
-}
-
-/// Tells a Health/Watch call of the shutdown.
-pub(super) fn send_not_serving(http: &mut Connection, stream: StreamId) {
-    let response = HealthService::stopped();
-    http.message(stream, |out| response.encode(out).expect("the buffer grows"));
 }

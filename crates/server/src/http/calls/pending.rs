@@ -1,0 +1,87 @@
+//! The futures that an HTTP/2 connection waits for besides its socket. Their set wakes the
+//! connection's task once, however many items are ready.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use ::http::Response;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use synod_database::auth::Caller;
+use synod_grpc::StreamId;
+use tokio::sync::{mpsc, oneshot, watch};
+use tonic::Status;
+
+use crate::api::large_range::{Pieces, RangeMessage};
+use crate::backend::{BackendError, WatchOutput};
+use crate::http::methods::ResponseFuture;
+use crate::http::plain::Body;
+
+/// A future that a connection waits for. The frequent kinds have variants, which save an
+/// allocation.
+pub enum Pending {
+    /// The response to a call, or to one message of a LeaseKeepAlive stream.
+    Response(StreamId, ResponseFuture),
+    /// The next output of a watch stream. The receiver is gone once it has completed.
+    WatchOutput(StreamId, Option<mpsc::UnboundedReceiver<WatchOutput>>),
+    Other(BoxFuture<'static, Completed>),
+}
+
+/// The result of a [`Pending`]. Receivers are returned, to wait for what comes next.
+pub enum Completed {
+    Response(StreamId, Result<Bytes, Status>),
+    Range(StreamId, Result<RangeMessage, Status>),
+    /// A response without gRPC, with a receiver that resolves when its request is dropped.
+    PlainHead(StreamId, Box<Response<Body>>, oneshot::Receiver<()>),
+    /// The next data of its body.
+    PlainData(StreamId, Bytes, Body, oneshot::Receiver<()>),
+    PlainEnd(StreamId),
+    Caller(StreamId, Result<Caller, Status>),
+    /// `None` when the member stops.
+    WatchOutput(StreamId, Option<WatchOutput>, mpsc::UnboundedReceiver<WatchOutput>),
+    /// `None` after the last piece.
+    Piece(StreamId, Option<Result<Bytes, BackendError>>, Pieces),
+    Shutdown,
+    /// [`Signals::leaderless`](crate::api::Signals::leaderless) has changed.
+    Leaderless(watch::Receiver<bool>),
+    /// Idle watches are due for a progress notification.
+    ProgressTimer,
+}
+
+impl Pending {
+    pub fn other(future: impl Future<Output = Completed> + Send + 'static) -> Self {
+        Pending::Other(Box::pin(future))
+    }
+
+    pub fn piece(stream: StreamId, mut pieces: Pieces) -> Self {
+        Pending::other(async move { Completed::Piece(stream, pieces.recv().await, pieces) })
+    }
+
+    pub fn leaderless(mut leaderless: watch::Receiver<bool>) -> Self {
+        Pending::other(async move {
+            if leaderless.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+            Completed::Leaderless(leaderless)
+        })
+    }
+}
+
+impl Future for Pending {
+    type Output = Completed;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Completed> {
+        match &mut *self {
+            Pending::Response(stream, response) => {
+                response.as_mut().poll(cx).map(|response| Completed::Response(*stream, response))
+            }
+            Pending::WatchOutput(stream, outputs) => {
+                let Some(receiver) = outputs else { return Poll::Pending };
+                let output = ready!(receiver.poll_recv(cx));
+                let Some(receiver) = outputs.take() else { return Poll::Pending };
+                Poll::Ready(Completed::WatchOutput(*stream, output, receiver))
+            }
+            Pending::Other(future) => future.as_mut().poll(cx),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Counts the calls of each method, from their start to their end.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use synod_api::{Kind, Method};
+use tonic::Code;
+
+use crate::metrics::{Metrics, Rpc, RpcCounters};
+
+/// The counters of every method, in the order of [`Method::ALL`].
+pub struct MethodCounters(Vec<RpcCounters>);
+
+impl MethodCounters {
+    pub fn new(metrics: &Metrics) -> Self {
+        let counters = |method: &Method| {
+            let kind = match method.kind() {
+                Kind::Unary => "unary",
+                Kind::ServerStream => "server_stream",
+                Kind::BidiStream => "bidi_stream",
+            };
+            metrics.rpc.call(Rpc { path: method.path(), kind })
+        };
+        MethodCounters(Method::ALL.iter().map(counters).collect())
+    }
+
+    /// Counts the start of an RPC.
+    pub fn start(self: &Arc<Self>, method: Method) -> ActiveRpc {
+        let counters = &self.0[method as usize];
+        counters.begin();
+        let began = counters.measures_time().then(Instant::now);
+        ActiveRpc { counters: Arc::clone(self), method, began, deadline: None, code: Code::Cancelled }
+    }
+}
+
+/// A started RPC. Its end is counted when it is dropped: as cancelled, unless [`ActiveRpc::end`]
+/// gives another code.
+pub struct ActiveRpc {
+    counters: Arc<MethodCounters>,
+    pub method: Method,
+    /// The start, if durations are measured.
+    began: Option<Instant>,
+    /// When the client stops waiting.
+    pub deadline: Option<tokio::time::Instant>,
+    code: Code,
+}
+
+impl ActiveRpc {
+    pub fn end(mut self, code: Code) {
+        self.code = code;
+    }
+}
+
+impl Drop for ActiveRpc {
+    fn drop(&mut self) {
+        let counters = &self.counters.0[self.method as usize];
+        counters.end(self.code);
+        if let Some(began) = self.began {
+            counters.took(began.elapsed());
+        }
+    }
+}
