@@ -26,7 +26,7 @@ pub use family::Family;
 pub use parameter::{Domain, Parameter};
 pub use sample::{Measured, Sample};
 pub use settings::{SettingError, Settings};
-pub(crate) use tables::{figure, micros, ms, parameters, properties, secs};
+pub(crate) use tables::{explained, figure, micros, ms, parameters, properties, secs};
 pub use trial::Trial;
 pub use weakness::{Origin, Weakness, nothing_more};
 

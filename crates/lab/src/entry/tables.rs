@@ -34,6 +34,23 @@ macro_rules! properties {
     };
 }
 
+/// A list of [`Weakness`](super::Weakness)es or [`Exploration`](super::Exploration)s. A row is a
+/// chain of calls without `sentence`, or the name of a constant.
+macro_rules! explained {
+    (@row $(#[doc = $line:literal])+ $first:ident $($rest:tt)*) => {
+        $first $($rest)*.sentence(concat!($($line),+).trim_ascii_start())
+    };
+    (@row $($constant:tt)+) => { $($constant)+ };
+    ($(
+        $(#[doc = $line:literal])*
+        $($path:ident)::+ $(($($argument:tt)*))? $(.$method:ident($($value:tt)*))*
+    ),+ $(,)?) => {
+        &[$($crate::entry::explained!(
+            @row $(#[doc = $line])* $($path)::+ $(($($argument)*))? $(.$method($($value)*))*
+        )),+]
+    };
+}
+
 /// A [`Figure`](super::Figure): its name, and the path of its script below `scripts/`.
 macro_rules! figure {
     ($name:literal, $script:literal) => {
@@ -44,7 +61,7 @@ macro_rules! figure {
     };
 }
 
-pub(crate) use {figure, parameters, properties};
+pub(crate) use {explained, figure, parameters, properties};
 
 /// A duration in microseconds.
 pub(crate) const fn micros(count: u64) -> Duration {

@@ -16,6 +16,48 @@ pub fn small(settings: &Settings, name: &str) -> u32 {
     u32::try_from(settings.integer(name)).unwrap_or(u32::MAX)
 }
 
+/// The configuration of the nodes `1..=nodes`, from options such as `"retry=50ms bug=none"` and
+/// then from all parameters. Unlike [`Settings::config`], it also applies their defaults.
+///
+/// # Panics
+/// When the description refuses a value, which is a mistake in the catalogue.
+pub fn config_in_full<M: synod_machine::Describe>(
+    settings: &Settings,
+    nodes: u64,
+    options: &str,
+) -> M::Config {
+    let mut config = Settings::of(&[]).config::<M>(nodes);
+    let options = options.split(' ').filter_map(|option| option.split_once('='));
+    let parameters: Vec<_> = settings.iter().collect();
+    for (name, value) in options.chain(parameters.iter().map(|(name, value)| (*name, value.as_str()))) {
+        if let Err(synod_machine::TextError::Invalid(error)) = M::set_option(&mut config, name, value) {
+            panic!("expected that the description accepts {name}={value}: {error}");
+        }
+    }
+    config
+}
+
+/// The counts of a run by name, for [`Ensemble::exercised`].
+#[derive(Clone, Debug, Default)]
+pub struct Tally(std::collections::BTreeMap<&'static str, u64>);
+
+impl Tally {
+    /// Adds one to a count.
+    pub fn add(&mut self, name: &'static str) {
+        *self.0.entry(name).or_default() += 1;
+    }
+
+    /// A count.
+    pub fn get(&self, name: &str) -> u64 {
+        self.0.get(name).copied().unwrap_or(0)
+    }
+
+    /// All counts, followed by `others`.
+    pub fn and(&self, others: &[(&'static str, u64)]) -> Vec<(&'static str, u64)> {
+        self.0.iter().map(|(name, count)| (*name, *count)).chain(others.iter().copied()).collect()
+    }
+}
+
 /// Replaces the faults of a plan by these fault lines.
 ///
 /// # Panics

@@ -1,157 +1,90 @@
-//! [`Detectors`]: processes that watch each other by heartbeats, and what their detectors promise.
+//! [`Detectors`]: processes that watch each other by heartbeats, and the properties of their
+//! detectors.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use synod_machine::{Effect, Machine, Mono, Never, NodeId};
+use synod_machine::{Describe, Group, Mono, Never, NodeId};
 use synod_sim::{
-    Boot, Clients, Fault, FaultKind, InputKind, NetworkShape, Odds, Plan, RoleNames, Script, Step, Swarm,
-    Violation,
+    Clients, Fault, FaultKind, InputKind, NetworkShape, Odds, Plan, Script, Step, Swarm, Violation,
 };
 
 use crate::entry::*;
 
-/// A failure detector. It has no clients: heartbeats come by themselves.
-pub trait Detector: Machine<Command = Never, Reply = Never, Job = Never> + Debug + 'static {
-    /// The options of a detector.
-    type Options: Clone + Debug + 'static;
-    /// What its own properties must remember.
-    type Past: Default + Debug + 'static;
-
-    /// The detector of `me`, which watches `n1` to `n<nodes>`.
-    fn start(me: NodeId, nodes: u64, options: &Self::Options) -> Self;
-
+/// A failure detector with heartbeats. It has no clients.
+pub trait Detector: Describe<Job = Never> + Debug {
     /// Whether it suspects that process.
     fn suspects(&self, node: NodeId) -> bool;
 
-    /// Whether it takes any process for failed, beyond a suspicion.
-    fn knows_failure(&self) -> bool {
-        false
-    }
+    /// The threshold of the suspicion that an event reports, or `None` if it ends all suspicions of
+    /// a process. A detector without thresholds has the threshold 0.
+    fn threshold(event: &Self::Event) -> Option<u32>;
 
-    /// The kind of a message.
-    fn kind(message: &Self::Message) -> &'static str;
-
-    /// The longest time until a crash is noticed, if there is a bound. Messages may arrive in time,
-    /// or not.
-    fn detection_time_max(options: &Self::Options, is_timely: bool) -> Option<Duration>;
-
-    /// A process has started, and remembers nothing.
-    fn restarted(_: &mut Self::Past, _: NodeId) {}
-
-    /// Checks the detector's own properties after a step with these events. The error is a
-    /// property's name, and what was expected and found.
-    fn check(
-        &self,
-        past: &mut Self::Past,
-        me: NodeId,
-        events: &[&Self::Event],
-    ) -> Result<(), (&'static str, String)>;
+    /// The longest time until a crash is noticed, if there is a bound. `is_timely` says whether all
+    /// messages arrive in time.
+    fn detection_time_max(config: &Self::Config, is_timely: bool) -> Option<Duration>;
 }
 
 /// All detectors of a run.
 #[derive(Debug)]
 pub struct Detectors<D: Detector> {
-    nodes: u64,
-    options: D::Options,
-    /// Nothing goes wrong, so nobody may be suspected.
+    group: Group<D>,
+    /// The run has no faults, so no process may be suspected.
     is_calm: bool,
     detection_time_max: Option<Duration>,
-    past: D::Past,
     /// The processes that are down, and since when.
     down: BTreeMap<NodeId, Option<Mono>>,
     /// When each process started last.
     started: BTreeMap<NodeId, Mono>,
 }
 
-/// The errors of two clocks, and a little for those that run too fast or too slow.
+/// The errors of two clocks, with a margin for their drift.
 const CLOCK_ERROR: Duration = ms(25);
 
 impl<D: Detector> Detectors<D> {
     /// The detectors of a run.
-    pub fn new(plan: &Plan, options: D::Options) -> Self {
+    pub fn subject(plan: &Plan, config: D::Config) -> EnsembleSubject<Self> {
         let is_timely = is_timely(plan);
-        let bound = D::detection_time_max(&options, is_timely);
-        Detectors {
-            nodes: plan.nodes,
-            options,
+        EnsembleSubject::new(Detectors {
             is_calm: is_timely && plan.faults.faults.is_empty(),
-            detection_time_max: bound.map(|bound| bound + CLOCK_ERROR),
-            past: D::Past::default(),
+            detection_time_max: D::detection_time_max(&config, is_timely).map(|bound| bound + CLOCK_ERROR),
+            group: Group::new(config),
             down: BTreeMap::new(),
             started: BTreeMap::new(),
-        }
-    }
-
-    /// Completeness within a bound: who has been down for so long is suspected.
-    fn detection_time(&self, detector: &D, step: &Step<'_, D>) -> Result<(), Violation> {
-        let Some(bound) = self.detection_time_max else { return Ok(()) };
-        let started = self.started.get(&step.node).copied().unwrap_or_default();
-        for (node, since) in &self.down {
-            let since = since.unwrap_or(step.time).max(started);
-            if step.time > since + bound && !detector.suspects(*node) {
-                let sentence = format!(
-                    "{} trusts {node} (e{}), which is down since {since}: expected a suspicion within {bound:?}",
-                    step.node, step.number
-                );
-                return Err(Violation::new("detection time", [step.node, *node], sentence));
-            }
-        }
-        Ok(())
-    }
-
-    /// Accuracy: where nothing goes wrong, nobody who is up is suspected.
-    fn accuracy(&self, detector: &D, nodes: &Nodes<'_, Self>, step: &Step<'_, D>) -> Result<(), Violation> {
-        let mut up = nodes.machines().map(|(node, _)| node).filter(|node| *node != step.node);
-        match up.find(|node| self.is_calm && detector.suspects(*node)) {
-            None => Ok(()),
-            Some(node) => {
-                let sentence = format!(
-                    "{} suspects {node} (e{}), which is up: nothing went wrong",
-                    step.node, step.number
-                );
-                Err(Violation::new("accuracy", [step.node, node], sentence))
-            }
-        }
+        })
     }
 }
 
 impl<D: Detector> Ensemble for Detectors<D> {
     type Machine = D;
 
-    const ROLES: RoleNames = &[('?', "suspicious"), ('x', "knows of a failure")];
-
-    // `observe` checks the detector of each step.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> D {
-        self.down.remove(&boot.node);
-        D::restarted(&mut self.past, boot.node);
-        D::start(boot.node, self.nodes, &self.options)
-    }
+    synod_sim::described!(group);
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, D>) -> Result<(), Violation> {
-        for since in self.down.values_mut() {
-            since.get_or_insert(step.time);
-        }
+        let Step { node: me, time, number, .. } = *step;
         if step.given == InputKind::Start {
-            self.started.insert(step.node, step.time);
+            self.down.remove(&me);
+            self.started.insert(me, time);
         }
-        let Some(detector) = nodes.machine(step.node) else { return Ok(()) };
-        let events: Vec<&D::Event> = step
-            .effects
-            .iter()
-            .filter_map(|effect| match effect {
-                Effect::Emit(event) => Some(event),
-                _ => None,
-            })
-            .collect();
-        detector.check(&mut self.past, step.node, &events).map_err(|(property, sentence)| {
-            Violation::new(property, [step.node], format!("{sentence} (e{})", step.number))
-        })?;
-        self.detection_time(detector, step)?;
-        self.accuracy(detector, nodes, step)
+        let Some(detector) = nodes.machine(me) else { return Ok(()) };
+        let started = self.started.get(&me).copied().unwrap_or_default();
+        for (node, since) in &mut self.down {
+            let since = started.max(*since.get_or_insert(time));
+            if let Some(bound) = self.detection_time_max.filter(|bound| time > since + *bound)
+                && !detector.suspects(*node)
+            {
+                let sentence = format!(
+                    "{me} trusts {node} (e{number}), which is down since {since}: expected a suspicion within {bound:?}"
+                );
+                return Err(Violation::new("detection time", [me, *node], sentence));
+            }
+        }
+        if let Some((node, _)) = nodes.machines().find(|(node, _)| self.is_calm && detector.suspects(*node)) {
+            let sentence = format!("{me} suspects {node} (e{number}), which is up, in a run without faults");
+            return Err(Violation::new("accuracy", [me, node], sentence));
+        }
+        Ok(())
     }
 
     fn crashed(&mut self, node: NodeId) {
@@ -171,20 +104,6 @@ impl<D: Detector> Ensemble for Detectors<D> {
                 others.all(|node| detector.suspects(node) != survivors.contains(&node))
             })
         })
-    }
-
-    fn message_kind(&self, message: &D::Message) -> &'static str {
-        D::kind(message)
-    }
-
-    fn role(&self, detector: &D) -> char {
-        if detector.knows_failure() {
-            'x'
-        } else if (1..=self.nodes).any(|node| detector.suspects(NodeId(node))) {
-            '?'
-        } else {
-            '·'
-        }
     }
 }
 

@@ -4,27 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_machine::{Machine, NodeId};
+use synod_machine::NodeId;
 use synod_sim::{Delay, Odds, Stream};
 
+use super::detectors::Detector;
 use crate::entry::*;
 use crate::lean_driver::{LeanDriver, Monitor};
-
-/// The meaning of a detector's event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// The other process is suspected at this threshold, which is 0 for a detector without
-    /// thresholds.
-    Suspected(u32),
-    /// The other process is trusted at all thresholds.
-    Trusted,
-}
-
-/// A detector whose events are verdicts.
-pub trait Reports: Machine {
-    /// The verdict of an event.
-    fn verdict(event: &Self::Event) -> Verdict;
-}
 
 /// The link between the two, and how long they are watched.
 #[derive(Debug)]
@@ -66,17 +51,17 @@ struct Suspicions {
 #[derive(Clone, Debug, Default)]
 struct Verdicts(BTreeMap<(NodeId, u32), Suspicions>);
 
-impl<M: Reports> Monitor<M> for Verdicts {
+impl<M: Detector> Monitor<M> for Verdicts {
     fn told(&mut self, now: Duration, node: NodeId, event: &M::Event) {
-        match M::verdict(event) {
-            Verdict::Suspected(threshold) => {
+        match M::threshold(event) {
+            Some(threshold) => {
                 let suspicions = self.0.entry((node, threshold)).or_default();
                 if suspicions.since.is_none() {
                     suspicions.count += 1;
                     suspicions.since = Some(now);
                 }
             }
-            Verdict::Trusted => {
+            None => {
                 for (_, suspicions) in self.0.range_mut((node, 0)..=(node, u32::MAX)) {
                     suspicions.lasted += suspicions.since.take().map_or(Duration::ZERO, |since| now - since);
                 }
@@ -87,13 +72,9 @@ impl<M: Reports> Monitor<M> for Verdicts {
 
 impl Watch {
     /// Makes all runs of a trial with new processes. Returns the results by threshold.
-    pub fn watch<M: Reports>(
-        &self,
-        trial: &Trial<'_>,
-        start: impl Fn(NodeId) -> M + Sync,
-    ) -> BTreeMap<u32, Mistakes> {
+    pub fn watch<M: Detector>(&self, trial: &Trial<'_>, config: &M::Config) -> BTreeMap<u32, Mistakes> {
         let mut all: BTreeMap<u32, Mistakes> = BTreeMap::new();
-        let run = |run: u64, draw: &mut Stream| self.run(trial.seed_of(run), draw, &start);
+        let run = |run: u64, draw: &mut Stream| self.run::<M>(trial.seed_of(run), draw, config);
         trial.each(run, |_, mistakes| {
             for (threshold, one) in mistakes {
                 let sum = all.entry(threshold).or_default();
@@ -106,14 +87,10 @@ impl Watch {
         all
     }
 
-    fn run<M: Reports>(
-        &self,
-        seed: u64,
-        draw: &mut Stream,
-        start: impl Fn(NodeId) -> M,
-    ) -> BTreeMap<u32, Mistakes> {
+    fn run<M: Detector>(&self, seed: u64, draw: &mut Stream, config: &M::Config) -> BTreeMap<u32, Mistakes> {
         let (watcher, victim) = (NodeId(1), NodeId(2));
-        let mut driver = LeanDriver::new(seed, [watcher, victim].map(start), self.delay.clone(), self.loss);
+        let machines = [watcher, victim].map(|node| M::boot(config, node));
+        let mut driver = LeanDriver::new(seed, machines, self.delay.clone(), self.loss);
         let begin = self.interval * self.warm_up;
         let crash = begin + self.interval * self.intervals + draw.duration(Duration::ZERO, self.interval);
         driver.crash(victim, crash);

@@ -1,7 +1,6 @@
 //! Failure detection and membership in the laboratory.
 //!
-//! Detectors by heartbeats share a workload and properties ([`Detector`](detectors::Detector)), and
-//! one way to measure them ([`Reports`](mistakes::Reports)).
+//! The detectors with heartbeats share their properties and the way that they are measured.
 
 mod detectors;
 pub mod heartbeat;

@@ -1,56 +1,35 @@
 //! Small worlds for the model checker: the view service, two servers, and one or two requests.
 
-use std::time::Duration;
-
-use synod_machine::{NodeId, RequestId};
-use synod_protocols::replication::view_service::{
-    Arrangement, Command, Config, Event, Key, Node, Reads, Reply, invariants,
-};
+use synod_machine::{Describe, NodeId, RequestId};
+use synod_protocols::replication::view_service::*;
 use synod_sim::explore::{Budgets, Observation, SmallWorld};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 const SYNCHRONOUS: Arrangement = Arrangement::PrimaryBackup { synchronous: true };
 const ASYNCHRONOUS: Arrangement = Arrangement::PrimaryBackup { synchronous: false };
 const LINE: Arrangement = Arrangement::Chain { reads: Reads::Tail };
 
-pub(super) static PRIMARY_BACKUP: [Exploration; 3] = [
-    Exploration {
-        name: "takeover",
-        sentence: "A write at the primary and one at its backup. A server crashes, or the view service wrongly considers it dead.",
-        run: |_, explore, progress| explore.run_with(&takeover(SYNCHRONOUS), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "asynchronous",
-        sentence: "The same with a primary that acknowledges at once: the backup takes over without the write.",
-        violates: Some("no lost write"),
-        run: |_, explore, progress| explore.run_with(&takeover(ASYNCHRONOUS), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "unbounded-drift",
-        sentence: "A write at the backup when it has taken over, and a read at the old primary, whose clock stands still.",
-        violates: Some("linearizability"),
-        run: |_, explore, progress| explore.run_with(&stale_read(SYNCHRONOUS, FIRST), progress),
-        ..Exploration::EMPTY
-    },
+pub(super) static PRIMARY_BACKUP: &[Exploration] = explained![
+    /// A write at the primary and one at its backup. A server crashes, or the view service wrongly
+    /// considers it dead.
+    Exploration::new("takeover", &[], explorer!(|_| takeover(SYNCHRONOUS))),
+    /// The same with a primary that acknowledges at once: the backup takes over without the write.
+    Exploration::new("asynchronous", &[], explorer!(|_| takeover(ASYNCHRONOUS))).violates("no lost write"),
+    /// A write at the backup when it has taken over, and a read at the old primary, whose clock
+    /// stands still.
+    Exploration::new("unbounded-drift", &[], explorer!(|_| stale_read(SYNCHRONOUS, FIRST)))
+        .violates("linearizability"),
 ];
 
-pub(super) static CHAIN: [Exploration; 2] = [
-    Exploration {
-        name: "takeover",
-        sentence: "A write at the head and one at the tail. A server crashes, or the view service wrongly considers it dead.",
-        run: |_, explore, progress| explore.run_with(&takeover(LINE), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "unbounded-drift",
-        sentence: "A write at the head when it is alone, and a read at the old tail, whose clock stands still.",
-        violates: Some("linearizability"),
-        run: |_, explore, progress| explore.run_with(&stale_read(LINE, SECOND), progress),
-        ..Exploration::EMPTY
-    },
+pub(super) static CHAIN: &[Exploration] = explained![
+    /// A write at the head and one at the tail. A server crashes, or the view service wrongly
+    /// considers it dead.
+    Exploration::new("takeover", &[], explorer!(|_| takeover(LINE))),
+    /// A write at the head when it is alone, and a read at the old tail, whose clock stands still.
+    Exploration::new("unbounded-drift", &[], explorer!(|_| stale_read(LINE, SECOND)))
+        .violates("linearizability"),
 ];
 
 const FIRST: NodeId = NodeId(2);
@@ -96,13 +75,15 @@ fn observe(seen: &mut Seen, observation: Observation<'_, Node>) {
 /// timer fires, and stands still otherwise.
 fn world(arrangement: Arrangement, budgets: Budgets) -> SmallWorld<Node, Seen> {
     let config = Config::new(arrangement, [FIRST, SECOND]);
-    let step: Duration = config.dead_after;
+    let step = config.dead_after;
     let boot = move |node| Node::new(node, config.clone());
     let holds = |seen: &Seen, property: &str| match &seen.broken {
         Some((broken, sentence)) if *broken == property => Err(sentence.clone()),
         _ => Ok(()),
     };
     SmallWorld::with_history(3, boot, Seen::default(), observe)
+        .role(Node::role_letter)
+        .role_names(Node::ROLES)
         .budgets(budgets)
         .fifo()
         .synchronous_disk()

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId};
-use synod_protocols::replication::view_service::{
-    Arrangement, Command, Config, Event, Key, Node, Reads, Reply, invariants,
-};
+use synod_protocols::replication::view_service::*;
 use synod_protocols::replication::{chain, primary_backup};
 use synod_sim::manual::Cluster;
-use synod_sim::{Delay, Plan, PlanError, Stream, World};
+use synod_sim::{Delay, PlanError, Stream, World};
 
-use super::servers::{Servers, Workload};
+use super::servers::Servers;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 parameters! {
     /// Servers (N).
@@ -24,96 +23,77 @@ const COST_PARAMETERS: &[Parameter] = parameters![
     /// The approximate number of writes in a run.
     integer("writes", 200, 10..=100_000),
 ];
-const ALL: &[(&str, &str)] = &[("servers", "*"), ("delay", "*"), ("writes", "*")];
+const CLOSE: Tolerance = Tolerance::Relative(0.01);
 
-const fn cost(
-    name: &'static str,
-    rows: &'static [Row],
-    run: fn(&Trial<'_>) -> Result<Vec<Measured>, String>,
-) -> Experiment {
-    Experiment {
-        name,
-        sentence: "The messages between servers per write and the client's wait, with one client, messages of constant delay, and disks that take no time.",
-        parameters: COST_PARAMETERS,
-        runs: 5,
-        rows,
-        run,
-    }
-}
-
-const fn messages(formula: fn(&Settings) -> f64, source: &'static str) -> Expected {
-    Expected::of("messages a write", formula, Tolerance::Relative(0.01), source)
-}
-
-const fn wait(formula: fn(&Settings) -> f64, source: &'static str) -> Expected {
-    Expected::of("wait in delays", formula, Tolerance::Relative(0.01), source)
-}
-
-pub(super) const PRIMARY_BACKUP_COST: Experiment = cost(
-    "primary-backup-cost",
-    &[Row {
-        settings: ALL,
-        expected: &[
-            messages(
-                |settings| primary_backup::cost::update_messages(settings.integer("servers")) as f64,
-                "van Renesse and Schneider 2004, section 4",
+pub(super) const PRIMARY_BACKUP_COST: Experiment = Experiment {
+    name: "primary-backup-cost",
+    sentence: "The messages between servers per write and the client's wait, with one client, messages of constant delay, and disks that take no time.",
+    parameters: COST_PARAMETERS,
+    runs: 5,
+    rows: &[row(
+        &[ANY],
+        &[
+            Expected::of(
+                MESSAGES,
+                |s| primary_backup::cost::update_messages(s.integer("servers")) as f64,
+                CLOSE,
+                SECTION_4,
             ),
-            wait(
-                |settings| primary_backup::cost::update_delays(settings.integer("servers"), true) as f64,
-                "van Renesse and Schneider 2004, section 4",
+            Expected::of(
+                WAIT,
+                |s| primary_backup::cost::update_delays(s.integer("servers"), true) as f64,
+                CLOSE,
+                SECTION_4,
             ),
         ],
-    }],
-    |trial| measure_cost(trial, Arrangement::PrimaryBackup { synchronous: true }),
-);
+    )],
+    run: |trial| measure_cost(trial, Arrangement::PrimaryBackup { synchronous: true }),
+};
 
-pub(super) const CHAIN_COST: Experiment = cost(
-    "chain-cost",
-    &[Row {
-        settings: ALL,
-        expected: &[
-            messages(
-                |settings| chain::cost::update_messages(settings.integer("servers")) as f64,
-                "van Renesse and Schneider 2004, section 3",
+pub(super) const CHAIN_COST: Experiment = Experiment {
+    name: "chain-cost",
+    rows: &[row(
+        &[ANY],
+        &[
+            Expected::of(
+                MESSAGES,
+                |s| chain::cost::update_messages(s.integer("servers")) as f64,
+                CLOSE,
+                SECTION_3,
             ),
-            wait(
-                |settings| chain::cost::update_delays(settings.integer("servers")) as f64,
-                "van Renesse and Schneider 2004, section 3",
-            ),
+            Expected::of(WAIT, |s| chain::cost::update_delays(s.integer("servers")) as f64, CLOSE, SECTION_3),
         ],
-    }],
-    |trial| measure_cost(trial, Arrangement::Chain { reads: Reads::Tail }),
-);
+    )],
+    run: |trial| measure_cost(trial, Arrangement::Chain { reads: Reads::Tail }),
+    ..PRIMARY_BACKUP_COST
+};
 
-/// By then the first view has begun.
+const MESSAGES: &str = "messages a write";
+const WAIT: &str = "wait in delays";
+const SECTION_3: &str = "van Renesse and Schneider 2004, section 3";
+const SECTION_4: &str = "van Renesse and Schneider 2004, section 4";
+
+/// The first view has begun by this time.
 const WARM_UP: Duration = ms(100);
 
 fn measure_cost(trial: &Trial<'_>, arrangement: Arrangement) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
     let (servers, delay) = (settings.integer("servers"), settings.duration("delay"));
-    let writes = u32::try_from(settings.integer("writes")).map_err(|_| "too many writes".to_owned())?;
     let results = trial.collect(|run, _| {
-        let mut plan = Plan::calm(trial.seed_of(run), servers + 1);
-        plan.network.delay = Delay::Constant(delay);
-        plan.network.delay_bound = Some(delay);
-        plan.client = Delay::Constant(Duration::ZERO);
+        let mut plan = constant_delay(trial.seed_of(run), servers + 1, delay);
         plan.disk.sync = Delay::Constant(Duration::from_nanos(1));
-        let a_write = delay * u32::try_from(servers).unwrap_or(u32::MAX);
-        plan.safety = WARM_UP + a_write * writes;
-        let workload = Workload { clients: 1, keys: 1, think: delay };
+        plan.safety = WARM_UP + delay * small(settings, "servers") * small(settings, "writes");
         let config = Config::new(arrangement, (2..servers + 2).map(NodeId));
-        let mut world = World::new(plan.clone(), EnsembleSubject::new(Servers::new(config, workload)))?;
+        let mut world = World::new(plan.clone(), EnsembleSubject::new(Servers::new(config, 1, 1, delay)))?;
         world.run_until(plan.safety);
         let exercised = world.report().exercised;
+        let waited = world.subject().ensemble().waited.div_duration_f64(delay);
         let written = exercised.count("client.written").max(1) as f64;
-        let messages = exercised.count("replication.messages") as f64 / written;
-        Ok((messages, world.subject().ensemble().mean_wait().as_secs_f64() / delay.as_secs_f64()))
+        Ok((exercised.count("replication.messages") as f64 / written, waited / written))
     });
     let results: Result<Vec<(f64, f64)>, PlanError> = results.into_iter().collect();
     let results = results.map_err(|error| error.to_string())?;
-    let messages: Sample = results.iter().map(|(messages, _)| *messages).collect();
-    let waits: Sample = results.iter().map(|(_, wait)| *wait).collect();
-    Ok(vec![messages.mean_as("messages a write"), waits.mean_as("wait in delays")])
+    Ok(vec![mean(MESSAGES, &results, |run| run.0), mean(WAIT, &results, |run| run.1)])
 }
 
 const MONGODB: &str = "Schultz, Avitabile and Cabral 2019: MongoDB with w:1";
@@ -152,10 +132,7 @@ pub(super) const LOST_WRITES: Experiment = Experiment {
                 "the writes of half a round trip, once in 54.2 s",
             )],
         },
-        Row {
-            settings: &[("delay", "0s")],
-            expected: &[Expected::is("lost, %", 0.032, Tolerance::AtMost, MONGODB)],
-        },
+        row(&[("delay", "0s")], &[Expected::is("lost, %", 0.032, Tolerance::AtMost, MONGODB)]),
         Row {
             settings: &[("acknowledge", "when-all-have-it")],
             expected: &[Expected::is("lost, %", 0.0, Tolerance::Exact, "Alsberg and Day 1976")],
@@ -201,9 +178,7 @@ struct Group {
 
 impl Group {
     fn new(settings: &Settings, seed: u64) -> Self {
-        let synchronous = settings.word("acknowledge") == "when-all-have-it";
-        let servers = (2..settings.integer("servers") + 2).map(NodeId);
-        let mut config = Config::new(Arrangement::PrimaryBackup { synchronous }, servers);
+        let mut config = config_in_full::<Node>(settings, settings.integer("servers") + 1, "");
         config.repeat_after += settings.duration("delay") * 4;
         let mut cluster = Cluster::new().seeded(seed);
         cluster.delay = Delay::Constant(TO_SERVICE);

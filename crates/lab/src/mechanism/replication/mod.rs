@@ -8,5 +8,6 @@ mod measure;
 mod memory;
 pub mod primary_backup;
 pub mod quorum;
+mod registers;
 mod servers;
 mod shared;

@@ -1,11 +1,12 @@
-//! What the entries of primary-backup and chain replication have in common.
+//! The common parts of the entries of primary-backup and chain replication.
 
-use synod_machine::{Machine, NodeId};
-use synod_protocols::replication::view_service::{Arrangement, Config, Node};
+use synod_machine::Machine;
+use synod_protocols::replication::view_service::{Arrangement, Node, Reads};
 use synod_sim::{Delay, Plan, Swarm, Tolerance};
 
-use super::servers::{Servers, Workload};
+use super::servers::Servers;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 pub(super) const SURVIVES: &[&str] = &[
     "messages lost, repeated, late and out of order; partitions of any kind",
@@ -28,26 +29,53 @@ parameters! {
     pub(super) const DELAY = duration("delay", ms(1), micros(1)..=secs(1));
 }
 
-pub(super) fn subject(
-    arrangement: Arrangement,
-    plan: &Plan,
-    settings: &Settings,
-) -> EnsembleSubject<Servers> {
-    let mut config = Config::new(arrangement, (2..=plan.nodes).map(NodeId));
-    if !settings.switch("lease") {
-        config.lease = None;
+/// Implements [`Mechanism`] for an entry whose parameters choose the arrangement of the servers.
+macro_rules! mechanism {
+    ($entry:ident, $about:ident) => {
+        impl Mechanism for $entry {
+            type Subject = EnsembleSubject<super::servers::Servers>;
+
+            const ABOUT: &'static About = &$about;
+
+            fn subject(&self, plan: &synod_sim::Plan, settings: &Settings) -> Self::Subject {
+                shared::subject(plan, settings)
+            }
+
+            fn client_history(
+                subject: &mut Self::Subject,
+            ) -> Result<&mut crate::client_history::ClientHistory, &'static str> {
+                Ok(&mut subject.ensemble_mut().registers.history)
+            }
+
+            fn space(&self, settings: &Settings) -> synod_sim::Swarm {
+                shared::space(settings)
+            }
+
+            fn shape(&self, plan: &mut synod_sim::Plan, _: &Settings) {
+                plan.leave_dead = 0;
+            }
+
+            fn stage(&self, plan: &mut synod_sim::Plan, _: &Settings) {
+                plan.safety = ms(60);
+            }
+        }
+    };
+}
+pub(super) use mechanism;
+
+pub(super) fn subject(plan: &Plan, settings: &Settings) -> EnsembleSubject<Servers> {
+    let mut config = settings.config::<Node>(plan.nodes);
+    if settings.iter().any(|(name, value)| name == "reads" && value == "any") {
+        let reads = if plan.workload.is_multiple_of(3) { Reads::Everywhere } else { Reads::Tail };
+        config.arrangement = Arrangement::Chain { reads };
     }
     // In every other run, logs are so short that servers get all registers, and checkpoints replace
     // records.
     if plan.workload.is_multiple_of(2) {
         (config.retained_max, config.records_max) = (5, 20);
     }
-    let workload = Workload {
-        clients: settings.integer("clients"),
-        keys: settings.integer("keys"),
-        think: settings.duration("think"),
-    };
-    EnsembleSubject::new(Servers::new(config, workload))
+    let (clients, keys) = (settings.integer("clients"), settings.integer("keys"));
+    EnsembleSubject::new(Servers::new(config, clients, keys, settings.duration("think")))
 }
 
 /// All nodes return, because neither the view service nor the last server of a view can be
@@ -63,14 +91,6 @@ pub(super) fn space(settings: &Settings) -> Swarm {
     }
 }
 
-pub(super) fn shape(plan: &mut Plan) {
-    plan.leave_dead = 0;
-}
-
-pub(super) fn stage(plan: &mut Plan) {
-    plan.safety = ms(60);
-}
-
 properties! {
     /// Each register behaves like a single copy: every operation takes effect at one instant
     /// between its invocation and its return.
@@ -84,39 +104,22 @@ properties! {
 }
 
 /// A plan in which one of the first view's three servers reaches its clients, but no other node.
-fn cut_off(plan: &mut Plan, server: u64) {
+pub(super) fn cut_off(plan: &mut Plan, server: u64) {
     let others: Vec<String> = (1..=4).filter(|node| *node != server).map(|node| format!("n{node}")).collect();
     let fault = format!("at 0.3s partition n{server} | {} for 2s", others.join(" "));
-    plan.faults = fault.parse().expect("a fault line");
+    set_faults(plan, &fault);
     plan.safety = ms(2_500);
-    plan.network.delay = Delay::micros(200, 2_000);
-    plan.network.delay_bound = Some(plan.network.delay.most());
+    set_delay(plan, Delay::micros(200, 2_000));
 }
 
-fn cut_off_primary(plan: &mut Plan) {
-    cut_off(plan, 2);
-}
-
-fn cut_off_tail(plan: &mut Plan) {
-    cut_off(plan, 4);
-}
-
-fn slow_clock(plan: &mut Plan, server: u64) {
+/// The same, and the server's clock runs at a tenth of its speed.
+pub(super) fn cut_off_with_slow_clock(plan: &mut Plan, server: u64) {
+    cut_off(plan, server);
     let drift = format!("at 0.2s drift n{server} -900000ppm").parse::<synod_sim::Script>();
     plan.faults.faults.splice(0..0, drift.expect("a fault line").faults);
 }
 
-fn slow_primary(plan: &mut Plan) {
-    cut_off_primary(plan);
-    slow_clock(plan, 2);
-}
-
-fn slow_tail(plan: &mut Plan) {
-    cut_off_tail(plan);
-    slow_clock(plan, 4);
-}
-
-fn three_servers(space: &mut Swarm) {
+pub(super) fn three_servers(space: &mut Swarm) {
     space.nodes = vec![4];
 }
 
@@ -131,61 +134,19 @@ fn forget(plan: &mut Plan) {
 /// The view service loses its disk and never returns; later a server is away for a while.
 fn lose_service(plan: &mut Plan) {
     plan.tolerance.lost_max = 1;
-    plan.faults = "at 0.5s wipe n1\nat 0.8s crash n2 for 0.1s".parse().expect("fault lines");
+    set_faults(plan, "at 0.5s wipe n1\nat 0.8s crash n2 for 0.1s");
 }
 
-pub(super) const FORGOTTEN_LOGS: Weakness = Weakness {
-    name: "forgotten-logs",
-    sentence: "Servers lose their disks and come back under their names. The empty log of a view's first server replaces the other logs.",
-    origin: Origin::Need("stable_storage"),
-    violates: &["linearizability", "no lost write", "update propagation"],
-    plan: forget,
-    ..Weakness::EMPTY
-};
-pub(super) const VIEW_SERVICE_LOST: Weakness = Weakness {
-    name: "view-service-lost",
-    sentence: "The view service is gone for good. It is a single point of failure: views stop changing, and all leases end.",
-    origin: Origin::Need("stable_storage"),
-    violates: &["liveness"],
-    space: three_servers,
-    plan: lose_service,
-    ..Weakness::EMPTY
-};
-pub(super) const TWO_PRIMARIES: Weakness = Weakness {
-    name: "no-lease",
-    sentence: "A primary that is cut off goes on to answer reads, while another one has taken over.",
-    origin: Origin::Known("a view service without leases: both sides of a partition serve clients"),
-    violates: &["one primary", "linearizability"],
-    settings: &[("lease", "false")],
-    space: three_servers,
-    plan: cut_off_primary,
-};
-pub(super) const SLOW_PRIMARY: Weakness = Weakness {
-    name: "slow-clock",
-    sentence: "The primary's clock runs at a tenth of its speed. When it is cut off its lease does not end in time.",
-    origin: Origin::Need("bounded_drift"),
-    violates: &["one primary", "linearizability"],
-    space: three_servers,
-    plan: slow_primary,
-    ..Weakness::EMPTY
-};
-pub(super) const TWO_TAILS: Weakness = Weakness {
-    name: "no-lease",
-    sentence: "A tail that is cut off goes on to answer reads, while another one has taken over.",
-    origin: Origin::Known(
-        "van Renesse and Schneider 2004 assume fail-stop servers: a server that is left out has stopped",
-    ),
-    violates: &["one tail", "linearizability"],
-    settings: &[("lease", "false")],
-    space: three_servers,
-    plan: cut_off_tail,
-};
-pub(super) const SLOW_TAIL: Weakness = Weakness {
-    name: "slow-clock",
-    sentence: "The tail's clock runs at a tenth of its speed. When it is cut off its lease does not end in time.",
-    origin: Origin::Need("bounded_drift"),
-    violates: &["one tail", "linearizability"],
-    space: three_servers,
-    plan: slow_tail,
-    ..Weakness::EMPTY
-};
+pub(super) const FORGOTTEN_LOGS: Weakness = Weakness::need(
+    "forgotten-logs",
+    "stable_storage",
+    &["linearizability", "no lost write", "update propagation"],
+)
+.sentence("Servers lose their disks, and the empty log of the first replaces the others.")
+.plan(forget);
+
+pub(super) const VIEW_SERVICE_LOST: Weakness =
+    Weakness::need("view-service-lost", "stable_storage", &["liveness"])
+        .sentence("The view service is lost for good, so views stop changing and all leases end.")
+        .space(three_servers)
+        .plan(lose_service);

@@ -2,9 +2,10 @@
 //! stay bounded.
 
 use synod_machine::NodeId;
-use synod_protocols::routing::hash_ring::{BoundedLoads, Config, HashRing, Member, Slack, cost};
+use synod_protocols::routing::hash_ring::{BoundedLoads, Config, HashRing, Member, Move, Slack, cost};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 const KARGER: &str = "Karger et al. 1997, section 4";
 
@@ -28,35 +29,25 @@ pub(super) const BALANCE: Experiment = Experiment {
     sentence: "The relative standard deviation of the nodes' shares of the ring.",
     parameters: &[NODES, POINTS],
     runs: 100,
-    rows: &[
-        Row { settings: &[("points", "1")], expected: &[deviation(Value::Is(0.998))] },
-        Row { settings: &[("points", "100")], expected: &[deviation(Value::Is(0.0997))] },
-    ],
+    rows: &[row(&[("points", "1")], &[deviation(0.998)]), row(&[("points", "100")], &[deviation(0.0997)])],
     run: balance,
 };
 
-const fn deviation(value: Value) -> Expected {
-    Expected {
-        figure: "relative deviation",
-        value,
-        tolerance: Tolerance::Relative(0.02),
-        source: "beta distribution of a share; Lamping and Veach 2014, table 1",
-    }
+const fn deviation(value: f64) -> Expected {
+    let source = "beta distribution of a share; Lamping and Veach 2014, table 1";
+    Expected::is("relative deviation", value, Tolerance::Relative(0.02), source)
 }
 
 fn balance(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let (nodes, points) = (trial.settings.integer("nodes"), trial.settings.integer("points"));
-    let sample: Sample = trial
-        .collect(|_, draw| {
-            let shares = even(nodes, points, draw.bits()).shares();
-            let mean = 1.0 / nodes as f64;
-            let squares: f64 = shares.values().map(|share| (share - mean).powi(2)).sum();
-            (squares / nodes as f64).sqrt() / mean
-        })
-        .into_iter()
-        .collect();
+    let runs = trial.collect(|_, draw| {
+        let shares = even(nodes, points, draw.bits()).shares();
+        let mean = 1.0 / nodes as f64;
+        let squares: f64 = shares.values().map(|share| (share - mean).powi(2)).sum();
+        (squares / nodes as f64).sqrt() / mean
+    });
     let formula = cost::relative_deviation_squared(nodes, points).sqrt();
-    Ok(vec![sample.mean_as("relative deviation"), Measured::exact("by the formula", formula)])
+    Ok(vec![mean("relative deviation", &runs, |run| *run), Measured::exact("by the formula", formula)])
 }
 
 pub(super) const JOIN: Experiment = Experiment {
@@ -70,7 +61,7 @@ pub(super) const JOIN: Experiment = Experiment {
     ],
     runs: 100,
     rows: &[Row {
-        settings: &[("nodes", "*"), ("points", "*")],
+        settings: &[ANY],
         expected: &[
             Expected::of(
                 "share that moves",
@@ -93,18 +84,14 @@ fn join(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         after.insert(new, Member { weight: 1, zone: 0 });
         let moves = before.moves_to(&after);
         let share = |to_new: bool| {
-            moves
-                .iter()
-                .filter(|moved| (moved.to == Some(new)) == to_new)
-                .map(|moved| moved.share())
-                .sum::<f64>()
+            moves.iter().filter(|moved| (moved.to == Some(new)) == to_new).map(Move::share).sum::<f64>()
         };
         (share(true), share(false))
     });
-    let moved: Sample = runs.iter().map(|(moved, _)| *moved).collect();
+
     let elsewhere: Sample = runs.iter().map(|(_, elsewhere)| *elsewhere).collect();
     Ok(vec![
-        moved.mean_as("share that moves"),
+        mean("share that moves", &runs, |run| run.0),
         Measured::exact("share that moves elsewhere", elsewhere.most().abs()),
     ])
 }
@@ -124,7 +111,7 @@ pub(super) const BOUNDED: Experiment = Experiment {
     ],
     runs: 4,
     rows: &[Row {
-        settings: &[("nodes", "*"), ("points", "*"), ("keys", "*"), ("epsilon", "*")],
+        settings: &[ANY],
         expected: &[Expected::is(
             "fullest over its bound",
             1.0,
@@ -151,18 +138,17 @@ fn bounded(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
             moved += (relocations.len() + back.len()) as u64 - 1 - u64::from(!back.is_empty());
             // Only nodes that got a key can exceed their capacity.
             for node in relocations.iter().chain(&back).filter_map(|moved| moved.to) {
-                let bound = ((1.0 + f64::from(slack.per_thousand) / 1e3) * loads.len() as f64 / nodes as f64
-                    - 1e-9)
-                    .ceil();
+                let fair = loads.len() as f64 / nodes as f64;
+                let bound = ((1.0 + f64::from(slack.per_thousand) / 1e3) * fair - 1e-9).ceil();
                 fullest = fullest.max(loads.load(node) as f64 / bound);
             }
         }
         (fullest, moved as f64 / (keys + keys / 4) as f64)
     });
     let fullest: Sample = runs.iter().map(|(fullest, _)| *fullest).collect();
-    let moved: Sample = runs.iter().map(|(_, moved)| *moved).collect();
+
     Ok(vec![
         Measured::exact("fullest over its bound", fullest.most()),
-        moved.mean_as("other keys moved by a change"),
+        mean("other keys moved by a change", &runs, |run| run.1),
     ])
 }

@@ -1,5 +1,4 @@
-//! What NTP adds to Cristian's and the Berkeley algorithm: the same clocks and the same network,
-//! with each of the three.
+//! Compares NTP, Cristian's and the Berkeley algorithm on the same clocks and the same network.
 
 use std::time::Duration;
 
@@ -7,8 +6,10 @@ use synod_machine::NodeId;
 use synod_protocols::time_sync::{berkeley, cristian, ntp};
 use synod_sim::{Coverage, Delay, Plan};
 
-use super::ensemble::{Clocks, Timekeeper};
+use super::ensemble::Clocks;
+use super::timekeeper::Timekeeper;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 /// Three servers, and the client that is measured.
 const NODES: u64 = 4;
@@ -16,7 +17,7 @@ const NODES: u64 = 4;
 const MEASURED: Duration = secs(600);
 /// NTP has learned the frequency by then.
 const LENGTH: Duration = secs(6 * 3_600);
-const LOCAL: &str = "RFC 5905, 1: typically better than 1 ms in a local network";
+const LOCAL: &str = "typically better than 1 ms in a local network";
 
 /// One client under each mechanism.
 pub(super) const COMPARE: Experiment = Experiment {
@@ -41,7 +42,7 @@ pub(super) const COMPARE: Experiment = Experiment {
                     Tolerance::AtMost,
                     "Cristian 1989: the maximum deviation",
                 ),
-                Expected::is("NTP: off, root mean square [ms]", 1.0, Tolerance::AtMost, LOCAL),
+                NTP,
                 APART,
             ],
         },
@@ -54,7 +55,7 @@ pub(super) const COMPARE: Experiment = Experiment {
                     Tolerance::Relative(0.01),
                     "the client follows its only server",
                 ),
-                Expected::is("NTP: off, root mean square [ms]", 1.0, Tolerance::AtMost, LOCAL),
+                NTP,
                 APART,
             ],
         },
@@ -78,6 +79,8 @@ pub(super) const COMPARE: Experiment = Experiment {
     ],
     run: compare,
 };
+
+const NTP: Expected = Expected::is("NTP: off, root mean square [ms]", 1.0, Tolerance::AtMost, LOCAL);
 
 const APART: Expected = Expected::of(
     "Berkeley: apart by at most [ms]",
@@ -113,27 +116,20 @@ fn plan(seed: u64, settings: &Settings) -> Plan {
         let at = LENGTH.saturating_sub(alone);
         faults += &format!("at {}s partition n{NODES} | n1 n2 n3\n", at.as_secs_f64());
     }
-    plan.faults = faults.parse().expect("fault lines");
+    set_faults(&mut plan, &faults);
     // A server that is wrong breaks what the mechanisms need.
     plan.break_assumptions = true;
     plan
 }
 
-/// What came of the runs with one mechanism.
-fn runs<M: Timekeeper>(
-    trial: &Trial<'_>,
-    config: impl Fn() -> M::Config + Sync,
-) -> Result<Vec<Coverage>, String> {
+/// The counts of the runs with one mechanism.
+fn runs<M: Timekeeper>(trial: &Trial<'_>, config: &M::Config) -> Result<Vec<Coverage>, String> {
     let runs = trial.collect(|run, _| {
-        let clocks = Clocks::<M>::new(config(), ms(100), trial.seed_of(run));
-        let clocks = clocks.measured_from(LENGTH - MEASURED).unjudged();
-        synod_sim::run(plan(trial.seed_of(run), trial.settings), |_| EnsembleSubject::new(clocks))
+        let mut clocks = Clocks::<M>::new(config.clone(), ms(100), trial.seed_of(run));
+        (clocks.measured_from, clocks.is_judged) = (LENGTH - MEASURED, false);
+        simulate_clean(plan(trial.seed_of(run), trial.settings), clocks).map(|run| run.exercised)
     });
-    let ended = runs.into_iter().map(|run| {
-        let run = run.map_err(|error| error.to_string())?;
-        run.found.map_or(Ok(run.exercised), |found| Err(found.violation.to_string()))
-    });
-    ended.collect()
+    runs.into_iter().collect()
 }
 
 /// A count of nanoseconds of each run, in milliseconds.
@@ -142,11 +138,12 @@ fn sample(runs: &[Coverage], name: &str) -> Sample {
 }
 
 fn compare(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let servers = || ntp::Config { max_poll: 6, ..ntp::Config::default() };
-    let nodes = || super::ntp::Nodes { nodes: NODES, primaries: NODES - 1, config: servers() };
-    let cristian = runs::<cristian::Cristian>(trial, cristian::Config::default)?;
-    let ntp = runs::<ntp::Ntp>(trial, nodes)?;
-    let berkeley = runs::<berkeley::Berkeley>(trial, group)?;
+    let cristian = runs::<cristian::Cristian>(trial, &(NodeId(1), cristian::Config::default()))?;
+    let ntp = runs::<ntp::Ntp>(
+        trial,
+        &config_in_full::<ntp::Ntp>(trial.settings, NODES, "primaries=3 max-poll=6"),
+    )?;
+    let berkeley = runs::<berkeley::Berkeley>(trial, &group())?;
     let most =
         |figure: &str, runs: &[Coverage], name: &str| Measured::exact(figure, sample(runs, name).most());
     Ok(vec![

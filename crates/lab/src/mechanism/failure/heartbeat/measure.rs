@@ -3,16 +3,13 @@
 
 use std::time::Duration;
 
-use synod_machine::NodeId;
-use synod_protocols::failure::heartbeat::{
-    Config, Demands, Detector, Freshness, Link, Parameters, Quality, configure, exponential,
-    mean_and_variance,
-};
+use synod_protocols::failure::heartbeat::*;
 use synod_sim::{Delay, Odds};
 
-use super::{FRESHNESS, freshness};
+use super::FRESHNESS;
 use crate::entry::*;
 use crate::mechanism::failure::mistakes::{Mistakes, Watch};
+use crate::mechanism::shorthand::*;
 
 const SOURCE: &str = "Chen, Toueg, Aguilera 2002";
 
@@ -40,13 +37,13 @@ pub(super) const QUALITY: Experiment = Experiment {
     ],
     runs: 200,
     rows: &[
-        Row { settings: &[], expected: NFD_S },
-        Row { settings: &[("loss", "0.1")], expected: NFD_S },
-        Row { settings: &[("loss", "0.1"), ("delta", "1.5s")], expected: NFD_S },
-        Row { settings: &[("delta", "0.05s")], expected: NFD_S },
+        row(&[], NFD_S),
+        row(&[("loss", "0.1")], NFD_S),
+        row(&[("loss", "0.1"), ("delta", "1.5s")], NFD_S),
+        row(&[("delta", "0.05s")], NFD_S),
         // The estimate is nearly as good as a synchronized clock. Where delta is a multiple of eta,
         // its small error decides whether the next heartbeat is in time, and the formula has a step.
-        Row { settings: &[("freshness", "nfd-e"), ("delta", "0.9s")], expected: &[RECURRENCE, ACCURACY] },
+        row(&[("freshness", "nfd-e"), ("delta", "0.9s")], &[RECURRENCE, ACCURACY]),
     ],
     run: quality,
 };
@@ -90,7 +87,7 @@ fn quality(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
     let (interval, delta, mean) =
         (settings.duration("eta"), settings.duration("delta"), settings.duration("delay"));
-    let freshness = freshness(settings);
+    let (nodes, Config { freshness, .. }) = settings.config::<Detector>(2);
     // An estimate has the mean delay in it already.
     let shift = match freshness {
         Freshness::Estimated { .. } => delta.saturating_sub(mean),
@@ -102,10 +99,10 @@ fn quality(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         loss: Odds::per_million((settings.number("loss") * 1e6) as u32),
         interval,
         warm_up: WARM_UP,
-        intervals: u32::try_from(settings.integer("heartbeats")).map_err(|_| "too many heartbeats")?,
+        intervals: small(settings, "heartbeats"),
         patience: (interval + delta) * 2 + mean * DELAY_MOST,
     };
-    let all = watch.watch(trial, |me| Detector::new(me, [NodeId(1), NodeId(2)], config));
+    let all = watch.watch::<Detector>(trial, &(nodes, config));
     let Mistakes { count, suspected, watched, detection } = all.into_values().next().unwrap_or_default();
     let detection: Sample = detection.iter().map(Duration::as_secs_f64).collect();
     // Without any mistake, the watched time is a lower bound of the recurrence time.
@@ -174,14 +171,13 @@ fn configured(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         mistake_duration_max: seconds("mistake-duration"),
     };
     let (loss, mean) = (settings.number("loss"), seconds("delay"));
-    let found = if settings.word("known") == "distribution" {
-        let link = Link { loss, takes_longer: exponential(mean) };
-        configure(&demands, &link).map(|found| (found, found.quality(&link)))
-    } else {
-        let link = Link { loss, takes_longer: mean_and_variance(mean, settings.number("variance")) };
-        configure(&demands, &link).map(|found| (found, found.quality(&link)))
-    };
-    let (found, quality) = found.ok_or("no time between heartbeats meets these demands on this link")?;
+    let (known, unknown) = (exponential(mean), mean_and_variance(mean, settings.number("variance")));
+    let takes_longer: &dyn Fn(f64) -> f64 =
+        if settings.word("known") == "distribution" { &known } else { &unknown };
+    let link = Link { loss, takes_longer };
+    let found =
+        configure(&demands, &link).ok_or("no time between heartbeats meets these demands on this link")?;
+    let quality = found.quality(&link);
     Ok(vec![
         Measured::exact("eta [s]", found.interval),
         Measured::exact("delta [s]", found.shift),

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use synod_machine::NodeId;
-use synod_protocols::failure::phi_accrual::{Config, Detector, Fit, Phi};
+use synod_protocols::failure::phi_accrual::{Detector, Fit, Phi};
 use synod_sim::{Delay, Odds};
 
-use super::{FIT, PAUSE, WINDOW, fit};
+use super::{FIT, PAUSE, WINDOW};
 use crate::entry::*;
 use crate::mechanism::failure::mistakes::Watch;
+use crate::mechanism::shorthand::*;
 
 const AKKA: &str = "Akka's test vectors";
 const NORMAL: &str = "tables of the normal distribution";
@@ -61,7 +61,8 @@ pub(super) const LEVELS: Experiment = Experiment {
     run: |trial| {
         let (mean, deviation) = (trial.settings.duration("mean"), trial.settings.duration("deviation"));
         let (mean, deviation) = (mean.as_secs_f64(), deviation.as_secs_f64());
-        let phi = |means: f64| fit(trial.settings).phi(means * mean, mean, deviation);
+        let fit = trial.settings.config::<Detector>(0).1.fit;
+        let phi = |means: f64| fit.phi(means * mean, mean, deviation);
         Ok([0.5, 1.0, 1.2, 1.4, 1.6]
             .map(|means| Measured::exact(format!("phi after {means} means"), phi(means)))
             .into())
@@ -146,26 +147,18 @@ fn modelled_detection(settings: &Settings, phi: u32) -> f64 {
 fn thresholds(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
     let (interval, median) = (settings.duration("interval"), settings.duration("delay"));
-    let window = settings.integer("window");
-    let config = Config {
-        interval,
-        thresholds: APPLICATIONS.map(|phi| Phi::thousandths(phi * 1_000)).into(),
-        fit: fit(settings),
-        window: usize::try_from(window).map_err(|_| "too many gaps")?,
-        deviation_min: Duration::ZERO,
-        pause: settings.duration("pause"),
-        ..Config::default()
-    };
+    let mut config = config_in_full::<Detector>(settings, 2, "deviation-min=0s");
+    config.1.thresholds = APPLICATIONS.map(|phi| Phi::thousandths(phi * 1_000)).into();
     let watch = Watch {
         delay: Delay::LogNormal { median, sigma: settings.number("jitter"), most: median * DELAY_MOST },
         loss: Odds::per_million((settings.number("loss") * 1e6) as u32),
         interval,
         // The two gaps that were made up are gone by then.
-        warm_up: u32::try_from(window).map_err(|_| "too many gaps")? + 10,
-        intervals: u32::try_from(settings.integer("heartbeats")).map_err(|_| "too many heartbeats")?,
-        patience: interval * PATIENCE + config.pause * 2 + median * DELAY_MOST,
+        warm_up: small(settings, "window") + 10,
+        intervals: small(settings, "heartbeats"),
+        patience: interval * PATIENCE + config.1.pause * 2 + median * DELAY_MOST,
     };
-    let all = watch.watch(trial, |me| Detector::new(me, [NodeId(1), NodeId(2)], config.clone()));
+    let all = watch.watch::<Detector>(trial, &config);
     let heartbeats = trial.runs * settings.integer("heartbeats") * 2;
     let mut figures = Vec::new();
     for phi in APPLICATIONS {

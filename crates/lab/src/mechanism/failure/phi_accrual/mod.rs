@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use synod_machine::NodeId;
-use synod_protocols::failure::phi_accrual::{
-    Config, Detector, Event, Fit, Gaps, Levels, Message, Phi, SOURCE, detection_time, messages_per_interval,
-};
+use synod_protocols::failure::phi_accrual::*;
 use synod_sim::{Plan, Swarm};
 
 use super::detectors::{self, Detectors, calm};
-use super::mistakes::{Reports, Verdict};
+
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod measure;
 
@@ -18,51 +17,19 @@ mod measure;
 pub struct PhiAccrual;
 
 impl detectors::Detector for Detector {
-    type Options = Config;
-    type Past = Levels;
-
-    fn start(me: NodeId, nodes: u64, config: &Config) -> Self {
-        Detector::new(me, (1..=nodes).map(NodeId), config.clone())
-    }
-
     fn suspects(&self, node: NodeId) -> bool {
         self.reached(node).is_some()
     }
 
-    fn kind(message: &Message) -> &'static str {
-        match message {
-            Message::Start => "start",
-            Message::Heartbeat => "heartbeat",
-        }
+    fn threshold(event: &Event) -> Option<u32> {
+        let Event::Reached(_, phi) = event else { return None };
+        Some(phi.in_thousandths())
     }
 
-    fn detection_time_max(config: &Config, is_timely: bool) -> Option<Duration> {
-        // The estimate before the first heartbeat is the most cautious one, if all come in time.
-        // Twice that leaves room for messages of a former life.
+    fn detection_time_max((_, config): &Self::Config, is_timely: bool) -> Option<Duration> {
+        // If all heartbeats arrive in time, the estimate before the first one is the most cautious.
+        // Twice that leaves room for messages from before a restart.
         is_timely.then(|| patience(config) * 2)
-    }
-
-    fn restarted(levels: &mut Levels, node: NodeId) {
-        levels.restarted(node);
-    }
-
-    fn check(
-        &self,
-        levels: &mut Levels,
-        me: NodeId,
-        events: &[&Event],
-    ) -> Result<(), (&'static str, String)> {
-        let verdict = events.iter().try_for_each(|event| levels.observe(me, event));
-        verdict.map_err(|sentence| ("accruement", sentence))
-    }
-}
-
-impl Reports for Detector {
-    fn verdict(event: &Event) -> Verdict {
-        match event {
-            Event::Trusted(_) => Verdict::Trusted,
-            Event::Reached(_, phi) => Verdict::Suspected(phi.in_thousandths()),
-        }
     }
 }
 
@@ -70,10 +37,9 @@ impl Mechanism for PhiAccrual {
     type Subject = EnsembleSubject<Detectors<Detector>>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["start", "heartbeat"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Detectors::new(plan, config(settings)))
+        Detectors::subject(plan, settings.config::<Detector>(plan.nodes))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
@@ -81,36 +47,13 @@ impl Mechanism for PhiAccrual {
     }
 
     fn stage(&self, plan: &mut Plan, settings: &Settings) {
-        detectors::story(plan, patience(&config(settings)));
-    }
-}
-
-fn config(settings: &Settings) -> Config {
-    let threshold = Phi::thousandths((settings.number("threshold") * 1e3) as u32);
-    Config {
-        interval: settings.duration("interval"),
-        thresholds: vec![threshold],
-        fit: fit(settings),
-        window: usize::try_from(settings.integer("window")).unwrap_or(usize::MAX),
-        deviation_min: settings.duration("deviation-min"),
-        pause: settings.duration("pause"),
-        counts_downtime: settings.switch("counts-downtime"),
-    }
-}
-
-fn fit(settings: &Settings) -> Fit {
-    match settings.word("fit").as_str() {
-        "logistic" => Fit::Logistic,
-        "exponential" => Fit::Exponential,
-        _ => Fit::Normal,
+        detectors::story(plan, patience(&settings.config::<Detector>(plan.nodes).1));
     }
 }
 
 /// How long a detector waits for a heartbeat before it has received any.
 fn patience(config: &Config) -> Duration {
-    let longest =
-        config.thresholds.iter().map(|phi| config.patience(*phi, &Gaps::expecting(config.interval)));
-    longest.max().unwrap_or_default()
+    config.patience(config.thresholds[0], &Gaps::expecting(config.interval))
 }
 
 parameters! {
@@ -157,11 +100,11 @@ static ABOUT: About = About {
         detectors::LIVENESS,
     ],
     costs: &[
-        Cost::new("messages an interval", "N (N - 1)", "messages", |settings| {
+        Cost::new("messages per interval", "N (N - 1)", "messages", |settings| {
             messages_per_interval(settings.integer("nodes")) as f64
         }),
         Cost::new("first detection time", "F^-1(1 - 10^-Phi) - eta/2", "ms", |settings| {
-            let config = config(settings);
+            let (_, config) = settings.config::<Detector>(0);
             let gaps = Gaps::expecting(config.interval);
             detection_time(&config, config.thresholds[0], &gaps, Duration::ZERO).as_secs_f64() * 1e3
         }),
@@ -171,29 +114,20 @@ static ABOUT: About = About {
         "Lakshman, Malik: Cassandra - A Decentralized Structured Storage System. LADIS 2009",
     ],
     figures: &[figure!("9.1 Phi-Accrual Failure Detector", "detectors/phi_accrual_scripts/figure_9_1")],
-    weaknesses: &[
-        Weakness {
-            name: "like-clockwork",
-            sentence: "Very regular heartbeats have such a small deviation that the slightest delay raises a suspicion.",
-            origin: Origin::Known("Akka: min-std-deviation"),
-            violates: &["accuracy"],
-            settings: &[("deviation-min", "0s"), ("window", "10"), ("threshold", "3")],
-            plan: calm,
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "downtime",
-            sentence: "The downtime of a process counts as a gap, so its next crash is noticed late.",
-            origin: Origin::Planted,
-            violates: &["detection time"],
-            settings: &[("counts-downtime", "true")],
-            plan: |plan| {
+    weaknesses: explained![
+        /// Very regular heartbeats have such a small deviation that the slightest delay raises a
+        /// suspicion.
+        Weakness::known("like-clockwork", "Akka: min-std-deviation", &["accuracy"])
+            .settings(&[("deviation-min", "0s"), ("window", "10"), ("threshold", "3")])
+            .plan(calm),
+        /// The downtime of a process counts as a gap, so its next crash is noticed late.
+        Weakness::planted("downtime", &["detection time"]).settings(&[("counts-downtime", "true")]).plan(
+            |plan| {
                 calm(plan);
                 plan.safety = secs(8);
-                plan.faults = "at 0.5s crash n1 for 2s\nat 3s crash n1 for 4s".parse().expect("fault lines");
-            },
-            ..Weakness::EMPTY
-        },
+                set_faults(plan, "at 0.5s crash n1 for 2s\nat 3s crash n1 for 4s");
+            }
+        ),
     ],
     explorations: &[],
     experiments: &[measure::LEVELS, measure::THRESHOLDS],

@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::NodeId;
-use synod_protocols::failure::swim::cost::{
-    MESSAGES_PER_PERIOD, detection_periods_max, first_detection_periods,
-};
+use synod_protocols::failure::swim::cost::*;
 use synod_protocols::failure::swim::{Config, Message, ProbeOrder, Swim};
 use synod_sim::{Odds, Stream};
 
 use super::large_group::{Failures, Pings, members};
 use crate::entry::*;
 use crate::lean_driver::Monitor;
+use crate::mechanism::shorthand::*;
 
 parameters! {
     /// Size of the group (n).
@@ -53,48 +52,41 @@ pub(super) const FIRST_DETECTION: Experiment = Experiment {
         Row {
             settings: &[("order", "*"), ("period", "*")],
             expected: &[
-                Expected {
-                    figure: "first detection [periods]",
-                    // e/(e-1), the value in the paper for large n.
-                    value: Value::Is(1.582),
-                    tolerance: Tolerance::Relative(0.02),
-                    source: "SWIM 2002, 3.1: e/(e-1) for large n",
-                },
-                LOAD[0],
-                LOAD[1],
+                Expected::is(
+                    DETECTION,
+                    1.582,
+                    Tolerance::Relative(0.02),
+                    "SWIM 2002, 3.1: e/(e-1) for large n",
+                ),
+                SENT,
+                RECEIVED,
             ],
         },
         Row {
-            settings: &[("members", "*"), ("failures", "*"), ("order", "*"), ("period", "*")],
+            settings: &[ANY],
             expected: &[
                 Expected::of(
-                    "first detection [periods]",
+                    DETECTION,
                     |settings| first_detection_periods(settings.integer("members"), failures(settings)),
                     Tolerance::Relative(0.02),
                     "SWIM 2002, 3.1: 1/(1 - (1 - 1/(n-1))^(n-f))",
                 ),
-                LOAD[0],
-                LOAD[1],
+                SENT,
+                RECEIVED,
             ],
         },
     ],
     run: first_detection,
 };
 
-const LOAD: [Expected; 2] = [
-    Expected::is(
-        "messages sent [a member and period]",
-        MESSAGES_PER_PERIOD,
-        Tolerance::Relative(0.005),
-        "SWIM 2002, 3.1: a ping and an ack at any n",
-    ),
-    Expected::is(
-        "messages received [a member and period]",
-        MESSAGES_PER_PERIOD,
-        Tolerance::Relative(0.005),
-        "SWIM 2002, 3.1: a ping and an ack at any n",
-    ),
-];
+const DETECTION: &str = "first detection [periods]";
+const SENT: Expected = load("messages sent [a member and period]");
+const RECEIVED: Expected = load("messages received [a member and period]");
+
+const fn load(figure: &'static str) -> Expected {
+    let source = "SWIM 2002, 3.1: a ping and an ack at any n";
+    Expected::is(figure, MESSAGES_PER_PERIOD, Tolerance::Relative(0.005), source)
+}
 
 fn first_detection(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
@@ -122,11 +114,7 @@ fn first_detection(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         sent.extend(load.map(|(sent, _)| sent));
         received.extend(load.map(|(_, received)| received));
     });
-    Ok(vec![
-        detection.mean_as("first detection [periods]"),
-        sent.mean_as("messages sent [a member and period]"),
-        received.mean_as("messages received [a member and period]"),
-    ])
+    Ok(vec![detection.mean_as(DETECTION), sent.mean_as(SENT.figure), received.mean_as(RECEIVED.figure)])
 }
 
 /// The number of failures in a run, in one group or in several small ones.
@@ -273,11 +261,7 @@ fn dissemination(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let (count, period) = (settings.integer("members"), settings.duration("period"));
     // Without suspicion, so that only the report of the failure spreads. Otherwise, members that
     // know of the suspicion would declare the failure by their own timers.
-    let config = Config {
-        suspicion: false,
-        lambda: u32::try_from(settings.integer("lambda")).unwrap_or(u32::MAX),
-        ..config(settings)
-    };
+    let config = Config { suspicion: false, lambda: small(settings, "lambda"), ..config(settings) };
     let results = trial.collect(|run, draw| {
         let mut group = members(trial.seed_of(run), count, &config, Odds::NEVER);
         let victim = NodeId(draw.between(1, count));
@@ -291,7 +275,8 @@ fn dissemination(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         let spread = reported.last.unwrap_or_default().saturating_sub(first);
         (spread.as_secs_f64() / period.as_secs_f64(), count - 1 - reported.count)
     });
-    let spread: Sample = results.iter().map(|(periods, _)| *periods).collect();
-    let missed: Sample = results.iter().map(|(_, missed)| *missed as f64).collect();
-    Ok(vec![spread.mean_as("until all know [periods]"), missed.mean_as("never told [members]")])
+    Ok(vec![
+        mean("until all know [periods]", &results, |run| run.0),
+        mean("never told [members]", &results, |run| run.1 as f64),
+    ])
 }

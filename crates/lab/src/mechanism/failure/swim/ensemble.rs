@@ -3,94 +3,47 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
-use synod_machine::{Effect, NodeId, RequestId};
-use synod_protocols::failure::swim::invariants::History;
-use synod_protocols::failure::swim::{
-    Command, Config, Event, Member, Message, Phase, Reply, State, Swim, Table,
-};
-use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
+use synod_machine::{Effect, Group, NodeId};
+use synod_protocols::failure::swim::{Command, Event, Phase, Setup, State, Swim};
+use synod_sim::{Clients, InputKind, Plan, Step, Violation};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 /// How often a client updates a member's metadata.
 const SAY: Duration = ms(1_700);
+
 /// The tokens of client timers.
 const SAY_TOKEN: u64 = 0;
 const LEAVE_TOKEN: u64 = 1;
 
-/// A group.
+/// All members of a run.
 #[derive(Debug)]
-pub struct Group {
-    nodes: u64,
-    config: Config,
+pub struct Members {
+    group: Group<Swim>,
     /// The only faults are lost messages, so no member may be reported as failed.
     is_calm: bool,
-    /// A client makes a member leave.
+    /// Whether a client makes a member leave.
     leaves: bool,
-    history: History,
     /// The members that have left since their last start.
     left: BTreeSet<NodeId>,
-    said: u64,
-    events: [u64; 5],
+    crashes: u64,
+    tally: Tally,
 }
 
-impl Group {
-    /// A group of `nodes` members.
-    pub fn new(nodes: u64, config: Config, is_calm: bool, leaves: bool) -> Self {
-        Group {
-            nodes,
-            config,
-            is_calm,
-            leaves,
-            history: History::default(),
-            left: BTreeSet::new(),
-            said: 0,
-            events: [0; 5],
-        }
-    }
-
-    /// Checks an event, given that no failure may be reported in a calm group.
-    fn told(&mut self, step: &Step<'_, Swim>, event: &Event) -> Result<(), Violation> {
-        let count = match event {
-            Event::Suspected(_) => 0,
-            Event::Refuted(_) => 1,
-            Event::Failed(_) => 2,
-            Event::Joined(_) => 3,
-            Event::Left(_) => 4,
-            Event::Changed(_) => return Ok(()),
-        };
-        self.events[count] += 1;
-        if let Event::Failed(failed) = event
-            && self.is_calm
-            && !self.left.contains(failed)
-        {
-            let sentence = format!(
-                "{} takes {failed} for failed (e{}), which is up: nothing went wrong but messages",
-                step.node, step.number
-            );
-            return Err(Violation::new("accuracy", [step.node, *failed], sentence));
-        }
-        Ok(())
+impl Members {
+    /// The members of a plan. In a quarter of the plans, one of them leaves.
+    pub fn new(plan: &Plan, setup: Setup) -> Self {
+        let (is_calm, leaves) = (plan.faults.faults.is_empty(), plan.workload.is_multiple_of(4));
+        let group = Group::new(Setup { metadata: "life 1".into(), ..setup });
+        Members { group, is_calm, leaves, left: BTreeSet::new(), crashes: 0, tally: Tally::default() }
     }
 }
 
-impl Ensemble for Group {
+impl Ensemble for Members {
     type Machine = Swim;
 
-    const ROLES: RoleNames = &[('s', "starting"), ('?', "suspicious"), ('x', "leaving")];
-
-    // `observe` checks the member of each step.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> Swim {
-        self.history.restarted(boot.node);
-        self.left.remove(&boot.node);
-        let everybody = (1..=self.nodes).map(|node| Member::new(NodeId(node))).collect();
-        let seeds = (1..=self.nodes.min(3)).map(NodeId).collect();
-        let metadata = Bytes::from(format!("life {}", boot.life));
-        Swim::new(boot.node, self.config.clone(), Table::new(everybody), seeds).with_metadata(metadata)
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Swim>) {
         clients.after(SAY, SAY_TOKEN);
@@ -101,42 +54,49 @@ impl Ensemble for Group {
     }
 
     fn on_timer(&mut self, token: u64, clients: &mut Clients<Swim>) -> Result<(), Violation> {
-        let node = NodeId(clients.draw.between(1, self.nodes));
+        let node = NodeId(clients.draw.between(1, clients.nodes().count() as u64));
         if token == LEAVE_TOKEN {
             clients.send(node.0, node, Command::Leave);
             return Ok(());
         }
-        self.said += 1;
-        let metadata = Bytes::from(format!("word {}", self.said));
-        clients.send(node.0, node, Command::SetMetadata(metadata));
+        self.tally.add("swim.said");
+        let metadata = format!("word {}", self.tally.get("swim.said"));
+        clients.send(node.0, node, Command::SetMetadata(metadata.into()));
         clients.after(SAY, SAY_TOKEN);
         Ok(())
     }
 
-    fn on_reply(
-        &mut self,
-        _: NodeId,
-        _: RequestId,
-        _: Reply,
-        _: &mut Clients<Swim>,
-    ) -> Result<(), Violation> {
-        Ok(())
-    }
-
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Swim>) -> Result<(), Violation> {
-        let Some(member) = nodes.machine(step.node) else { return Ok(()) };
-        if matches!(member.phase(), Phase::Leaving(_) | Phase::Left) {
-            self.left.insert(step.node);
+        let Step { node: me, number, .. } = *step;
+        if step.given == InputKind::Start {
+            self.left.remove(&me);
         }
-        self.history.observe(member).map_err(|(property, sentence)| {
-            Violation::new(property, [step.node], format!("{sentence} (e{})", step.number))
-        })?;
+        if nodes.machine(me).is_some_and(|member| matches!(member.phase(), Phase::Leaving(_) | Phase::Left)) {
+            self.left.insert(me);
+        }
         for effect in step.effects {
-            if let Effect::Emit(event) = effect {
-                self.told(step, event)?;
+            let Effect::Emit(event) = effect else { continue };
+            match event {
+                Event::Failed(node) if self.is_calm && !self.left.contains(node) => {
+                    let sentence =
+                        format!("{me} considers {node} failed (e{number}), but only messages were lost");
+                    return Err(Violation::new("accuracy", [me, *node], sentence));
+                }
+                Event::Failed(_) => self.tally.add("swim.failed"),
+                Event::Suspected(_) => self.tally.add("swim.suspected"),
+                Event::Refuted(_) => self.tally.add("swim.refuted"),
+                Event::Joined(_) => self.tally.add("swim.joined"),
+                Event::Left(_) => self.tally.add("swim.left"),
+                Event::Changed(_) => {}
             }
         }
         Ok(())
+    }
+
+    /// A member restarts with other metadata, so that a reused incarnation is noticed.
+    fn crashed(&mut self, _: NodeId) {
+        self.crashes += 1;
+        self.group.config.metadata = format!("life {}", self.crashes + 1).into();
     }
 
     fn heal(&mut self, _: &Nodes<'_, Self>, _: &[NodeId], _: &mut Clients<Swim>) -> Result<(), Violation> {
@@ -146,49 +106,23 @@ impl Ensemble for Group {
     }
 
     fn progressed(&mut self, nodes: &Nodes<'_, Self>, survivors: &[NodeId]) -> bool {
-        let is_member = |node: NodeId| nodes.machine(node).filter(|swim| swim.phase() == Phase::Member);
-        let members: Vec<&Swim> = survivors.iter().filter_map(|node| is_member(*node)).collect();
-        if survivors
-            .iter()
-            .any(|node| nodes.machine(*node).is_none_or(|swim| swim.phase() == Phase::Starting))
-        {
-            return false;
-        }
-        members.iter().all(|viewer| {
-            nodes.nodes().all(|subject| {
-                let known = viewer.table().get(subject);
-                match members.iter().find(|member| member.id() == subject) {
-                    Some(member) => known.is_some_and(|known| {
-                        known.state == State::Alive && known.metadata == *member.metadata()
-                    }),
-                    None => known.is_none_or(|known| !known.state.is_present()),
-                }
-            })
-        })
+        let has_started =
+            |node: &NodeId| nodes.machine(*node).is_some_and(|swim| swim.phase() != Phase::Starting);
+        let member = |node| {
+            nodes.machine(node).filter(|swim| swim.phase() == Phase::Member && survivors.contains(&node))
+        };
+        let knows = |viewer: &Swim, node| match (viewer.table().get(node), member(node)) {
+            (Some(known), Some(member)) => {
+                known.state == State::Alive && known.metadata == *member.metadata()
+            }
+            (Some(known), None) => !known.state.is_present(),
+            (None, member) => member.is_none(),
+        };
+        survivors.iter().all(has_started)
+            && nodes.nodes().filter_map(member).all(|viewer| nodes.nodes().all(|node| knows(viewer, node)))
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        let names = ["swim.suspected", "swim.refuted", "swim.failed", "swim.joined", "swim.left"];
-        names.into_iter().zip(self.events).chain([("swim.said", self.said)]).collect()
-    }
-
-    fn message_kind(&self, message: &Message) -> &'static str {
-        match message {
-            Message::Ping { .. } => "ping",
-            Message::PingRequest { .. } => "ping-req",
-            Message::Ack { .. } => "ack",
-            Message::Nack { .. } => "nack",
-            Message::Gossip { .. } => "gossip",
-            Message::Sync { .. } => "sync",
-        }
-    }
-
-    fn role(&self, machine: &Swim) -> char {
-        match (machine.phase(), machine.suspicions().is_empty()) {
-            (Phase::Starting, _) => 's',
-            (Phase::Leaving(_) | Phase::Left, _) => 'x',
-            (Phase::Member, false) => '?',
-            (Phase::Member, true) => '·',
-        }
+        self.tally.and(&[])
     }
 }

@@ -87,8 +87,8 @@ pub(super) struct Failures {
     pub false_positives: u64,
     /// The number of those by healthy members.
     pub false_positives_at_healthy: u64,
-    /// The number of suspicions of healthy members.
-    pub false_suspicions: u64,
+    /// The number of probes without an answer.
+    pub unanswered: u64,
     /// If set, the run ends when each disturbed member was reported by this many others.
     pub enough: Option<u64>,
 }
@@ -111,20 +111,20 @@ impl Failures {
 
 impl Monitor<Swim> for Failures {
     fn told(&mut self, now: Duration, by: NodeId, event: &Event) {
-        match event {
-            Event::Failed(node) => match self.disturbed.get_mut(node) {
-                Some(reported) => {
-                    reported.first.get_or_insert(now);
-                    reported.last = Some(now);
-                    reported.count += 1;
-                }
-                None => {
-                    self.false_positives += 1;
-                    self.false_positives_at_healthy += u64::from(!self.disturbed.contains_key(&by));
-                }
-            },
-            Event::Suspected(node) if !self.disturbed.contains_key(node) => self.false_suspicions += 1,
-            _ => {}
+        let Event::Failed(node) = event else { return };
+        if let Some(reported) = self.disturbed.get_mut(node) {
+            reported.first.get_or_insert(now);
+            reported.last = Some(now);
+            reported.count += 1;
+        } else {
+            self.false_positives += 1;
+            self.false_positives_at_healthy += u64::from(!self.disturbed.contains_key(&by));
+        }
+    }
+
+    fn noted(&mut self, _: Duration, _: NodeId, name: &'static str, value: u64) {
+        if name == "swim probes without answer" {
+            self.unanswered += value;
         }
     }
 

@@ -14,6 +14,7 @@ use synod_sim::{Odds, Stream};
 
 use super::large_group::{Failures, members, thread};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 const TABLE: &str = "Dadgar, Phillips, Currey 2018, table IV";
 const TUNING: &str = "Dadgar, Phillips, Currey 2018, section V-C";
@@ -98,7 +99,7 @@ pub(super) const LIFEGUARD: Experiment = Experiment {
 };
 
 fn config(settings: &Settings, lifeguard: Lifeguard) -> Config {
-    let number = |name| u32::try_from(settings.integer(name)).unwrap_or(u32::MAX);
+    let number = |name| small(settings, name);
     let alpha = if lifeguard == Lifeguard::NONE { "swim-alpha" } else { "alpha" };
     Config {
         alpha: number(alpha),
@@ -122,7 +123,7 @@ impl Anomalies {
     /// numbers of members evenly; 432 cover all combinations of the paper.
     fn of(run: u64, settings: &Settings, draw: &mut Stream) -> Self {
         let count = settings.integer("members");
-        let from = |values: &[u64], place: u64| values[(place % values.len() as u64) as usize];
+        let from = |values: &[u64], index: u64| values[(index % values.len() as u64) as usize];
         let intervals = INTERVALS_MS.len() as u64;
         let pairs = DURATIONS_MS.len() as u64 * intervals;
         let pair = run % pairs;
@@ -155,13 +156,11 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         let anomalies = Anomalies::of(run, trial.settings, draw);
         let seed = trial.seed_of(run);
         let by_part = PARTS.map(|(_, part)| false_positives(trial.settings, part, &anomalies, seed));
-        let crashed: Vec<(Option<f64>, Option<f64>)> = (1..=CRASHES)
-            .map(|crash| {
-                let (plain, guarded) = (Lifeguard::NONE, Lifeguard::ALL);
-                let seed = seed.wrapping_add(crash);
-                (first_detection(trial.settings, plain, seed), first_detection(trial.settings, guarded, seed))
-            })
-            .collect();
+        let timed = |crash| {
+            [Lifeguard::NONE, Lifeguard::ALL]
+                .map(|part| first_detection(trial.settings, part, seed.wrapping_add(crash)))
+        };
+        let crashed: Vec<[Option<f64>; 2]> = (1..=CRASHES).map(timed).collect();
         (by_part, crashed)
     });
     let total = |part: usize| results.iter().map(|(by_part, _)| by_part[part].0).sum::<u64>() as f64;
@@ -180,8 +179,8 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         figures.push(Measured::exact(name, ratio(healthy(part), total(part))));
     }
     let pairs = || results.iter().flat_map(|(_, crashed)| crashed.iter());
-    let mut plain: Sample = pairs().filter_map(|(plain, _)| *plain).collect();
-    let mut guarded: Sample = pairs().filter_map(|(_, guarded)| *guarded).collect();
+    let mut plain: Sample = pairs().filter_map(|[plain, _]| *plain).collect();
+    let mut guarded: Sample = pairs().filter_map(|[_, guarded]| *guarded).collect();
     figures.push(plain.quantile_as("median first detection, SWIM [s]", 0.5));
     figures.push(guarded.quantile_as("median first detection, Lifeguard [s]", 0.5));
     let medians = ratio(guarded.quantile(0.5), plain.quantile(0.5));

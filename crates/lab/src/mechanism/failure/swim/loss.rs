@@ -1,15 +1,12 @@
 //! Measures false positives as a function of message loss (SWIM, sections 3.1, 4.2 and 5.3).
 
-use std::time::Duration;
-
-use synod_machine::NodeId;
+use synod_protocols::failure::swim::Config;
 use synod_protocols::failure::swim::cost::false_probe_probability;
-use synod_protocols::failure::swim::{Config, Event, Swim};
 use synod_sim::Odds;
 
-use super::large_group::members;
+use super::large_group::{Failures, members};
 use crate::entry::*;
-use crate::lean_driver::Monitor;
+use crate::mechanism::shorthand::*;
 
 pub(super) const FALSE_POSITIVES: Experiment = Experiment {
     name: "swim-false-positives",
@@ -28,11 +25,11 @@ pub(super) const FALSE_POSITIVES: Experiment = Experiment {
     ],
     runs: 20,
     rows: &[Row {
-        settings: &[("members", "*"), ("loss", "*"), ("helpers", "*"), ("periods", "*")],
+        settings: &[ANY, ("alpha", "5")],
         expected: &[
             Expected::of(
                 "probes without an answer",
-                |settings| false_probe_probability(settings.number("loss"), helpers(settings)),
+                |settings| false_probe_probability(settings.number("loss"), small(settings, "helpers")),
                 Tolerance::Relative(0.1),
                 "SWIM 2002, 3.1: (1 - q^2) (1 - q^4)^k",
             ),
@@ -47,29 +44,22 @@ pub(super) const FALSE_POSITIVES: Experiment = Experiment {
     run: measure,
 };
 
-fn helpers(settings: &Settings) -> u32 {
-    u32::try_from(settings.integer("helpers")).unwrap_or(u32::MAX)
-}
-
 fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
-    let config = Config {
-        helpers: helpers(settings),
-        alpha: u32::try_from(settings.integer("alpha")).unwrap_or(u32::MAX),
-        ..Config::paper()
-    };
+    let config =
+        Config { helpers: small(settings, "helpers"), alpha: small(settings, "alpha"), ..Config::paper() };
     let (count, periods) = (settings.integer("members"), settings.integer("periods"));
     let loss = Odds::per_million((settings.number("loss") * 1e6).round() as u32);
     let runs = trial.collect(|run, _| {
         [true, false].map(|suspicion| {
             let config = Config { suspicion, ..config.clone() };
             let mut group = members(trial.seed_of(run), count, &config, loss);
-            let mut seen = FalseAlarms::default();
+            let mut seen = Failures::default();
             group.start(&mut seen);
             // By then, all members have completed a probe.
             let begin = config.period * 2;
             group.run(begin, &mut seen);
-            seen = FalseAlarms::default();
+            seen = Failures::default();
             group.run(begin + config.period * periods as u32, &mut seen);
             seen
         })
@@ -77,7 +67,7 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let probes = count * periods;
     let unanswered = runs.iter().map(|[suspecting, _]| suspecting.unanswered).sum();
     let reports = |index: usize| -> Sample {
-        runs.iter().map(|run| run[index].reports as f64 / probes as f64).collect()
+        runs.iter().map(|run| run[index].false_positives as f64 / probes as f64).collect()
     };
     let (with, without) = (reports(0), reports(1));
     let ratio = if without.mean() > 0.0 { with.mean() / without.mean() } else { 0.0 };
@@ -87,25 +77,4 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         without.mean_as("false positives, without suspicion [a member and period]"),
         Measured::exact("false positives, with suspicion / without", ratio),
     ])
-}
-
-/// Members are all up, so every alarm is false.
-#[derive(Debug, Default)]
-struct FalseAlarms {
-    /// Probes without an answer.
-    unanswered: u64,
-    /// Reports of failure, by all members.
-    reports: u64,
-}
-
-impl Monitor<Swim> for FalseAlarms {
-    fn told(&mut self, _: Duration, _: NodeId, event: &Event) {
-        self.reports += u64::from(matches!(event, Event::Failed(_)));
-    }
-
-    fn noted(&mut self, _: Duration, _: NodeId, name: &'static str, value: u64) {
-        if name == "swim probes without answer" {
-            self.unanswered += value;
-        }
-    }
 }

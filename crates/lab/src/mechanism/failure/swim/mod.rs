@@ -1,12 +1,12 @@
 //! SWIM and Lifeguard in the laboratory.
 
-use synod_protocols::failure::swim::cost::{
-    MESSAGES_PER_PERIOD, detection_periods_max, false_probe_probability, first_detection_periods,
-};
-use synod_protocols::failure::swim::{Config, Flaws, Lifeguard, ProbeOrder, SOURCE, Swim};
+use synod_machine::Machine;
+use synod_protocols::failure::swim::cost::*;
+use synod_protocols::failure::swim::{Lifeguard, SOURCE, Swim};
 use synod_sim::{Delay, Odds, Plan, Script, Swarm};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod detection;
 mod ensemble;
@@ -14,7 +14,7 @@ mod large_group;
 mod lifeguard;
 mod loss;
 
-use ensemble::Group;
+use ensemble::Members;
 
 /// The catalogue entry.
 pub struct SwimEntry;
@@ -23,24 +23,26 @@ pub struct SwimEntry;
 pub use SwimEntry as Entry;
 
 impl Mechanism for SwimEntry {
-    type Subject = EnsembleSubject<Group>;
+    type Subject = EnsembleSubject<Members>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["ping", "ping-req", "ack", "nack", "gossip", "sync"];
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Group> {
-        let is_calm = plan.faults.faults.is_empty();
-        EnsembleSubject::new(Group::new(
-            plan.nodes,
-            config(plan, settings),
-            is_calm,
-            plan.workload.is_multiple_of(4),
-        ))
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
+        let mut setup = config_in_full::<Swim>(settings, plan.nodes, "");
+        let (config, is_on) = (&mut setup.config, |bit: u64| plan.workload >> (8 + bit) & 1 == 1);
+        if settings.word("lifeguard") == "drawn" {
+            config.lifeguard = Lifeguard { probe: is_on(0), suspicion: is_on(1), buddy: is_on(2) };
+        }
+        config.gossip = config.gossip.filter(|_| is_on(3));
+        // The reservation is small, so that reserved incarnations run out.
+        config.reservation = 4;
+        setup.seeds = setup.members.iter().copied().take(3).collect();
+        EnsembleSubject::new(Members::new(plan, setup))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
         Swarm {
-            needs: <Swim as synod_machine::Machine>::NEEDS,
+            needs: Swim::NEEDS,
             nodes: settings.sizes(&[2, 3, 5, 8]),
             safety: (secs(2), secs(20)),
             heal: secs(90),
@@ -53,47 +55,6 @@ impl Mechanism for SwimEntry {
         plan.workload = 1;
         plan.nodes = settings.sizes(&[3])[0];
         plan.safety = settings.duration("period") * 5;
-    }
-}
-
-fn config(plan: &Plan, settings: &Settings) -> Config {
-    let small = |name| u32::try_from(settings.integer(name)).unwrap_or(u32::MAX);
-    let period = settings.duration("period");
-    let drawn = plan.workload >> 8;
-    let is_on = |bit: u64| drawn >> bit & 1 == 1;
-    let lifeguard = match settings.word("lifeguard").as_str() {
-        "all" => Lifeguard::ALL,
-        "none" => Lifeguard::NONE,
-        "probe" => Lifeguard { probe: true, ..Lifeguard::NONE },
-        "suspicion" => Lifeguard { suspicion: true, ..Lifeguard::NONE },
-        "buddy" => Lifeguard { buddy: true, ..Lifeguard::NONE },
-        _ => Lifeguard { probe: is_on(0), suspicion: is_on(1), buddy: is_on(2) },
-    };
-    let order = match settings.word("order").as_str() {
-        "random" => ProbeOrder::Random,
-        _ => ProbeOrder::RoundRobin,
-    };
-    Config {
-        period,
-        timeout: period * 2 / 5,
-        helpers: small("helpers"),
-        order,
-        suspicion: settings.switch("suspicion"),
-        alpha: small("alpha"),
-        beta: small("beta"),
-        confirmations: small("confirmations"),
-        health_max: small("health"),
-        lambda: small("lambda"),
-        gossip: if is_on(3) { Config::default().gossip } else { None },
-        sync_interval: Some(settings.duration("sync")),
-        // Small, so that reserved incarnations run out.
-        reservation: 4,
-        lifeguard,
-        flaws: Flaws {
-            refute_without_incarnation: !settings.switch("incarnations"),
-            forgetful_incarnation: settings.switch("forgetful"),
-        },
-        ..Config::default()
     }
 }
 
@@ -145,7 +106,9 @@ static ABOUT: About = About {
     parameters: PARAMETERS,
     properties: PROPERTIES,
     costs: &[
-        Cost::new("messages a member and period", "2 sent, 2 received", "messages", |_| MESSAGES_PER_PERIOD),
+        Cost::new("messages per member and period", "2 sent, 2 received", "messages", |_| {
+            MESSAGES_PER_PERIOD
+        }),
         Cost::new("first detection", "1 / (1 - (1 - 1/(n-1))^(n-1)) -> e/(e-1)", "periods", |settings| {
             first_detection_periods(settings.integer("nodes"), 1)
         }),
@@ -153,8 +116,7 @@ static ABOUT: About = About {
             detection_periods_max(settings.integer("nodes")) as f64
         }),
         Cost::new("false probe", "(1 - p^2) (1 - p^4)^k", "probability", |settings| {
-            let helpers = u32::try_from(settings.integer("helpers")).unwrap_or(u32::MAX);
-            false_probe_probability(settings.number("loss"), helpers)
+            false_probe_probability(settings.number("loss"), small(settings, "helpers"))
         }),
     ],
     papers: &[
@@ -208,50 +170,37 @@ fn only_loss(plan: &mut Plan, percent: u32) {
     plan.workload |= 1;
 }
 
-static WEAKNESSES: &[Weakness] = &[
-    Weakness {
-        name: "wiped-disk",
-        sentence: "A member whose disk was wiped reuses an old incarnation for different metadata.",
-        origin: Origin::Need("stable_storage"),
-        violates: &["one metadata an incarnation", "incarnations are their owners'"],
-        plan: |plan| {
-            plan.faults = "at 2s wipe n2 for 0.5s".parse().expect("a fault line");
-            plan.tolerance.wipes_max = 1;
-            plan.safety = secs(6);
-        },
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "no-incarnations",
-        sentence: "A refutation with the same incarnation has no effect, so a member that was suspected once is lost for ever.",
-        origin: Origin::Known("SWIM 2002, 4.2"),
-        violates: &["liveness", "accuracy"],
-        settings: &[("incarnations", "false")],
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "no-suspicion",
-        sentence: "Without suspicion, a few lost messages in one period make a live member count as failed.",
-        origin: Origin::Known("SWIM 2002, 4.2"),
-        violates: &["accuracy"],
-        settings: &[("suspicion", "false"), ("helpers", "1")],
-        plan: |plan| only_loss(plan, 10),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "unreachable-by-loss",
-        sentence: "If most messages are lost, a live member counts as failed despite helpers and refutations.",
-        origin: Origin::Known("SWIM 2002, 3.1: the probability of a false detection grows with loss"),
-        violates: &["accuracy"],
-        plan: |plan| only_loss(plan, 70),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "forgetful-incarnation",
-        sentence: "Incarnations are not written to disk, so a member reuses them after each restart.",
-        origin: Origin::Planted,
-        violates: &["one metadata an incarnation", "incarnations are their owners'"],
-        settings: &[("forgetful", "true")],
-        ..Weakness::EMPTY
-    },
+static WEAKNESSES: &[Weakness] = explained![
+    /// A member whose disk was wiped reuses an old incarnation for different metadata.
+    Weakness::need(
+        "wiped-disk",
+        "stable_storage",
+        &["one metadata an incarnation", "incarnations are their owners'"]
+    )
+    .plan(|plan| {
+        set_faults(plan, "at 2s wipe n2 for 0.5s");
+        plan.tolerance.wipes_max = 1;
+        plan.safety = secs(6);
+    }),
+    /// A refutation with the same incarnation has no effect, so a member that was suspected once is
+    /// lost for ever.
+    Weakness::known("no-incarnations", "SWIM 2002, 4.2", &["liveness", "accuracy"])
+        .settings(&[("incarnations", "false")]),
+    /// Without suspicion, a few lost messages in one period make a live member count as failed.
+    Weakness::known("no-suspicion", "SWIM 2002, 4.2", &["accuracy"])
+        .settings(&[("suspicion", "false"), ("helpers", "1")])
+        .plan(|plan| only_loss(plan, 10)),
+    /// If most messages are lost, a live member counts as failed despite helpers and refutations.
+    Weakness::known(
+        "unreachable-by-loss",
+        "SWIM 2002, 3.1: the probability of a false detection grows with loss",
+        &["accuracy"]
+    )
+    .plan(|plan| only_loss(plan, 70)),
+    /// Incarnations are not written to disk, so a member reuses them after each restart.
+    Weakness::planted(
+        "forgetful-incarnation",
+        &["one metadata an incarnation", "incarnations are their owners'"]
+    )
+    .settings(&[("forgetful", "true")]),
 ];

@@ -4,210 +4,84 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_machine::{Effect, Mono, NodeId, RequestId};
-use synod_protocols::kerberos::exchanges::{
-    Acceptor, Adversary, AdversaryConfig, Client, ClientConfig, Command, Entry, ErrorCode, Event, Kdc, Key,
-    Packet, Party, Principal, ReplayCache, Reply, Service, Stamp, TICKET_GRANTING, invariants,
-};
-use synod_protocols::retry::RetryPolicy;
-use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
+use synod_machine::{Effect, Group, Mono, NodeId, RequestId};
+use synod_protocols::kerberos::exchanges::{Command, ErrorCode, Event, Party, Principal, Reply, Stamp};
+use synod_sim::{Clients, Step, Violation};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
-const CENTRE: NodeId = NodeId(1);
-/// The nodes of the services.
-const SERVICES: [NodeId; 2] = [NodeId(2), NodeId(3)];
-const ADVERSARY: NodeId = NodeId(4);
-/// The first of the clients.
+/// The principals of the services.
+const SERVICES: [Principal; 2] = [Principal(2), Principal(3)];
+/// The first of the clients. The node before it is the adversary.
 pub(super) const FIRST_CLIENT: u64 = 5;
 
-/// The lifetime of tickets.
-const LIFETIME: Duration = secs(36_000);
-/// How often clients without access ask again after the heal.
+/// After the heal, clients without access try again at this interval.
 const ASK_AGAIN: Duration = secs(1);
 /// The token of that timer, which is not the number of a node.
 const ALL: u64 = 0;
 /// An accepted authenticator can be this much older than the skew, because clocks have errors.
-const CLOCKS: Duration = secs(1);
+const CLOCK_ERROR: Duration = secs(1);
 
-/// The configuration of the parties.
-#[derive(Clone, Debug)]
-pub struct AccessConfig {
-    /// The allowed clock skew.
-    pub skew: Duration,
-    /// How servers store authenticators.
-    pub cache: ReplayCache,
-    /// The adversary, if any.
-    pub adversary: Option<AdversaryConfig>,
-    /// The longest pause of a client between accesses.
-    pub think: Duration,
-    /// For measurements: the number of accesses of one client to one service.
-    pub measured: Option<u64>,
-    /// Whether services authenticate themselves.
-    pub mutual: Option<bool>,
+/// The accesses of the clients.
+#[derive(Clone, Copy, Debug)]
+pub enum Workload {
+    /// Each client accesses random services, with pauses of up to this length.
+    Drawn(Duration),
+    /// The client makes this many accesses to one service, one after the other.
+    Counted { accesses: u64, mutual: bool },
 }
 
 /// All parties of a run.
 #[derive(Debug)]
 pub struct Parties {
-    nodes: u64,
-    setting: AccessConfig,
-    ledger: invariants::History,
+    group: Group<Party>,
+    workload: Workload,
     /// The true time at which each authenticator was made.
     made: BTreeMap<(Principal, Principal, Stamp), Mono>,
     /// After the heal, the clients that have not had access yet.
     owed: Option<BTreeSet<NodeId>>,
     accesses: u64,
-    packets: u64,
-    answers: Answers,
-}
-
-#[derive(Debug, Default)]
-struct Answers {
-    authenticated: u64,
-    /// One-way requests, of which the client does not know whether they were accepted.
-    sent: u64,
-    failed: u64,
-    no_answer: u64,
-    replays_refused: u64,
-    skews_refused: u64,
+    tally: Tally,
 }
 
 impl Parties {
     /// The parties of a world with `nodes` nodes.
-    pub fn new(nodes: u64, setting: AccessConfig) -> Self {
-        Parties {
-            nodes,
-            setting,
-            ledger: invariants::History::default(),
-            made: BTreeMap::new(),
-            owed: None,
-            accesses: 0,
-            packets: 0,
-            answers: Answers::default(),
-        }
-    }
-
-    fn clients(&self) -> impl Iterator<Item = NodeId> + use<> {
-        (FIRST_CLIENT..=self.nodes).map(NodeId)
-    }
-
-    fn wire(&self) -> Option<NodeId> {
-        self.setting.adversary.as_ref().map(|_| ADVERSARY)
-    }
-
-    fn acceptor(&self, me: Principal) -> Acceptor {
-        let mut acceptor = Acceptor::new(me);
-        (acceptor.skew, acceptor.cache) = (self.setting.skew, self.setting.cache);
-        acceptor
+    pub fn new(settings: &Settings, nodes: u64, workload: Workload) -> Self {
+        let adversary = if matches!(workload, Workload::Drawn(_)) { "adversary=n4" } else { "" };
+        let options = format!("services=n2..n3 clients=n{FIRST_CLIENT}..n{nodes} {adversary}");
+        let realm = config_in_full::<Party>(settings, nodes, &options);
+        let (made, tally) = Default::default();
+        Parties { group: Group::new(realm), workload, made, owed: None, accesses: 0, tally }
     }
 
     fn access(&mut self, node: NodeId, clients: &mut Clients<Party>) {
         self.accesses += 1;
-        let service = match self.setting.measured {
-            Some(_) => SERVICES[0],
-            None => *clients.draw.pick(&SERVICES),
+        let (service, mutual) = match self.workload {
+            Workload::Drawn(_) => (*clients.draw.pick(&SERVICES), clients.draw.below(4) > 0),
+            Workload::Counted { mutual, .. } => (SERVICES[0], mutual),
         };
-        let mutual = self.setting.mutual.unwrap_or_else(|| clients.draw.below(4) > 0);
-        clients.send(node.0, node, Command::Access { service: principal(service), mutual });
-    }
-
-    fn centre(&self) -> Kdc {
-        let entry = |requires_proof| Entry { key_version: 1, requires_proof };
-        let services = SERVICES.iter().map(|node| (principal(*node), entry(false)));
-        let users = self.clients().map(|node| (principal(node), entry(true)));
-        Kdc::new(services.chain(users).collect(), LIFETIME, self.acceptor(TICKET_GRANTING), self.wire())
-    }
-
-    fn client(&self, node: NodeId) -> Client {
-        Client::new(ClientConfig {
-            me: principal(node),
-            key: long_term(principal(node)),
-            centre: CENTRE,
-            services: SERVICES.iter().map(|node| (principal(*node), *node)).collect(),
-            wire: self.wire(),
-            retry: RetryPolicy { attempts_max: Some(4), ..RetryPolicy::default() },
-            proves: true,
-            lifetime: LIFETIME,
-        })
-    }
-
-    fn event(&mut self, event: &Event, step: &Step<'_, Party>) -> Result<(), Violation> {
-        let violation = |(property, sentence): invariants::Broken| {
-            Violation::new(property, [step.node], format!("{sentence} (e{})", step.number))
-        };
-        match *event {
-            Event::Made { client, server, time } => drop(self.made.insert((client, server, time), step.time)),
-            Event::Accepted { server, client, time, .. } => {
-                let made = self.made.get(&(client, server, time)).copied().unwrap_or(step.time);
-                let age = step.time - made;
-                if age > self.setting.skew + CLOCKS {
-                    let sentence =
-                        format!("{server:?} has accepted an authenticator of {client:?} that is {age:?} old");
-                    return Err(violation(("freshness", sentence)));
-                }
-            }
-            Event::Refused(ErrorCode::Repeat) => self.answers.replays_refused += 1,
-            Event::Refused(ErrorCode::Skew) => self.answers.skews_refused += 1,
-            Event::Refused(_) | Event::Learnt(_) => {}
-        }
-        self.ledger.observe(event).map_err(violation)
-    }
-}
-
-/// The principal of a node.
-pub(super) fn principal(node: NodeId) -> Principal {
-    Principal(u16::try_from(node.0).expect("worlds are small"))
-}
-
-/// The long-term key of a principal.
-fn long_term(owner: Principal) -> Key {
-    Key::LongTerm { owner, version: 1 }
-}
-
-/// The keys that an adversary knows from the start, by the name in the settings.
-pub(super) fn keys(word: &str) -> BTreeSet<Key> {
-    match word {
-        "service" => BTreeSet::from([long_term(principal(SERVICES[0]))]),
-        "password" => BTreeSet::from([long_term(principal(NodeId(FIRST_CLIENT)))]),
-        _ => BTreeSet::new(),
+        clients.send(node.0, node, Command::Access { service, mutual });
     }
 }
 
 impl Ensemble for Parties {
     type Machine = Party;
 
-    const ROLES: RoleNames =
-        &[('K', "key distribution centre"), ('S', "service"), ('A', "adversary"), ('c', "asking")];
-
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> Party {
-        match (boot.node, &self.setting.adversary) {
-            (CENTRE, _) => Party::Centre(self.centre()),
-            (ADVERSARY, Some(adversary)) => Party::Adversary(Adversary::new(adversary.clone())),
-            (node, _) if node.0 < FIRST_CLIENT => {
-                Party::Service(Service::new(self.acceptor(principal(node)), self.wire()))
-            }
-            (node, _) => Party::Client(self.client(node)),
-        }
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Party>) {
-        for node in self.clients() {
-            clients.after(ms(50), node.0);
-        }
+        self.group.config.clients.iter().for_each(|node| clients.after(ms(50), node.0));
     }
 
     fn on_timer(&mut self, node: u64, clients: &mut Clients<Party>) -> Result<(), Violation> {
         if node == ALL {
-            let owed: Vec<NodeId> = self.owed.iter().flatten().copied().collect();
-            owed.into_iter().for_each(|node| self.access(node, clients));
+            self.owed.clone().into_iter().flatten().for_each(|node| self.access(node, clients));
             clients.after(ASK_AGAIN, ALL);
         } else if self.owed.is_none() {
             self.access(NodeId(node), clients);
-            if self.setting.measured.is_none() {
-                let pause = clients.draw.duration(Duration::ZERO, self.setting.think);
+            if let Workload::Drawn(think) = self.workload {
+                let pause = clients.draw.duration(Duration::ZERO, think);
                 clients.after(pause, node);
             }
         }
@@ -221,30 +95,40 @@ impl Ensemble for Parties {
         reply: Reply,
         clients: &mut Clients<Party>,
     ) -> Result<(), Violation> {
-        match reply {
-            Reply::Authenticated { mutual: false, .. } => self.answers.sent += 1,
-            Reply::Authenticated { .. } => {
-                self.answers.authenticated += 1;
-                if let Some(owed) = &mut self.owed {
-                    owed.remove(&from);
-                }
-            }
-            Reply::Failed(_) => self.answers.failed += 1,
-            Reply::NoAnswer | Reply::Busy | Reply::Destroyed => self.answers.no_answer += 1,
+        self.tally.add(match reply {
+            Reply::Authenticated { mutual: true, .. } => "client.authenticated",
+            Reply::Authenticated { .. } => "client.sent",
+            Reply::Failed(_) => "client.failed",
+            Reply::NoAnswer | Reply::Busy | Reply::Destroyed => "client.no_answer",
+        });
+        if let (Reply::Authenticated { mutual: true, .. }, Some(owed)) = (reply, &mut self.owed) {
+            owed.remove(&from);
         }
-        if self.setting.measured.is_some_and(|accesses| self.accesses < accesses) {
+        if matches!(self.workload, Workload::Counted { accesses, .. } if self.accesses < accesses) {
             self.access(from, clients);
         }
-        self.ledger
-            .answered(principal(from), &reply)
-            .map_err(|(property, sentence)| Violation::new(property, [from], sentence))
+        Ok(())
     }
 
     fn observe(&mut self, _: &Nodes<'_, Self>, step: &Step<'_, Party>) -> Result<(), Violation> {
         for effect in step.effects {
-            match effect {
-                Effect::Send { .. } => self.packets += 1,
-                Effect::Emit(event) => self.event(event, step)?,
+            match *effect {
+                Effect::Send { .. } => self.tally.add("kerberos.packets"),
+                Effect::Emit(Event::Refused(ErrorCode::Repeat)) => self.tally.add("kerberos.replays_refused"),
+                Effect::Emit(Event::Refused(ErrorCode::Skew)) => self.tally.add("kerberos.skews_refused"),
+                Effect::Emit(Event::Made { client, server, time }) => {
+                    self.made.insert((client, server, time), step.time);
+                }
+                Effect::Emit(Event::Accepted { server, client, time, .. }) => {
+                    let age = step.time - *self.made.get(&(client, server, time)).unwrap_or(&step.time);
+                    if age > self.group.config.acceptor.skew + CLOCK_ERROR {
+                        let sentence = format!(
+                            "{server:?} has accepted an authenticator of {client:?} that is {age:?} old (e{})",
+                            step.number
+                        );
+                        return Err(Violation::new("freshness", [step.node], sentence));
+                    }
+                }
                 _ => {}
             }
         }
@@ -257,7 +141,7 @@ impl Ensemble for Parties {
         _: &[NodeId],
         clients: &mut Clients<Party>,
     ) -> Result<(), Violation> {
-        self.owed = Some(self.clients().collect());
+        self.owed = Some(self.group.config.clients.iter().copied().collect());
         clients.after(ASK_AGAIN, ALL);
         Ok(())
     }
@@ -267,41 +151,19 @@ impl Ensemble for Parties {
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        vec![
-            ("kerberos.packets", self.packets),
-            ("kerberos.accepted", self.ledger.accepted()),
-            ("kerberos.replays_refused", self.answers.replays_refused),
-            ("kerberos.skews_refused", self.answers.skews_refused),
-            ("client.authenticated", self.answers.authenticated),
-            ("client.sent", self.answers.sent),
-            ("client.failed", self.answers.failed),
-            ("client.no_answer", self.answers.no_answer),
-        ]
+        self.tally.and(&[("kerberos.accepted", self.group.history.accepted())])
     }
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
         let mut unjudged = Vec::new();
-        if self.ledger.accepted() == 0 {
-            let names = ["agreement", "no replay", "freshness"];
-            unjudged.extend(names.map(|name| (name, "no service accepted anybody")));
+        if self.group.history.accepted() == 0 {
+            unjudged.extend(
+                ["agreement", "no replay", "freshness"].map(|name| (name, "no service accepted a client")),
+            );
         }
-        if self.answers.authenticated == 0 {
-            unjudged.push(("mutual agreement", "no service showed who it is"));
+        if self.tally.get("client.authenticated") == 0 {
+            unjudged.push(("mutual agreement", "no service authenticated itself"));
         }
         unjudged
-    }
-
-    fn message_kind(&self, packet: &Packet) -> &'static str {
-        packet.name()
-    }
-
-    fn role(&self, party: &Party) -> char {
-        match party {
-            Party::Centre(_) => 'K',
-            Party::Service(_) => 'S',
-            Party::Adversary(_) => 'A',
-            Party::Client(client) if client.is_busy() => 'c',
-            Party::Client(_) => '·',
-        }
     }
 }

@@ -1,15 +1,12 @@
 //! Measures the messages of an access, and how services react to clock skew and copied
 //! authenticators.
 
-use std::time::Duration;
-
-use synod_protocols::kerberos::exchanges::{
-    Acceptor, Authenticator, ErrorCode, Key, Principal, ReplayCache, SKEW, Sealed, Stamp, Ticket, Usage, cost,
-};
+use synod_protocols::kerberos::exchanges::*;
 use synod_sim::Plan;
 
-use super::ensemble::{AccessConfig, FIRST_CLIENT, Parties};
+use super::ensemble::{FIRST_CLIENT, Parties, Workload};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 pub(super) const MESSAGES: Experiment = Experiment {
     name: "kerberos-messages",
@@ -21,51 +18,28 @@ pub(super) const MESSAGES: Experiment = Experiment {
         switch("mutual", true),
     ],
     runs: 3,
-    rows: &[
-        Row {
-            settings: &[("mutual", "*")],
-            expected: &[messages(Value::Of(|s| cost::first_access(s.switch("mutual")) as f64))],
-        },
-        Row {
-            settings: &[("accesses", "*"), ("mutual", "*")],
-            expected: &[messages(Value::Of(|s| {
-                let mutual = s.switch("mutual");
-                (cost::first_access(mutual) + (s.integer("accesses") - 1) * cost::access(mutual)) as f64
-            }))],
-        },
-    ],
+    rows: &[row(
+        &[ANY],
+        &[exact("messages", "RFC 4120, sections 3.1 to 3.3", |settings| {
+            let mutual = settings.switch("mutual");
+            (cost::first_access(mutual) + (settings.integer("accesses") - 1) * cost::access(mutual)) as f64
+        })],
+    )],
     run: count_messages,
 };
 
-const fn messages(value: Value) -> Expected {
-    Expected {
-        figure: "messages",
-        value,
-        tolerance: Tolerance::Exact,
-        source: "RFC 4120, sections 3.1 to 3.3",
-    }
-}
-
 fn count_messages(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let (accesses, mutual) = (trial.settings.integer("accesses"), trial.settings.switch("mutual"));
-    let setting = AccessConfig {
-        skew: SKEW,
-        cache: ReplayCache::Memory,
-        adversary: None,
-        think: Duration::ZERO,
-        measured: Some(accesses),
-        mutual: Some(mutual),
-    };
     let results = trial.collect(|run, _| {
-        let plan = Plan::calm(trial.seed_of(run), FIRST_CLIENT);
-        synod_sim::run(plan, |plan| EnsembleSubject::new(Parties::new(plan.nodes, setting.clone())))
+        let parties = Parties::new(trial.settings, FIRST_CLIENT, Workload::Counted { accesses, mutual });
+        simulate_clean(Plan::calm(trial.seed_of(run), FIRST_CLIENT), parties)
     });
     let mut packets = Sample::default();
-    for result in results {
-        let run = result.map_err(|error| error.to_string())?;
+    for run in results {
+        let run = run?;
         let found = run.exercised.count(if mutual { "client.authenticated" } else { "client.sent" });
-        if run.found.is_some() || found != accesses {
-            return Err(format!("expected {accesses} accesses, found {found}: {:?}", run.found));
+        if found != accesses {
+            return Err(format!("expected {accesses} accesses, found {found}"));
         }
         packets.add(run.exercised.count("kerberos.packets") as f64);
     }
@@ -85,17 +59,17 @@ pub(super) const VERDICTS: Experiment = Experiment {
     ],
     runs: 1,
     rows: &[
-        Row { settings: &[], expected: &[first(0.0), copy(ErrorCode::Repeat.number() as f64)] },
-        Row {
-            settings: &[("offset", "300s")],
-            expected: &[first(0.0), copy(ErrorCode::Repeat.number() as f64)],
-        },
-        Row { settings: &[("offset", "300.000001s")], expected: &[first(ErrorCode::Skew.number() as f64)] },
-        Row { settings: &[("offset", "301s")], expected: &[first(ErrorCode::Skew.number() as f64)] },
-        Row { settings: &[("cache", "none")], expected: &[first(0.0), copy(0.0)] },
+        row(&[], &[first(0.0), REPEAT]),
+        row(&[("offset", "300s")], &[first(0.0), REPEAT]),
+        row(&[("offset", "300.000001s")], &[SKEWED]),
+        row(&[("offset", "301s")], &[SKEWED]),
+        row(&[("cache", "none")], &[first(0.0), copy(0.0)]),
     ],
     run: judge,
 };
+
+const REPEAT: Expected = copy(ErrorCode::Repeat.number() as f64);
+const SKEWED: Expected = first(ErrorCode::Skew.number() as f64);
 
 const fn first(code: f64) -> Expected {
     Expected::is("verdict", code, Tolerance::Exact, "RFC 4120, sections 3.2.3 and 7.5.9")

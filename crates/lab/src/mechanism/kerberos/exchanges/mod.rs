@@ -1,18 +1,17 @@
 //! The exchanges of Kerberos in the laboratory.
 
-use std::collections::BTreeSet;
-
 use synod_machine::Machine;
-use synod_protocols::kerberos::exchanges::{AdversaryConfig, Attack, Party, ReplayCache, SOURCE, cost};
+use synod_protocols::kerberos::exchanges::{Party, SOURCE, cost};
 use synod_sim::{Plan, Swarm, Tolerance};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod ensemble;
 mod explore;
 mod measure;
 
-use ensemble::{AccessConfig, FIRST_CLIENT, Parties, keys};
+use ensemble::{FIRST_CLIENT, Parties, Workload};
 
 /// The catalogue entry.
 pub struct Exchanges;
@@ -21,30 +20,9 @@ impl Mechanism for Exchanges {
     type Subject = EnsembleSubject<Parties>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["as-req", "as-rep", "tgs-req", "tgs-rep", "ap-req", "ap-rep", "error"];
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Parties> {
-        let adversary = AdversaryConfig {
-            attacks: attacks(&settings.word("attack")),
-            attacks_percent: u32::try_from(settings.integer("attacks-percent")).unwrap_or(100),
-            keys: keys(&settings.word("known-key")),
-            delay: settings.duration("hold-back"),
-        };
-        let cache = match settings.word("cache").as_str() {
-            "none" => ReplayCache::None,
-            "memory" => ReplayCache::Memory,
-            _ => ReplayCache::Durable,
-        };
-        let setting = AccessConfig {
-            skew: settings.duration("skew"),
-            cache,
-            adversary: Some(adversary),
-            think: settings.duration("think"),
-            measured: None,
-            mutual: None,
-        };
-        EnsembleSubject::new(Parties::new(plan.nodes, setting))
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
+        EnsembleSubject::new(Parties::new(settings, plan.nodes, Workload::Drawn(settings.duration("think"))))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
@@ -68,22 +46,20 @@ impl Mechanism for Exchanges {
     }
 }
 
-fn attacks(word: &str) -> BTreeSet<Attack> {
-    let one = match word {
-        "none" => return BTreeSet::new(),
-        "lose" => Attack::Lose,
-        "hold-back" => Attack::HoldBack,
-        "repeat" => Attack::Repeat,
-        "damage" => Attack::Damage,
-        "splice" => Attack::Splice,
-        "redirect" => Attack::Redirect,
-        "substitute" => Attack::Substitute,
-        "reflect" => Attack::Reflect,
-        "impersonate" => Attack::Impersonate,
-        _ => return Attack::ALL.into(),
-    };
-    BTreeSet::from([one])
-}
+/// The values of the parameter `attack`. From the third on, they name single attacks.
+const ATTACKS: &[&str] = &[
+    "all",
+    "none",
+    "damage",
+    "lose",
+    "hold-back",
+    "repeat",
+    "splice",
+    "redirect",
+    "substitute",
+    "reflect",
+    "impersonate",
+];
 
 static ABOUT: About = About {
     name: "kerberos",
@@ -111,7 +87,7 @@ static ABOUT: About = About {
     ],
     figures: &[figure!("12.1 The authentication flow", "kerberos/scripts/figure")],
     weaknesses: WEAKNESSES,
-    explorations: &explore::EXPLORATIONS,
+    explorations: explore::EXPLORATIONS,
     experiments: &[measure::MESSAGES, measure::VERDICTS],
     must_exercise: &[
         "client.authenticated",
@@ -134,19 +110,7 @@ const PARAMETERS: &[Parameter] = parameters![
     /// How servers remember authenticators.
     word("cache", &["durable", "memory", "none"]),
     /// The attacks that the adversary uses.
-    word("attack", &[
-            "all",
-            "none",
-            "lose",
-            "hold-back",
-            "repeat",
-            "damage",
-            "splice",
-            "redirect",
-            "substitute",
-            "reflect",
-            "impersonate",
-        ]),
+    word("attack", ATTACKS),
     /// The percentage of packets that the adversary attacks.
     integer("attacks-percent", 20, 0..=100),
     /// The long-term key that the adversary knows from the start.
@@ -172,62 +136,39 @@ const PROPERTIES: &[Property] = properties![
     new("liveness", "RFC 4120, section 1.6"),
 ];
 
-const WEAKNESSES: &[Weakness] = &[
-    Weakness {
-        name: "no-replay-cache",
-        sentence: "Services do not remember authenticators, so a recorded one is accepted a second time.",
-        origin: Origin::Known("RFC 4120, section 3.2.3"),
-        violates: &["no replay"],
-        settings: &[("cache", "none"), ("attack", "repeat")],
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "service-key-known",
-        sentence: "With a service's key, the adversary decrypts tickets, learns session keys and impersonates any client.",
-        origin: Origin::Known("RFC 4120, section 10"),
-        violates: &["secrecy", "agreement", "mutual agreement"],
-        settings: &[("known-key", "service")],
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "password-known",
-        sentence: "With a user's key, the adversary reads the session keys that are sent to the user.",
-        origin: Origin::Known("RFC 4120, section 10"),
-        violates: &["secrecy", "agreement", "mutual agreement"],
-        settings: &[("known-key", "password")],
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "clock-set-back",
-        sentence: "A service's clock goes back by more than the skew, so an authenticator that has left the replay cache is fresh again.",
-        origin: Origin::Need("wall_clock"),
-        violates: &["no replay", "freshness"],
-        settings: &[("attack", "repeat"), ("attacks-percent", "60"), ("skew", "1s"), ("think", "1s")],
-        plan: |plan| {
+const WEAKNESSES: &[Weakness] = explained![
+    /// Services do not remember authenticators, so a recorded one is accepted a second time.
+    Weakness::known("no-replay-cache", "RFC 4120, section 3.2.3", &["no replay"])
+        .settings(&[("cache", "none"), ("attack", "repeat")]),
+    /// With a service's key, the adversary decrypts tickets, learns session keys and impersonates
+    /// any client.
+    Weakness::known(
+        "service-key-known",
+        "RFC 4120, section 10",
+        &["secrecy", "agreement", "mutual agreement"]
+    )
+    .settings(&[("known-key", "service")]),
+    /// With a user's key, the adversary reads the session keys that are sent to the user.
+    Weakness::known("password-known", "RFC 4120, section 10", &["secrecy", "agreement", "mutual agreement"])
+        .settings(&[("known-key", "password")]),
+    /// A service's clock goes back by more than the skew, so an authenticator that has left the
+    /// replay cache is fresh again.
+    Weakness::need("clock-set-back", "wall_clock", &["no replay", "freshness"])
+        .settings(&[("attack", "repeat"), ("attacks-percent", "60"), ("skew", "1s"), ("think", "1s")])
+        .plan(|plan| {
             plan.safety = secs(15);
-            plan.faults = "at 8s jump n2 -4s\nat 8s jump n3 -4s".parse().expect("fault lines");
-        },
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "clock-beyond-skew",
-        sentence: "A user's clock is off by more than the skew, so every access fails with error 37.",
-        origin: Origin::Need("wall_clock"),
-        violates: &["liveness"],
-        plan: |plan| plan.faults = "at 0.02s jump n5 +400s".parse().expect("a fault line"),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "lost-replay-cache",
-        sentence: "A service loses its disk, restarts as a new server, and accepts an authenticator again.",
-        origin: Origin::Need("stable_storage"),
-        violates: &["no replay"],
-        settings: &[("attack", "repeat"), ("attacks-percent", "60")],
-        space: |space| space.tolerance.wipes_max = 2,
-        plan: |plan| {
+            set_faults(plan, "at 8s jump n2 -4s\nat 8s jump n3 -4s");
+        }),
+    /// A user's clock is off by more than the skew, so every access fails with error 37.
+    Weakness::need("clock-beyond-skew", "wall_clock", &["liveness"])
+        .plan(|plan| set_faults(plan, "at 0.02s jump n5 +400s")),
+    /// A service loses its disk, restarts as a new server, and accepts an authenticator again.
+    Weakness::need("lost-replay-cache", "stable_storage", &["no replay"])
+        .settings(&[("attack", "repeat"), ("attacks-percent", "60")])
+        .space(|space| space.tolerance.wipes_max = 2)
+        .plan(|plan| {
             plan.safety = secs(8);
             plan.tolerance.wipes_max = 2;
-            plan.faults = "at 3s wipe n2 for 0.1s".parse().expect("a fault line");
-        },
-    },
+            set_faults(plan, "at 3s wipe n2 for 0.1s");
+        }),
 ];

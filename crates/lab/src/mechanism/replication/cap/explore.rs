@@ -2,52 +2,36 @@
 //! the other, and a network that may lose everything.
 
 use synod_check::model::Model;
-use synod_machine::NodeId;
-use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Replica, Reply};
-use synod_sim::explore::{Budgets, Observation, SmallWorld};
+
+use synod_protocols::replication::shared_memory::{Command, Key, Level, Replica};
+use synod_sim::explore::{Budgets, SmallWorld};
 
 use crate::entry::*;
-use crate::mechanism::replication::consistency::explore::{asking, world};
+use crate::mechanism::replication::consistency::explore::{Seen, at, unchecked, world};
+use crate::mechanism::shorthand::*;
 
 const X: Key = Key(0);
 const OPERATIONS: &[(u64, Command)] = &[(1, Command::Write(X, 1)), (2, Command::Read(X))];
 /// Enough to lose every message of the small world.
 const LOSSES: Budgets = Budgets { losses: 4, ..Budgets::NONE };
 
-pub(super) static EXPLORATIONS: [Exploration; 2] = [
-    Exploration {
-        name: "available",
-        sentence: "The store that answers every request: the read returns the old value after the write is complete.",
-        violates: Some("linearizability"),
-        run: |_, explore, progress| {
-            let world = world(at(Level::Eventual), OPERATIONS, Model::Linearizable);
-            explore.run_with(&world.budgets(LOSSES), progress)
-        },
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "consistent",
-        sentence: "The store that keeps one order: the read waits for the other node, and is never answered.",
-        violates: Some("availability"),
-        run: |_, explore, progress| explore.run_with(&answering(), progress),
-        ..Exploration::EMPTY
-    },
+pub(super) static EXPLORATIONS: &[Exploration] = explained![
+    /// The store that answers every request: the read returns the old value after the write is
+    /// complete.
+    Exploration::new(
+        "available",
+        &[],
+        explorer!(|_| world(at(Level::Eventual), OPERATIONS, Model::Linearizable).budgets(LOSSES)),
+    )
+    .violates("linearizability"),
+    /// The store that keeps one order: the read waits for the other node, and is never answered.
+    Exploration::new("consistent", &[], explorer!(|_| answering())).violates("availability"),
 ];
 
-fn at(level: Level) -> Config {
-    Config { level, ..Config::default() }
-}
-
 /// Every operation is answered in the end.
-fn answering() -> SmallWorld<Replica, usize> {
-    let boot = |node| Replica::new(node, [1, 2].map(NodeId), at(Level::Linearizable));
-    let count = |answers: &mut usize, observation: Observation<'_, Replica>| {
-        let is_answer =
-            matches!(observation, Observation::Reply { reply: Reply::Value(_) | Reply::Written, .. });
-        *answers += usize::from(is_answer);
-    };
-    let world = SmallWorld::with_history(2, boot, 0, count).budgets(LOSSES);
-    asking(world, OPERATIONS).eventually("availability", |view| match *view.history() {
+fn answering() -> SmallWorld<Replica, Seen> {
+    let world = unchecked(at(Level::Linearizable), OPERATIONS, None).budgets(LOSSES);
+    world.eventually("availability", |view| match view.history().answers {
         answers if answers == OPERATIONS.len() => Ok(()),
         answers => Err(format!("expected {} answers, found {answers}", OPERATIONS.len())),
     })

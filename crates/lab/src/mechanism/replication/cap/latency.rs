@@ -8,6 +8,7 @@ use synod_sim::manual::Cluster;
 use synod_sim::{Delay, Stream};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 /// One-way delays between the three nodes, in microseconds: n1 and n2, n1 and n3, n2 and n3. n1 is
 /// the sequencer. The continents are America, Europe and Asia, about as public clouds measure them.
@@ -91,12 +92,12 @@ pub(super) const PACELC: Experiment = Experiment {
     ],
     runs: 10,
     rows: &[
-        Row { settings: &[("distance", "rack")], expected: EXACT },
-        Row { settings: &[("distance", "region")], expected: EXACT },
-        Row { settings: &[("distance", "continents")], expected: EXACT },
-        Row { settings: &[("distance", "region"), ("uncertainty", "0.5")], expected: BOUNDS },
-        Row { settings: &[("distance", "continents"), ("uncertainty", "0.5")], expected: BOUNDS },
-        Row { settings: &[("distance", "*"), ("uncertainty", "*"), ("operations", "*")], expected: BOUNDS },
+        row(&[("distance", "rack")], EXACT),
+        row(&[("distance", "region")], EXACT),
+        row(&[("distance", "continents")], EXACT),
+        row(&[("distance", "region"), ("uncertainty", "0.5")], BOUNDS),
+        row(&[("distance", "continents"), ("uncertainty", "0.5")], BOUNDS),
+        row(&[ANY], BOUNDS),
     ],
     run: measure,
 };

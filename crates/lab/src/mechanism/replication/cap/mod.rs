@@ -53,6 +53,7 @@ use synod_sim::{Plan, Swarm};
 use super::memory::{self, Demand, Memories, Scene};
 use crate::client_history::ClientHistory;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod explore;
 mod latency;
@@ -65,8 +66,6 @@ impl Mechanism for Cap {
     type Subject = EnsembleSubject<Memories>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["request", "order", "update", "received", "mail", "copies"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let levels: &[Level] = match settings.word("gives-up").as_str() {
@@ -74,10 +73,8 @@ impl Mechanism for Cap {
             "consistency" => &[Level::Eventual],
             _ => &[Level::Linearizable, Level::Eventual],
         };
-        let demand = match settings.switch("wants-both") {
-            true => Demand { model: Some(Model::Linearizable), availability: true },
-            false => Demand::default(),
-        };
+        let availability = settings.switch("wants-both");
+        let demand = Demand { model: availability.then_some(Model::Linearizable), availability };
         let config = |level| Config { level, ..Config::default() };
         EnsembleSubject::new(memory::memories(plan, settings, &SCENE, config, levels, demand))
     }
@@ -118,7 +115,7 @@ const GILBERT: &str = "Gilbert and Lynch 2002";
 /// The two nodes are partitioned for most of the run.
 fn parted(plan: &mut Plan) {
     memory::without_faults(plan);
-    plan.faults = "at 0.05s partition n1 | n2 for 1s".parse().expect("a fault line");
+    set_faults(plan, "at 0.05s partition n1 | n2 for 1s");
     plan.safety = plan.safety.max(ms(1_000));
 }
 
@@ -156,27 +153,25 @@ static ABOUT: About = About {
         "Lipton, Sandberg: PRAM: A Scalable Shared Memory. Princeton CS-TR-180-88, 1988",
         "Attiya, Welch: Sequential Consistency versus Linearizability. TOCS 12(2), 1994",
     ],
-    weaknesses: &[
-        Weakness {
-            name: "available-and-consistent",
-            sentence: "A store that answers on both sides of a partition is not linearizable: one side reads a value that the other has overwritten.",
-            origin: Origin::Known("Gilbert and Lynch 2002, theorem 1"),
-            violates: &["linearizability"],
-            settings: &[("gives-up", "consistency"), ("wants-both", "true")],
-            space: memory::two_nodes,
-            plan: parted,
-        },
-        Weakness {
-            name: "consistent-and-available",
-            sentence: "A store that keeps one order is not available: it refuses requests on the side without the sequencer.",
-            origin: Origin::Known("Gilbert and Lynch 2002, theorem 1"),
-            violates: &["availability"],
-            settings: &[("gives-up", "availability"), ("wants-both", "true")],
-            space: memory::two_nodes,
-            plan: parted,
-        },
+    weaknesses: explained![
+        /// A store that answers on both sides of a partition is not linearizable: one side reads a
+        /// value that the other has overwritten.
+        Weakness::known(
+            "available-and-consistent",
+            "Gilbert and Lynch 2002, theorem 1",
+            &["linearizability"]
+        )
+        .settings(&[("gives-up", "consistency"), ("wants-both", "true")])
+        .space(memory::two_nodes)
+        .plan(parted),
+        /// A store that keeps one order is not available: it refuses requests on the side without
+        /// the sequencer.
+        Weakness::known("consistent-and-available", "Gilbert and Lynch 2002, theorem 1", &["availability"])
+            .settings(&[("gives-up", "availability"), ("wants-both", "true")])
+            .space(memory::two_nodes)
+            .plan(parted),
     ],
-    explorations: &explore::EXPLORATIONS,
+    explorations: explore::EXPLORATIONS,
     experiments: &[partition::PARTITION, latency::PACELC],
     must_exercise: &["client.written", "client.read", "client.unavailable", "fault.partition"],
     ..About::EMPTY

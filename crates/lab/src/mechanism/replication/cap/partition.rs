@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId, RequestId};
-use synod_protocols::replication::shared_memory::{
-    Command, Config, Key, Level, Replica, Reply, Value, invariants,
-};
+use synod_protocols::replication::shared_memory::{Command, Key, Replica, Reply, Value, invariants};
 use synod_sim::Delay;
 use synod_sim::manual::Cluster;
 
@@ -109,21 +107,17 @@ struct Outcome {
     repaired: Option<Duration>,
 }
 
+type Count = fn(&Outcome) -> u64;
+
 fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let outcomes = trial.collect(|run, _| play(trial.settings, trial.seed_of(run)));
-    let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>() as f64;
-    let percent = |part: f64, all: f64| 100.0 * part / all.max(1.0);
-    let mean = |of: fn(&Outcome) -> u64| sum(of) / outcomes.len().max(1) as f64;
+    let sum = |of: Count| outcomes.iter().map(of).sum::<u64>() as f64;
+    let percent = |part: Count, all: Count| 100.0 * sum(part) / sum(all).max(1.0);
+    let mean = |of: Count| sum(of) / outcomes.len().max(1) as f64;
     let mut figures = vec![
-        Measured::exact(
-            "answered with sequencer [%]",
-            percent(sum(|run| run.answered[0]), sum(|run| run.asked[0])),
-        ),
-        Measured::exact(
-            "answered without it [%]",
-            percent(sum(|run| run.answered[1]), sum(|run| run.asked[1])),
-        ),
-        Measured::exact("stale reads [%]", percent(sum(|run| run.stale), sum(|run| run.reads))),
+        Measured::exact("answered with sequencer [%]", percent(|run| run.answered[0], |run| run.asked[0])),
+        Measured::exact("answered without it [%]", percent(|run| run.answered[1], |run| run.asked[1])),
+        Measured::exact("stale reads [%]", percent(|run| run.stale, |run| run.reads)),
         Measured::exact("conflicting writes", mean(|run| run.conflicts)),
         Measured::exact("lost writes", mean(|run| run.lost)),
         Measured::exact("refused, but took effect", mean(|run| run.late)),
@@ -138,13 +132,10 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 }
 
 fn play(settings: &Settings, seed: u64) -> Outcome {
-    let named = |level: &Level| level.name() == settings.word("level");
-    let level = Level::ALL.into_iter().find(named).unwrap_or(Level::Linearizable);
-    let config = Config { level, ..Config::default() };
-    let nodes = [SEQUENCER, BESIDE, APART];
+    let (nodes, config) = settings.config::<Replica>(3);
     let mut cluster = Cluster::new().seeded(seed);
     cluster.delay = Delay::Constant(ms(1));
-    nodes.iter().for_each(|node| cluster.start(*node, Replica::new(*node, nodes, config.clone())));
+    nodes.iter().for_each(|node| cluster.start(*node, Replica::new(*node, nodes.clone(), config.clone())));
     cluster.isolate(APART);
     let keys: Vec<Key> = (0..settings.integer("keys")).map(Key).collect();
     let operations: Vec<Operations> = keys.iter().map(|key| Operations::of(*key, &mut cluster)).collect();

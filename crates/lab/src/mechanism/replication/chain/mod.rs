@@ -1,51 +1,14 @@
 //! Chain replication in the laboratory, with reads at the tail or everywhere (CRAQ).
 
 use synod_protocols::replication::chain::{SOURCE, cost};
-use synod_protocols::replication::view_service::{Arrangement, Reads};
-use synod_sim::{Plan, Swarm};
 
-use super::servers::Servers;
 use super::{explore, measure, shared};
-use crate::client_history::ClientHistory;
 use crate::entry::*;
 
 /// The catalogue entry.
 pub struct Chain;
 
-impl Mechanism for Chain {
-    type Subject = EnsembleSubject<Servers>;
-
-    const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["alive", "restarted", "view", "follow", "transfer", "replicate", "ack", "ready", "query"];
-
-    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        let reads = match settings.word("reads").as_str() {
-            "tail" => Reads::Tail,
-            "everywhere" => Reads::Everywhere,
-            "unchecked" => Reads::Unchecked,
-            _ if plan.workload.is_multiple_of(3) => Reads::Everywhere,
-            _ => Reads::Tail,
-        };
-        shared::subject(Arrangement::Chain { reads }, plan, settings)
-    }
-
-    fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
-        Ok(subject.ensemble_mut().client_history())
-    }
-
-    fn space(&self, settings: &Settings) -> Swarm {
-        shared::space(settings)
-    }
-
-    fn shape(&self, plan: &mut Plan, _: &Settings) {
-        shared::shape(plan);
-    }
-
-    fn stage(&self, plan: &mut Plan, _: &Settings) {
-        shared::stage(plan);
-    }
-}
+shared::mechanism!(Chain, ABOUT);
 
 static ABOUT: About = About {
     name: "chain",
@@ -75,7 +38,7 @@ static ABOUT: About = About {
         shared::LIVENESS,
     ],
     costs: &[
-        Cost::new("messages a write", "2 (N - 1)", "messages", |settings| {
+        Cost::new("messages per write", "2 (N - 1)", "messages", |settings| {
             cost::update_messages(settings.integer("nodes") - 1) as f64
         }),
         Cost::new("wait for the tail", "(N - 1) T", "ms", |settings| {
@@ -88,22 +51,32 @@ static ABOUT: About = About {
         "Terrace, Freedman: Object Storage on CRAQ. USENIX 2009",
     ],
     figures: &[figure!("7.2 An update from the head to the tail", "view_service/chain/update")],
-    weaknesses: &[
-        Weakness {
-            name: "unchecked-reads",
-            sentence: "Servers before the tail answer reads on their own, and return an old value after the tail has returned the new one.",
-            origin: Origin::Known("Terrace and Freedman 2009"),
-            violates: &["linearizability"],
-            settings: &[("reads", "unchecked"), ("think", "5ms"), ("keys", "1")],
-            ..Weakness::EMPTY
-        },
-        shared::TWO_TAILS,
-        shared::SLOW_TAIL,
+    weaknesses: explained![
+        /// Servers before the tail answer reads on their own, and return an old value after the
+        /// tail has returned the new one.
+        Weakness::known("unchecked-reads", "Terrace and Freedman 2009", &["linearizability"]).settings(&[
+            ("reads", "unchecked"),
+            ("think", "5ms"),
+            ("keys", "1")
+        ]),
+        /// A tail that is cut off goes on to answer reads, while another one has taken over.
+        Weakness::known(
+            "no-lease",
+            "van Renesse and Schneider 2004 assume fail-stop servers",
+            &["one tail", "linearizability"]
+        )
+        .settings(&[("lease", "false")])
+        .space(shared::three_servers)
+        .plan(|plan| shared::cut_off(plan, 4)),
+        /// The tail's clock runs at a tenth of its speed, so its lease outlasts its view.
+        Weakness::need("slow-clock", "bounded_drift", &["one tail", "linearizability"])
+            .space(shared::three_servers)
+            .plan(|plan| shared::cut_off_with_slow_clock(plan, 4)),
         shared::FORGOTTEN_LOGS,
         shared::VIEW_SERVICE_LOST,
     ],
     experiments: &[measure::CHAIN_COST],
-    explorations: &explore::CHAIN,
+    explorations: explore::CHAIN,
     must_exercise: &[
         "client.written",
         "client.read",

@@ -5,16 +5,17 @@ use synod_check::history::{Client, OperationId, Recorder};
 use synod_check::model::Model;
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Replica, Reply, invariants};
-use synod_sim::explore::{History, Observation, SmallWorld};
+use synod_sim::explore::{Observation, SmallWorld};
 
 use crate::entry::*;
 use crate::mechanism::replication::memory::judge;
+use crate::mechanism::shorthand::*;
 
 const X: Key = Key(0);
 const Y: Key = Key(1);
 
 /// Each client's operations, in order.
-pub(in super::super) type Operations = &'static [(u64, Command)];
+pub type Operations = &'static [(u64, Command)];
 
 /// One writes, the other reads.
 const WRITE_AND_READ: Operations = &[(1, Command::Write(X, 1)), (2, Command::Read(X))];
@@ -43,67 +44,53 @@ parameters! {
     const FAST_WRITES = switch("fast-writes", false);
 }
 
-pub(super) static EXPLORATIONS: [Exploration; 5] = [
-    Exploration {
-        name: "promised",
-        sentence: "Two nodes with three operations each, in any order of messages: the history satisfies the model of the level.",
-        parameters: &[LEVEL, FAST_WRITES],
-        run: |settings, explore, progress| {
-            let named = |level: &Level| level.name() == settings.word("level");
-            let level = Level::ALL.into_iter().find(named).unwrap_or(Level::Linearizable);
-            let config = Config { level, fast_writes: settings.switch("fast-writes"), ..Config::default() };
-            match judge::kept(level) {
-                Some(model) => explore.run_with(&world(config, MIXED, model), progress),
-                None => explore.run_with(&converging(config, MIXED), progress),
-            }
-        },
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "stale-read",
-        sentence: "Sequential is not linearizable: one node writes, then the other reads the old value.",
-        violates: Some("linearizability"),
-        run: |_, explore, progress| {
-            explore.run_with(&world(at(Level::Sequential), WRITE_AND_READ, Model::Linearizable), progress)
-        },
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "two-orders",
-        sentence: "Causal is not sequential: each node writes one key, then reads the old value of the other.",
-        violates: Some("sequential consistency"),
-        run: |_, explore, progress| {
-            explore.run_with(&world(at(Level::Causal), CROSSED, Model::Sequential), progress)
-        },
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "effect-before-cause",
-        sentence: "Eventual is not causal: a node sees the second write of another, and not its first.",
-        violates: Some("causal consistency"),
-        run: |_, explore, progress| {
-            explore.run_with(&world(at(Level::Eventual), IN_ORDER, Model::Causal), progress)
-        },
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "never-agree",
-        sentence: "Causal does not imply eventual: two nodes write the same key, all messages arrive, and the copies differ for good.",
-        violates: Some("eventual consistency"),
-        run: |_, explore, progress| explore.run_with(&converging(at(Level::Causal), CONFLICT), progress),
-        ..Exploration::EMPTY
-    },
+pub(super) static EXPLORATIONS: &[Exploration] = explained![
+    /// Two nodes with three operations each, in any order of messages: the history satisfies the
+    /// model of the level.
+    Exploration::new("promised", &[LEVEL, FAST_WRITES], explorer!(|settings| promised(settings))),
+    /// Sequential is not linearizable: one node writes, then the other reads the old value.
+    Exploration::new(
+        "stale-read",
+        &[],
+        explorer!(|_| world(at(Level::Sequential), WRITE_AND_READ, Model::Linearizable))
+    )
+    .violates("linearizability"),
+    /// Causal is not sequential: each node writes one key, then reads the old value of the other.
+    Exploration::new("two-orders", &[], explorer!(|_| world(at(Level::Causal), CROSSED, Model::Sequential)))
+        .violates("sequential consistency"),
+    /// Eventual is not causal: a node sees the second write of another, and not its first.
+    Exploration::new(
+        "effect-before-cause",
+        &[],
+        explorer!(|_| world(at(Level::Eventual), IN_ORDER, Model::Causal))
+    )
+    .violates("causal consistency"),
+    /// Causal does not imply eventual: two nodes write the same key, all messages arrive, and the
+    /// copies differ for good.
+    Exploration::new("never-agree", &[], explorer!(|_| converging(at(Level::Causal), CONFLICT)))
+        .violates("eventual consistency"),
 ];
 
-fn at(level: Level) -> Config {
+fn promised(settings: &Settings) -> SmallWorld<Replica, Seen> {
+    let (_, config) = settings.config::<Replica>(2);
+    match judge::kept(config.level) {
+        Some(model) => world(config, MIXED, model),
+        None => converging(config, MIXED),
+    }
+}
+
+/// The default configuration of a level.
+pub fn at(level: Level) -> Config {
     Config { level, ..Config::default() }
 }
 
 /// The commands and replies in order, and the checker's verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in super::super) struct Seen {
+pub struct Seen {
     events: Vec<Event>,
     broken: Option<String>,
+    /// The number of operations that were answered with a result.
+    pub answers: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -129,8 +116,8 @@ impl Seen {
     fn judge(&self, model: Model) -> Option<String> {
         let mut recorder = Recorder::new();
         let mut operations: Vec<(RequestId, OperationId)> = Vec::new();
-        for (event, place) in self.events.iter().zip(0..) {
-            let now = ms(place);
+        for (event, index) in self.events.iter().zip(0..) {
+            let now = ms(index);
             match event {
                 Event::Asked(node, id, command) => {
                     let operation = recorder.invoke(Client(node.0), now, judge::asked(*command)).ok()?;
@@ -147,37 +134,32 @@ impl Seen {
 }
 
 /// Two nodes with these operations, whose history keeps a model.
-pub(in super::super) fn world(
-    config: Config,
-    operations: Operations,
-    model: Model,
-) -> SmallWorld<Replica, Seen> {
-    let boot = move |node| Replica::new(node, [1, 2].map(NodeId), config.clone());
-    let observe = move |seen: &mut Seen, observation: Observation<'_, Replica>| {
-        seen.observe(&observation, model);
-    };
-    let world = SmallWorld::with_history(2, boot, Seen::default(), observe);
-    asking(world, operations)
+pub fn world(config: Config, operations: Operations, model: Model) -> SmallWorld<Replica, Seen> {
+    unchecked(config, operations, Some(model))
         .always(judge::property(model), |view| view.history().broken.clone().map_or(Ok(()), Err))
 }
 
 /// Two nodes with these operations, whose copies are equal when all messages have arrived.
-fn converging(config: Config, operations: Operations) -> SmallWorld<Replica> {
-    let boot = move |node| Replica::new(node, [1, 2].map(NodeId), config.clone());
-    asking(SmallWorld::new(2, boot), operations).eventually("eventual consistency", |view| {
+fn converging(config: Config, operations: Operations) -> SmallWorld<Replica, Seen> {
+    unchecked(config, operations, None).eventually("eventual consistency", |view| {
         invariants::converged(view.machines().map(|(_, replica)| replica))
     })
 }
 
-/// Each client waits for an answer before its next operation.
-pub(in super::super) fn asking<H: History>(
-    world: SmallWorld<Replica, H>,
-    operations: Operations,
-) -> SmallWorld<Replica, H> {
-    operations.iter().enumerate().fold(world, |world, (place, (node, command))| {
-        match operations[..place].iter().any(|(other, _)| other == node) {
-            true => world.then(NodeId(*node), *command),
-            false => world.command(NodeId(*node), *command),
-        }
-    })
+/// Two nodes whose clients wait for each answer before their next operation. Only a world with a
+/// `model` records their history.
+pub fn unchecked(config: Config, operations: Operations, model: Option<Model>) -> SmallWorld<Replica, Seen> {
+    let boot = move |node| Replica::new(node, [1, 2].map(NodeId), config.clone());
+    let observe = move |seen: &mut Seen, observation: Observation<'_, Replica>| {
+        seen.answers += usize::from(
+            matches!(observation, Observation::Reply { reply, .. } if *reply != Reply::Unavailable),
+        );
+        model.into_iter().for_each(|model| seen.observe(&observation, model));
+    };
+    let mut world = SmallWorld::with_history(2, boot, Seen::default(), observe);
+    for (index, &(node, command)) in operations.iter().enumerate() {
+        let waits = operations[..index].iter().any(|(other, _)| *other == node);
+        world = if waits { world.then(NodeId(node), command) } else { world.command(NodeId(node), command) };
+    }
+    world
 }

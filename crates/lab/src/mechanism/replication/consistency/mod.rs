@@ -1,12 +1,13 @@
 //! The spectrum of consistency in the laboratory: the same clients, and a store for each level.
 
 use synod_check::model::Model;
-use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, SOURCE, cost};
+use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Replica, SOURCE, cost};
 use synod_sim::{Plan, Swarm};
 
 use super::memory::{self, Demand, Memories, Scene};
 use crate::client_history::ClientHistory;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 pub(super) mod explore;
 
@@ -17,8 +18,6 @@ impl Mechanism for Consistency {
     type Subject = EnsembleSubject<Memories>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["request", "order", "update", "received", "mail", "copies"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let model = match settings.word("model").as_str() {
@@ -30,7 +29,8 @@ impl Mechanism for Consistency {
         let demand = Demand { model, availability: false };
         let fast_writes = settings.switch("fast-writes");
         let config = |level| Config { level, fast_writes, ..Config::default() };
-        let levels = named(settings).map_or(Level::ALL.to_vec(), |level| vec![level]);
+        let levels =
+            if settings.word("level") == "all" { Level::ALL.to_vec() } else { vec![level(settings)] };
         EnsembleSubject::new(memory::memories(plan, settings, &SCENE, config, &levels, demand))
     }
 
@@ -47,14 +47,9 @@ impl Mechanism for Consistency {
     }
 }
 
-/// The level that the settings name.
-fn named(settings: &Settings) -> Option<Level> {
-    Level::ALL.into_iter().find(|level| level.name() == settings.word("level"))
-}
-
-/// The level whose costs are shown: the strongest, if there is one store of each.
+/// The level that the settings name, or the strongest if there is one store of each.
 fn level(settings: &Settings) -> Level {
-    named(settings).unwrap_or(Level::Linearizable)
+    settings.config::<Replica>(0).1.level
 }
 
 const X: Key = Key(0);
@@ -85,7 +80,7 @@ static SCENE: Scene = Scene {
 /// The link comes and goes: some messages are lost, and later ones arrive.
 fn flapping(plan: &mut Plan) {
     memory::without_faults(plan);
-    plan.faults = "at 0.02s flap 0.04s n1 | n2 for 1s".parse().expect("a fault line");
+    set_faults(plan, "at 0.02s flap 0.04s n1 | n2 for 1s");
 }
 
 const HERLIHY: &str = "Herlihy and Wing 1990";
@@ -139,7 +134,7 @@ static ABOUT: About = About {
             |settings| f64::from(cost::write_delays(level(settings), settings.switch("fast-writes"))),
         ),
         Cost::new(
-            "messages a write",
+            "messages per write",
             "linearizable and sequential N, others N - 1",
             "messages",
             |settings| cost::write_messages(level(settings), settings.integer("nodes")) as f64,
@@ -158,36 +153,25 @@ static ABOUT: About = About {
         figure!("7.1 Eventual, not causal", "shared_memory/scripts/effect_before_cause"),
         figure!("7.1 Causal, not eventual", "shared_memory/scripts/never_agree"),
     ],
-    weaknesses: &[
-        Weakness {
-            name: "stale-read",
-            sentence: "Sequential is not linearizable: a write is complete, and a later read at another node returns the old value.",
-            origin: Origin::Known("Attiya and Welch 1994"),
-            violates: &["linearizability"],
-            settings: &[("level", "sequential"), ("model", "linearizable")],
-            space: memory::two_nodes,
-            plan: memory::without_faults,
-        },
-        Weakness {
-            name: "two-orders",
-            sentence: "Causal is not sequential: two nodes see two writes in different orders.",
-            origin: Origin::Known("Ahamad et al. 1995"),
-            violates: &["sequential consistency"],
-            settings: &[("level", "causal"), ("model", "sequential")],
-            space: memory::two_nodes,
-            plan: memory::without_faults,
-        },
-        Weakness {
-            name: "effect-before-cause",
-            sentence: "Eventual is not causal: a node sees a write, and not the earlier one that it depends on.",
-            origin: Origin::Known("Lloyd et al. 2011 (COPS)"),
-            violates: &["causal consistency"],
-            settings: &[("level", "eventual"), ("model", "causal")],
-            space: memory::two_nodes,
-            plan: flapping,
-        },
+    weaknesses: explained![
+        /// Sequential is not linearizable: a write is complete, and a later read at another node
+        /// returns the old value.
+        Weakness::known("stale-read", "Attiya and Welch 1994", &["linearizability"])
+            .settings(&[("level", "sequential"), ("model", "linearizable")])
+            .space(memory::two_nodes)
+            .plan(memory::without_faults),
+        /// Causal is not sequential: two nodes see two writes in different orders.
+        Weakness::known("two-orders", "Ahamad et al. 1995", &["sequential consistency"])
+            .settings(&[("level", "causal"), ("model", "sequential")])
+            .space(memory::two_nodes)
+            .plan(memory::without_faults),
+        /// Eventual is not causal: a node sees a write, and not the earlier one that it depends on.
+        Weakness::known("effect-before-cause", "Lloyd et al. 2011 (COPS)", &["causal consistency"])
+            .settings(&[("level", "eventual"), ("model", "causal")])
+            .space(memory::two_nodes)
+            .plan(flapping),
     ],
-    explorations: &explore::EXPLORATIONS,
+    explorations: explore::EXPLORATIONS,
     must_exercise: &[
         "client.written",
         "client.read",

@@ -5,17 +5,20 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_check::model::Model;
-use synod_machine::{Effect, Mono, NodeId, RequestId};
-use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Reply, Value, invariants};
+use synod_machine::{Effect, Kinds, Mono, NodeId, RequestId};
+use synod_protocols::replication::shared_memory::{
+    self, Command, Config, Key, Level, Reply, Value, invariants,
+};
 use synod_sim::{ALL_STARTED, Boot, Clients, InputKind, Step, Violation};
 
 use super::history::{Moment, StoreHistory};
 use super::judge;
-use super::side_by_side::{Answer, Message, SideBySide};
+use super::side_by_side::{Message, SideBySide};
 use crate::client_history::ClientHistory;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
-/// What clients do.
+/// The operations of the clients.
 #[derive(Clone, Copy, Debug)]
 pub enum Workload {
     /// These operations at these times.
@@ -29,6 +32,12 @@ pub enum Workload {
     },
 }
 
+impl Default for Workload {
+    fn default() -> Self {
+        Workload::Written(&[])
+    }
+}
+
 /// The demands on every store, besides its own promise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Demand {
@@ -39,7 +48,7 @@ pub struct Demand {
 }
 
 /// All nodes and clients of a run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Memories {
     nodes: u64,
     configs: Vec<Config>,
@@ -54,11 +63,8 @@ pub struct Memories {
     answered_since_heal: BTreeMap<(Level, NodeId), u64>,
     /// The number of operations at the eventual store when its copies had become equal for good.
     settled: Option<usize>,
-    written: u64,
-    read: u64,
-    unavailable: u64,
-    /// The stores whose history breaks the next stronger model.
-    no_stronger: Vec<Level>,
+
+    tally: Tally,
 }
 
 /// Commands that were sent before the heal have arrived after this time.
@@ -69,22 +75,8 @@ const LAST_READS: u64 = 3;
 impl Memories {
     /// A store of each configuration.
     pub fn new(nodes: u64, configs: Vec<Config>, workload: Workload, demand: Demand) -> Self {
-        Memories {
-            nodes,
-            histories: configs.iter().map(|config| StoreHistory::new(config.level)).collect(),
-            configs,
-            workload,
-            demand,
-            asked: BTreeMap::new(),
-            values: 0,
-            healed: None,
-            answered_since_heal: BTreeMap::new(),
-            settled: None,
-            written: 0,
-            read: 0,
-            unavailable: 0,
-            no_stronger: Vec::new(),
-        }
+        let histories = configs.iter().map(|config| StoreHistory::new(config.level)).collect();
+        Memories { nodes, histories, configs, workload, demand, ..Memories::default() }
     }
 
     /// The clients' history of the first store, which is the strongest.
@@ -115,18 +107,6 @@ impl Memories {
         self.demand.model.map_or(Ok(()), |model| history.keeps(model))
     }
 
-    /// Availability: every request that a node receives is answered.
-    fn judge_availability(&self, now: Moment, answer: &Answer) -> Result<(), Violation> {
-        let Moment { node, event, .. } = now;
-        match answer.reply {
-            Reply::Unavailable if self.demand.availability => {
-                let sentence = format!("{node} has refused a request, though it is up (e{event})");
-                Err(Violation::new("availability", [node], sentence))
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Whether the eventual store's copies have become equal, and were read after that.
     fn has_settled(&mut self, nodes: &Nodes<'_, Self>) -> bool {
         let Some(history) = self.histories.iter().find(|history| history.level == Level::Eventual) else {
@@ -150,8 +130,7 @@ impl Memories {
 impl Ensemble for Memories {
     type Machine = SideBySide;
 
-    // Copies may differ. What clients see is judged when they are answered.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
+    const MESSAGE_KINDS: &'static [&'static str] = shared_memory::Message::KINDS;
 
     fn boot(&mut self, boot: &Boot<()>) -> SideBySide {
         SideBySide::new(boot.node, self.nodes, &self.configs)
@@ -160,7 +139,7 @@ impl Ensemble for Memories {
     fn begin(&mut self, clients: &mut Clients<SideBySide>) {
         match self.workload {
             Workload::Written(steps) => {
-                steps.iter().zip(0..).for_each(|((at, ..), place)| clients.after(*at, place));
+                steps.iter().zip(0..).for_each(|((at, ..), index)| clients.after(*at, index));
             }
             Workload::Drawn { think, .. } => {
                 for node in 1..=self.nodes {
@@ -205,18 +184,21 @@ impl Ensemble for Memories {
                 let is_answer = answer.reply != Reply::Unavailable;
                 *self.answered_since_heal.entry((history.level, now.node)).or_default() +=
                     u64::from(is_answer);
-                let count = match answer.reply {
-                    Reply::Value(_) => &mut self.read,
-                    Reply::Written => &mut self.written,
-                    Reply::Unavailable => &mut self.unavailable,
-                };
-                *count += 1;
+                self.tally.add(match answer.reply {
+                    Reply::Value(_) => "client.read",
+                    Reply::Written => "client.written",
+                    Reply::Unavailable => "client.unavailable",
+                });
             }
-            self.judge_availability(now, answer)?;
+            if answer.reply == Reply::Unavailable && self.demand.availability {
+                let sentence =
+                    format!("{} has refused a request, though it is up (e{})", now.node, now.event);
+                return Err(Violation::new("availability", [now.node], sentence));
+            }
         }
-        for place in 0..self.histories.len() {
-            if self.histories[place].is_due() {
-                self.judge(&self.histories[place])?;
+        for index in 0..self.histories.len() {
+            if self.histories[index].is_due() {
+                self.judge(&self.histories[index])?;
             }
         }
         Ok(())
@@ -252,29 +234,20 @@ impl Ensemble for Memories {
                 history.agrees_from(first)?;
             }
         }
-        // With this count a campaign shows that no store promises too little.
-        let breaks_stronger = |history: &&StoreHistory| {
-            judge::not_kept(history.level).is_some_and(|model| history.keeps(model).is_err())
-        };
-        self.no_stronger =
-            self.histories.iter().filter(breaks_stronger).map(|history| history.level).collect();
+        for history in &self.histories {
+            // With these counts a campaign shows that no store promises too little.
+            if let Some((stronger, count)) = judge::not_kept(history.level)
+                && history.keeps(stronger).is_err()
+            {
+                self.tally.add(count);
+            }
+        }
         Ok(())
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        let mut exercised = vec![
-            ("client.operations", self.written + self.read),
-            ("client.written", self.written),
-            ("client.read", self.read),
-            ("client.unavailable", self.unavailable),
-        ];
-        exercised.extend(self.no_stronger.iter().filter_map(|level| match level {
-            Level::Linearizable => None,
-            Level::Sequential => Some(("store.sequential, not linearizable", 1)),
-            Level::Causal => Some(("store.causal, not sequential", 1)),
-            Level::Eventual => Some(("store.eventual, not causal", 1)),
-        }));
-        exercised
+        self.tally
+            .and(&[("client.operations", self.tally.get("client.written") + self.tally.get("client.read"))])
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {

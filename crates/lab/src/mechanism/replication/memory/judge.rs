@@ -7,11 +7,11 @@ use synod_check::read_write::{self, Trace};
 use synod_check::specification::{At, RegisterInput, RegisterOutput};
 use synod_protocols::replication::shared_memory::{Command, INITIAL, Key, Level, Reply, Value};
 
-pub(in super::super) type Asked = At<Key, RegisterInput<Value>>;
-pub(in super::super) type Told = RegisterOutput<Value>;
+pub type Asked = At<Key, RegisterInput<Value>>;
+pub type Told = RegisterOutput<Value>;
 
 /// An operation in the terms of the checkers.
-pub(in super::super) fn asked(command: Command) -> Asked {
+pub fn asked(command: Command) -> Asked {
     match command {
         Command::Read(key) => At { key, input: RegisterInput::Read },
         Command::Write(key, value) => At { key, input: RegisterInput::Write(value) },
@@ -19,7 +19,7 @@ pub(in super::super) fn asked(command: Command) -> Asked {
 }
 
 /// The answer in the terms of the checkers; none if the client does not know what happened.
-pub(in super::super) fn told(reply: Reply) -> Option<Told> {
+pub fn told(reply: Reply) -> Option<Told> {
     match reply {
         Reply::Value(value) => Some(RegisterOutput::Value(value)),
         Reply::Written => Some(RegisterOutput::Written),
@@ -29,7 +29,7 @@ pub(in super::super) fn told(reply: Reply) -> Option<Told> {
 
 /// Why a history breaks a model, if it does. Where the checker finds no answer within its limits,
 /// nothing is claimed.
-pub(in super::super) fn breach(model: Model, history: &History<Asked, Told>) -> Option<Breach> {
+pub fn breach(model: Model, history: &History<Asked, Told>) -> Option<Breach> {
     let trace = Trace::of_keyed(history, &INITIAL).expect("reads return values, and writes do not");
     let limits = Limits { steps_max: 500_000, configurations_max: 20_000 };
     match read_write::check(model, &trace, Effort { limits, ..Effort::default() }).finding {
@@ -39,7 +39,7 @@ pub(in super::super) fn breach(model: Model, history: &History<Asked, Told>) -> 
 }
 
 /// The model that a level keeps. The eventual one has none that could be judged before writes stop.
-pub(in super::super) fn kept(level: Level) -> Option<Model> {
+pub fn kept(level: Level) -> Option<Model> {
     match level {
         Level::Linearizable => Some(Model::Linearizable),
         Level::Sequential => Some(Model::Sequential),
@@ -48,19 +48,20 @@ pub(in super::super) fn kept(level: Level) -> Option<Model> {
     }
 }
 
-/// The model of the next stronger level, which a level does not keep.
-pub(in super::super) fn not_kept(level: Level) -> Option<Model> {
+/// The model of the next stronger level, which a level does not keep, and the name of the count of
+/// runs that show this.
+pub fn not_kept(level: Level) -> Option<(Model, &'static str)> {
     match level {
         Level::Linearizable => None,
-        Level::Sequential => Some(Model::Linearizable),
-        Level::Causal => Some(Model::Sequential),
-        // The weakest of the causal models, which the others imply.
-        Level::Eventual => Some(Model::Causal),
+        Level::Sequential => Some((Model::Linearizable, "store.sequential, not linearizable")),
+        Level::Causal => Some((Model::Sequential, "store.causal, not sequential")),
+        // This is the weakest of the causal models, which the others imply.
+        Level::Eventual => Some((Model::Causal, "store.eventual, not causal")),
     }
 }
 
 /// The property of an entry that a model is.
-pub(in super::super) fn property(model: Model) -> &'static str {
+pub fn property(model: Model) -> &'static str {
     match model {
         Model::Linearizable => "linearizability",
         Model::Sequential => "sequential consistency",
@@ -71,7 +72,7 @@ pub(in super::super) fn property(model: Model) -> &'static str {
 
 /// All writes, and the reads from the operation `first` on. When writes have stopped and the copies
 /// have become equal, these reads must agree.
-pub(in super::super) fn end_of(history: &History<Asked, Told>, first: usize) -> History<Asked, Told> {
+pub fn end_of(history: &History<Asked, Told>, first: usize) -> History<Asked, Told> {
     let operations = history.operations().iter().enumerate();
     let end = operations.filter(|(index, operation)| {
         *index >= first || matches!(operation.input.input, RegisterInput::Write(_))

@@ -1,5 +1,5 @@
-//! Shared memory of several levels side by side, with the same clients: what `consistency` and
-//! `cap` have in common.
+//! Shared memory of several levels side by side, with the same clients. The entries
+//! `consistency` and `cap` both use it.
 
 mod ensemble;
 mod history;
@@ -9,9 +9,10 @@ mod side_by_side;
 use std::time::Duration;
 
 use synod_protocols::replication::shared_memory::{Command, Config, Level};
-use synod_sim::{Delay, Fault, Odds, Plan, Swarm};
+use synod_sim::{Delay, Odds, Plan, Swarm};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 pub(super) use ensemble::{Demand, Memories, Workload};
 
@@ -42,12 +43,10 @@ impl Scene {
     pub(super) fn stage(&self, plan: &mut Plan) {
         plan.workload = WRITTEN;
         plan.safety = self.length;
-        plan.network.delay = Delay::Constant(self.delay);
-        plan.network.delay_bound = Some(self.delay);
+        set_delay(plan, Delay::Constant(self.delay));
         plan.network.link_notice = None;
         plan.client = Delay::Constant(Duration::ZERO);
-        let faults: Result<Vec<Fault>, _> = self.faults.lines().map(str::parse).collect();
-        plan.faults.faults = faults.expect("fault lines");
+        set_faults(plan, self.faults);
     }
 }
 
@@ -68,10 +67,8 @@ pub(super) fn memories(
             if is_written { (PATIENCE_WRITTEN, scene.exchange_every) } else { (patience, patience / 4) };
         Config { patience: times.0, exchange_every: times.1, ..config(*level) }
     });
-    let workload = match is_written {
-        true => Workload::Written(scene.steps),
-        false => Workload::Drawn { keys: settings.integer("keys"), think: settings.duration("think") },
-    };
+    let drawn = Workload::Drawn { keys: settings.integer("keys"), think: settings.duration("think") };
+    let workload = if is_written { Workload::Written(scene.steps) } else { drawn };
     Memories::new(plan.nodes, configs.collect(), workload, demand)
 }
 
@@ -101,6 +98,5 @@ pub(super) fn without_faults(plan: &mut Plan) {
     plan.network.fifo = false;
     (plan.network.loss, plan.network.duplication) = (Odds::NEVER, Odds::NEVER);
     (plan.network.queue_bytes_max, plan.network.bytes_per_second) = (None, None);
-    plan.network.delay = Delay::Constant(ms(5));
-    plan.network.delay_bound = Some(plan.network.delay.most());
+    set_delay(plan, Delay::Constant(ms(5)));
 }

@@ -1,5 +1,5 @@
 //! [`SideBySide`]: replicas of several stores in one node, which get the same operations at the
-//! same moment. So one run shows what each level makes of it.
+//! same moment. So one run compares the levels.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,7 +17,7 @@ pub struct SideBySide {
     stores: Vec<Store>,
 }
 
-/// A replica, and what its client still wants from it. A client has one operation at a time.
+/// A replica, and the operations that its client has yet to send. A client has one operation at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Store {
     replica: Replica,
@@ -40,7 +40,7 @@ pub struct Timer {
     timer: memory::Timer,
 }
 
-/// What the stores of these levels answer to an operation.
+/// The answer of the stores of these levels to an operation.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Answer {
     /// The levels; none if there is but one store.
@@ -66,7 +66,7 @@ impl SideBySide {
         self.stores.iter().map(|store| &store.replica).find(|replica| replica.level() == level)
     }
 
-    fn place(&self, store: Option<Level>) -> Option<usize> {
+    fn index(&self, store: Option<Level>) -> Option<usize> {
         match store {
             None => (!self.stores.is_empty()).then_some(0),
             Some(level) => self.stores.iter().position(|store| store.replica.level() == level),
@@ -136,7 +136,7 @@ impl Scope<Replica, SideBySide> for Part<'_> {
         };
         // After the store's own last answer, so that its answers keep their order.
         let last = self.answers.iter().rposition(|(_, answer)| answer.stores.contains(&level));
-        let mut later = self.answers[last.map_or(0, |place| place + 1)..].iter_mut();
+        let mut later = self.answers[last.map_or(0, |index| index + 1)..].iter_mut();
         match later.find(|(other, answer)| *other == id && answer.reply == reply) {
             Some((_, answer)) => answer.stores.push(level),
             None => self.answers.push((id, Answer { stores: vec![level], is_evident, reply })),
@@ -186,13 +186,13 @@ impl Machine for SideBySide {
                 }
             }
             Input::Receive { from, message: Message { store, message } } => {
-                if let Some(place) = self.place(store) {
-                    step(&mut self.stores[place], Input::Receive { from, message });
+                if let Some(index) = self.index(store) {
+                    step(&mut self.stores[index], Input::Receive { from, message });
                 }
             }
             Input::Fire(Timer { store, timer }) => {
-                if let Some(place) = self.place(store) {
-                    step(&mut self.stores[place], Input::Fire(timer));
+                if let Some(index) = self.index(store) {
+                    step(&mut self.stores[index], Input::Fire(timer));
                 }
             }
             Input::Durable(_) | Input::Link { .. } => {}
@@ -211,22 +211,12 @@ impl Machine for SideBySide {
     }
 }
 
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.store {
-            Some(level) => write!(f, "{:?}, {level}", self.message),
-            None => self.message.fmt(f),
-        }
+synod_machine::words! {
+    Message {
+        Self { store: Some(level), message } => "{message:?}, {level}";
+        Self { message, .. } => "{message:?}";
     }
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.store {
-            Some(level) => write!(f, "{:?}, {level}", self.timer),
-            None => self.timer.fmt(f),
-        }
-    }
+    Timer { Self { store: Some(level), timer } => "{timer:?}, {level}"; Self { timer, .. } => "{timer:?}"; }
 }
 
 impl fmt::Debug for Answer {

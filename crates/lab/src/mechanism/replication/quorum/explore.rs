@@ -1,7 +1,6 @@
 //! One write and two reads on three copies, for the model checker. With the write-back this is an
 //! atomic register, without it is not.
 
-use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::clocks::VersionVector;
 use synod_protocols::replication::quorum::{Command, Config, Key, Quorum, Reply};
@@ -9,21 +8,15 @@ use synod_protocols::routing::hash_ring::{self, HashRing, Member};
 use synod_sim::explore::{Observation, SmallWorld};
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
-pub(super) static EXPLORATIONS: [Exploration; 2] = [
-    Exploration {
-        name: "register",
-        sentence: "Three copies, R = W = 2; a write at one node, a read at each of the others, links that keep their order.",
-        run: |_, explore, progress| explore.run_with(&world(true).fifo(), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "no-write-back",
-        sentence: "The same world without the write-back: a read sees the write under way, and a later one does not.",
-        violates: Some("atomicity"),
-        run: |_, explore, progress| explore.run_with(&world(false), progress),
-        ..Exploration::EMPTY
-    },
+pub(super) static EXPLORATIONS: &[Exploration] = explained![
+    /// Three copies, R = W = 2; a write at one node, a read at each of the others, links that keep
+    /// their order.
+    Exploration::new("register", &[], explorer!(|_| world(true).fifo())),
+    /// The same world without the write-back: a read sees the write under way, and a later one does
+    /// not.
+    Exploration::new("no-write-back", &[], explorer!(|_| world(false))).violates("atomicity"),
 ];
 
 /// The write is the first command of the world; the reads are the second and the third.
@@ -57,19 +50,19 @@ fn world(write_back: bool) -> SmallWorld<Quorum, Seen> {
         ring.insert(NodeId(node), Member { weight: 1, zone: node });
     }
     let config = Config { write_back, read_repair: false, ..Config::default() };
-    let write = Command::Write { key: Key(1), value: Bytes::from_static(b"new"), seen: VersionVector::new() };
+    let write = Command::Write { key: Key(1), value: "new".into(), seen: VersionVector::new() };
     let boot = move |node| Quorum::new(node, ring.clone(), config.clone());
     SmallWorld::with_history(3, boot, Seen::default(), observe)
         .command(NodeId(1), write)
         .command(NodeId(2), Command::Read { key: Key(1) })
         .command(NodeId(3), Command::Read { key: Key(1) })
         .synchronous_disk()
-        .always("atomicity", |view| match view.history().inversion {
-            true => {
-                Err("expected a later read to see what an earlier one saw, found that it saw nothing"
-                    .to_owned())
+        .always("atomicity", |view| {
+            if view.history().inversion {
+                Err("expected a later read to see the value too, found nothing".into())
+            } else {
+                Ok(())
             }
-            false => Ok(()),
         })
         .sometimes("the value is read", |view| view.history().new)
 }

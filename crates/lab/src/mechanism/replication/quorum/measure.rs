@@ -6,6 +6,7 @@ use synod_sim::Stream;
 
 use super::delays::{FORM, Mixture};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 parameters! {
     /// Copies (N).
@@ -37,12 +38,12 @@ pub(super) const STALENESS: Experiment = Experiment {
     ],
     runs: 100,
     rows: &[
-        Row { settings: &[("k", "1")], expected: &[within(1.0 / 3.0)] },
-        Row { settings: &[("k", "2")], expected: &[within(5.0 / 9.0)] },
-        Row { settings: &[("k", "3")], expected: &[within(19.0 / 27.0)] },
-        Row { settings: &[("read", "2"), ("write", "2")], expected: &[STALE] },
-        Row { settings: &[("read", "1"), ("write", "3")], expected: &[STALE] },
-        Row { settings: &[("copies", "5"), ("read", "3"), ("write", "3")], expected: &[STALE] },
+        row(&[("k", "1")], &[within(1.0 / 3.0)]),
+        row(&[("k", "2")], &[within(5.0 / 9.0)]),
+        row(&[("k", "3")], &[within(19.0 / 27.0)]),
+        row(&[("read", "2"), ("write", "2")], &[STALE]),
+        row(&[("read", "1"), ("write", "3")], &[STALE]),
+        row(&[("copies", "5"), ("read", "3"), ("write", "3")], &[STALE]),
     ],
     run: staleness,
 };
@@ -125,11 +126,7 @@ const YAMMER_WRITE: &str = "0.939 pareto(3,3.35) else exp(0.0028)";
 const YAMMER: &str = "0.982 pareto(1.5,3.8) else exp(0.0217)";
 
 const fn delay(name: &'static str, sentence: &'static str) -> Parameter {
-    Parameter {
-        name,
-        sentence,
-        domain: Domain::Text { default: SSD, form: FORM, reads: |text| Mixture::read(text).is_some() },
-    }
+    Parameter::text(name, SSD, FORM, |text| Mixture::read(text).is_some(), sentence)
 }
 
 const fn fresh(share: f64) -> Expected {
@@ -149,17 +146,18 @@ const fn table([read, write, time]: [f64; 3]) -> [Expected; 3] {
     ]
 }
 
-/// A row of the table, by distribution, R and W, with its three figures and any others.
+/// A row of the table: its settings, its three figures and any others.
 macro_rules! row {
-    ([$($name:literal = $value:expr),*], $figures:expr $(, $also:expr)?) => {
-        Row {
-            settings: &[$(($name, $value)),*],
-            expected: {
-                const TABLE: [Expected; 3] = table($figures);
-                &[TABLE[0], TABLE[1], TABLE[2] $(, $also)?]
-            },
-        }
+    (yammer [$($name:literal = $value:expr),*], $($rest:tt)*) => {
+        row!(
+            ["delay-w" = YAMMER_WRITE, "delay-a" = YAMMER, "delay-r" = YAMMER, "delay-s" = YAMMER $(, $name = $value)*],
+            $($rest)*
+        )
     };
+    ([$($name:literal = $value:expr),*], $figures:expr $(, $also:expr)?) => {{
+        const TABLE: [Expected; 3] = table($figures);
+        Row { settings: &[$(($name, $value)),*], expected: &[TABLE[0], TABLE[1], TABLE[2] $(, $also)?] }
+    }};
 }
 
 pub(super) const WARS: Experiment = Experiment {
@@ -189,31 +187,9 @@ pub(super) const WARS: Experiment = Experiment {
         row!(["delay-w" = DISK], [0.66, 10.99, 45.5], fresh(0.439)),
         row!(["delay-w" = DISK, "write" = "2"], [0.65, 20.97, 43.3]),
         row!(["delay-w" = DISK, "read" = "2"], [1.63, 10.9, 13.6]),
-        row!(
-            ["delay-w" = YAMMER_WRITE, "delay-a" = YAMMER, "delay-r" = YAMMER, "delay-s" = YAMMER],
-            [5.58, 10.83, 1364.0],
-            fresh(0.893)
-        ),
-        row!(
-            [
-                "delay-w" = YAMMER_WRITE,
-                "delay-a" = YAMMER,
-                "delay-r" = YAMMER,
-                "delay-s" = YAMMER,
-                "write" = "2"
-            ],
-            [5.61, 427.12, 1352.0]
-        ),
-        row!(
-            [
-                "delay-w" = YAMMER_WRITE,
-                "delay-a" = YAMMER,
-                "delay-r" = YAMMER,
-                "delay-s" = YAMMER,
-                "read" = "2"
-            ],
-            [32.6, 10.73, 202.0]
-        ),
+        row!(yammer [], [5.58, 10.83, 1364.0], fresh(0.893)),
+        row!(yammer["write" = "2"], [5.61, 427.12, 1352.0]),
+        row!(yammer["read" = "2"], [32.6, 10.73, 202.0]),
         row!(["delay-w" = DISK, "wan" = "75"], [3.4, 55.12, 113.0], fresh(0.33)),
         row!(["delay-w" = DISK, "wan" = "75", "write" = "2"], [3.4, 167.64, 0.0]),
         row!(["delay-w" = DISK, "wan" = "75", "read" = "2"], [151.3, 56.36, 30.2]),

@@ -1,11 +1,12 @@
 //! Quorum replication in the laboratory: linearizable registers, and version vectors with siblings.
 
-use synod_machine::Machine;
-use synod_protocols::replication::quorum::{Config, Quorum as Node, SOURCE, Versions, cost};
+use synod_machine::{Group, Machine};
+use synod_protocols::replication::quorum::{Quorum as Node, SOURCE, Versions, cost};
 use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod delays;
 mod ensemble;
@@ -21,34 +22,21 @@ impl Mechanism for Quorum {
     type Subject = EnsembleSubject<Replicas>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["fetch", "fetched", "store", "repair", "hint", "stored", "offer", "taken"];
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Replicas> {
-        let versions = match settings.word("versions").as_str() {
-            "tags" => Versions::Tags,
-            "vectors" => Versions::Vectors,
-            _ if plan.workload.is_multiple_of(2) => Versions::Tags,
-            _ => Versions::Vectors,
-        };
-        let config = Config {
-            copies: settings.integer("copies").min(plan.nodes) as usize,
-            read: settings.integer("read").min(plan.nodes) as usize,
-            write: settings.integer("write").min(plan.nodes) as usize,
-            versions,
-            write_back: settings.switch("write-back"),
-            read_repair: settings.switch("read-repair"),
-            sloppy: settings.switch("sloppy"),
-            // In a third of the runs, the log is so short that it is compacted.
-            records_max: if plan.workload.is_multiple_of(3) { 20 } else { 1_000 },
-            ..Config::default()
-        };
-        EnsembleSubject::new(Replicas::new(
-            plan.nodes,
-            config,
-            settings.integer("keys"),
-            settings.duration("think"),
-        ))
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
+        let (ring, mut config) = settings.config::<Node>(plan.nodes);
+        if settings.word("versions") == "any" && !plan.workload.is_multiple_of(2) {
+            config.versions = Versions::Vectors;
+        }
+        for size in [&mut config.copies, &mut config.read, &mut config.write] {
+            *size = (*size).min(plan.nodes as usize);
+        }
+        // In a third of the runs, the log is so short that it is compacted.
+        if plan.workload.is_multiple_of(3) {
+            config.records_max = 20;
+        }
+        let (keys, think) = (settings.integer("keys") as usize, settings.duration("think"));
+        EnsembleSubject::new(Replicas::new(Group::new((ring, config)), keys, think))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
@@ -77,7 +65,7 @@ impl Mechanism for Quorum {
     }
 }
 
-/// Two nodes lose their disks, one after the other, and return with the same ids.
+/// Three nodes lose their disks, one after the other, and return with the same ids.
 fn forget(plan: &mut Plan) {
     plan.tolerance.wipes_max = plan.nodes;
     for (at, node) in [(600, 1), (900, 2), (1_200, 3)] {
@@ -132,13 +120,13 @@ static ABOUT: About = About {
         new("liveness", "DeCandia et al. 2007, sections 4.6 and 5"),
     ],
     costs: &[
-        Cost::new("messages a read of a register", "2N", "messages", |settings| {
+        Cost::new("messages per read of a register", "2N", "messages", |settings| {
             cost::read_messages(settings.integer("copies")) as f64
         }),
-        Cost::new("messages a write of a register", "4N", "messages", |settings| {
+        Cost::new("messages per write of a register", "4N", "messages", |settings| {
             cost::write_messages(settings.integer("copies")) as f64
         }),
-        Cost::new("messages a write with vectors", "2 (N - 1)", "messages", |settings| {
+        Cost::new("messages per write with vectors", "2 (N - 1)", "messages", |settings| {
             cost::put_messages(settings.integer("copies")) as f64
         }),
         Cost::new("chance that quorums drawn at random meet", "1 - C(N - W, R) / C(N, R)", "", |settings| {
@@ -154,60 +142,55 @@ static ABOUT: About = About {
         "Bailis, Venkataraman, Franklin, Hellerstein, Stoica: Probabilistically Bounded Staleness. VLDB 2012",
     ],
     figures: &[figure!("7.3 Five copies, W = 3, R = 3", "quorum/scripts/figure_7_3")],
-    weaknesses: &[
-        Weakness {
-            name: "quorums-that-miss",
-            sentence: "W + R = N: a read reaches exactly the copies that the last write did not reach.",
-            origin: Origin::Known("Gifford 1979, section 2"),
-            violates: &["linearizability", "no stale read"],
-            settings: &[("read", "1"), ("write", "2")],
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "no-write-back",
-            sentence: "A read sees a write that is under way, and a later read returns the older value.",
-            origin: Origin::Known("Attiya, Bar-Noy, Dolev 1995, section 4"),
-            violates: &["linearizability"],
-            settings: &[
+    weaknesses: explained![
+        /// W + R = N: a read reaches exactly the copies that the last write did not reach.
+        Weakness::known(
+            "quorums-that-miss",
+            "Gifford 1979, section 2",
+            &["linearizability", "no stale read"]
+        )
+        .settings(&[("read", "1"), ("write", "2")]),
+        /// A read sees a write that is under way, and a later read returns the older value.
+        Weakness::known("no-write-back", "Attiya, Bar-Noy, Dolev 1995, section 4", &["linearizability"])
+            .settings(&[
                 ("write-back", "false"),
                 ("versions", "tags"),
                 ("read-repair", "false"),
                 ("keys", "1"),
                 ("think", "5ms"),
-            ],
+            ])
             // Slow writes, which some copies get much later than others.
-            plan: |plan| {
+            .plan(|plan| {
                 plan.network.loss = Odds::percent(20);
-                plan.network.delay = Delay::micros(200, 20_000);
-                plan.network.delay_bound = Some(plan.network.delay.most());
+                set_delay(plan, Delay::micros(200, 20_000));
                 plan.client = Delay::micros(50, 500);
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "sloppy-quorum",
-            sentence: "Nodes that stand in on one side of a partition take a write, and a read on the other side does not see it.",
-            origin: Origin::Known("DeCandia et al. 2007, section 4.6"),
-            violates: &["linearizability", "no stale read"],
-            settings: &[("sloppy", "true")],
-            space: |space| space.nodes = vec![5],
-            plan: |plan| {
-                plan.faults = "at 0.4s partition n1 n2 | n3 n4 n5 for 0.5s\nat 1.1s partition n1 n4 | n2 n3 n5 for 0.6s"
-                    .parse()
-                    .expect("fault lines");
-            },
-        },
-        Weakness {
-            name: "forgotten-copies",
-            sentence: "Nodes lose their disks and come back under their names: the copies that made a quorum are gone.",
-            origin: Origin::Need("stable_storage"),
-            violates: &["linearizability", "no stale read", "no lost write"],
-            plan: forget,
-            ..Weakness::EMPTY
-        },
+            }),
+        /// Nodes that stand in on one side of a partition take a write, and a read on the other
+        /// side does not see it.
+        Weakness::known(
+            "sloppy-quorum",
+            "DeCandia et al. 2007, section 4.6",
+            &["linearizability", "no stale read"]
+        )
+        .settings(&[("sloppy", "true")])
+        .space(|space| space.nodes = vec![5])
+        .plan(|plan| {
+            set_faults(
+                plan,
+                "at 0.4s partition n1 n2 | n3 n4 n5 for 0.5s\nat 1.1s partition n1 n4 | n2 n3 n5 for 0.6s",
+            );
+        }),
+        /// Nodes lose their disks and come back under their names: the copies that made a quorum
+        /// are gone.
+        Weakness::need(
+            "forgotten-copies",
+            "stable_storage",
+            &["linearizability", "no stale read", "no lost write"]
+        )
+        .plan(forget),
     ],
     experiments: &[measure::STALENESS, measure::WARS],
-    explorations: &explore::EXPLORATIONS,
+    explorations: explore::EXPLORATIONS,
     must_exercise: &[
         "client.written",
         "client.read",

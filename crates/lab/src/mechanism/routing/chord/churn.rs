@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{NodeId, RequestId};
-use synod_protocols::routing::chord::{
-    Chord, Command, Config, Event, Found, Identifier, LookupMode, Peer, Reply, Ring,
-};
+use synod_protocols::routing::chord::*;
 use synod_sim::{Delay, Odds, Stream};
 
 use crate::entry::*;

@@ -5,19 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_machine::{Effect, Mono, NodeId, RequestId};
+use synod_machine::{Effect, Group, Mono, NodeId, RequestId};
 use synod_protocols::routing::chord::invariants::{Members, RingViolation};
 use synod_protocols::routing::chord::{
-    Chord, Command, Config, Event, Flaws, Found, Identifier, LookupMode, Membership, Message, Peer, Question,
-    Reply, Ring,
+    Chord, Command, Event, Found, Identifier, LookupMode, Membership, Peer, Reply, Ring, Setup,
 };
-use synod_sim::{ALL_STARTED, Boot, BootKind, Clients, InputKind, Plan, RoleNames, Step, Violation};
+use synod_sim::{ALL_STARTED, Clients, InputKind, Step, Violation};
 
-use super::{BITS, FOUNDERS, QUIET};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
-/// By then all founders are up. No other node joins before.
-const FOUNDERS_UP: Duration = ms(15);
+/// The length of identifiers: enough to distinguish nodes, and short enough to read.
+pub(super) const BITS: u32 = 16;
+/// The number of nodes that found the ring: one more than the longest successor list.
+pub(super) const FOUNDERS: u64 = 5;
+/// The least time between two departures, in which the other nodes notice the first. The mechanism
+/// assumes this.
+pub(super) const QUIET: Duration = ms(900);
 /// The number of keys. Each is written by one client, with the values 1, 2, 3 and so on.
 const KEYS: u64 = 12;
 /// The token of the timer that makes nodes join again. The other tokens are numbers of nodes.
@@ -26,13 +30,10 @@ const REJOIN: u64 = 0;
 /// All nodes of a run, with their clients.
 #[derive(Debug)]
 pub struct ChordNodes {
-    nodes: u64,
-    successors: usize,
-    answer_timeout: Duration,
-    flaws: Flaws,
+    group: Group<Chord>,
     /// The time at which a node last crashed or left.
     went: Mono,
-    crashes: u64,
+
     healed: bool,
     /// Founders that have not started yet. Properties are checked when all have.
     unfounded: BTreeSet<NodeId>,
@@ -44,14 +45,13 @@ pub struct ChordNodes {
     changes: u64,
     /// The lookups that began in an ideal ring, with the number of changes at that time.
     settled: BTreeMap<RequestId, u64>,
-    stored: u64,
-    read: u64,
-    found: u64,
-    found_settled: u64,
-    left: u64,
-    joined: u64,
-    unavailable: u64,
+    /// The number of changes, and the routes of each node, at the last check of the invariants.
+    checked: (u64, Vec<Option<Routes>>),
+    tally: Tally,
 }
+
+/// The state of a member that the invariants read: its successors, and the beginning of its range.
+type Routes = (Vec<Peer>, Option<Identifier>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Written {
@@ -70,35 +70,49 @@ enum Asked {
 }
 
 impl ChordNodes {
-    /// The nodes of a plan, for which messages arrive within `bound`.
-    pub fn new(plan: &Plan, successors: usize, bound: Duration, flaws: Flaws) -> Self {
+    /// The nodes of a ring.
+    pub fn new(setup: Setup) -> Self {
+        let unfounded = setup.founders.iter().copied().collect();
+        let checked = (0, vec![None; setup.nodes.len()]);
+        let (away, keys, asked, settled, tally) = Default::default();
+        let (group, went) = (Group::new(setup), Mono::ZERO);
         ChordNodes {
-            nodes: plan.nodes,
-            successors,
-            // A round trip, and some more for clock drift.
-            answer_timeout: bound * 2 + bound / 10 + micros(100),
-            flaws,
-            went: Mono::ZERO,
-            crashes: 0,
+            group,
+            went,
             healed: false,
-            unfounded: (1..=FOUNDERS.min(plan.nodes)).map(NodeId).collect(),
-            away: BTreeSet::new(),
-            keys: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            unfounded,
+            away,
+            keys,
+            asked,
             changes: 0,
-            settled: BTreeMap::new(),
-            stored: 0,
-            read: 0,
-            found: 0,
-            found_settled: 0,
-            left: 0,
-            joined: 0,
-            unavailable: 0,
+            settled,
+            checked,
+            tally,
         }
     }
 
-    fn peer(node: NodeId) -> Peer {
-        Peer { id: Ring::of_bits(BITS).of_node(node), node }
+    fn has_crashes(&self) -> bool {
+        !self.group.config.restarted.is_empty()
+    }
+
+    /// Checks Zave's invariants after a step of `node`, once all founders have started. Most steps
+    /// change no routes, and need no check.
+    fn check_ring(&mut self, nodes: &Nodes<'_, Self>, node: NodeId) -> Result<(), Violation> {
+        let member = nodes.machine(node).filter(|chord| chord.is_member());
+        let routes = member.map(|chord| (chord.table().successors().to_vec(), chord.owned_after()));
+        let (changes, known) = (&mut self.checked.0, &mut self.checked.1[node.0 as usize - 1]);
+        let is_unchanged = *changes == self.changes && *known == routes;
+        (*changes, *known) = (self.changes, routes);
+        if is_unchanged || !self.unfounded.is_empty() {
+            return Ok(());
+        }
+        let named =
+            |property| move |RingViolation { nodes, sentence }| Violation::new(property, nodes, sentence);
+        let members = Self::members(nodes);
+        members.one_live_successor().map_err(named("one live successor"))?;
+        members.ordered_lists().map_err(named("ordered lists"))?;
+        members.one_ordered_ring().map_err(named("one ordered ring"))?;
+        if self.has_crashes() { Ok(()) } else { members.one_owner().map_err(named("one owner")) }
     }
 
     fn members<'a>(nodes: &Nodes<'a, Self>) -> Members<'a> {
@@ -143,7 +157,7 @@ impl ChordNodes {
         least: u64,
         value: Option<&Bytes>,
     ) -> Result<(), Violation> {
-        self.read += 1;
+        self.tally.add("client.read");
         let value = value.map_or(Ok(0), |bytes| std::str::from_utf8(bytes).unwrap_or("").parse::<u64>());
         let begun = self.keys.get(&key).map_or(0, |written| written.begun);
         let sentence = match value {
@@ -151,19 +165,17 @@ impl ChordNodes {
                 format!("key {key}: write {value} was read, but only {begun} were begun")
             }
             // A crashed node loses its keys.
-            Ok(value) if value < least && self.crashes == 0 => {
+            Ok(value) if value < least && !self.has_crashes() => {
                 format!(
                     "key {key}: write {least} was complete when the read began at {from}, and it gave write {value}"
                 )
             }
             Ok(_) => return Ok(()),
-            Err(_) => format!("key {key}: a value was read that nobody wrote"),
+            Err(_) => format!("key {key}: a value was read that was never written"),
         };
         Err(Violation::new("latest value", [from], sentence))
     }
-}
 
-impl ChordNodes {
     /// Checks a lookup. The owner and the predecessor that it names must be neighbours around the
     /// key. If the ring was ideal all the time, the owner must be the right one. While members join
     /// and leave, nothing more is promised: the owner may have left, or have a new predecessor.
@@ -182,82 +194,25 @@ impl ChordNodes {
         } else if settled.is_none() {
             return Ok(());
         } else {
-            self.found_settled += 1;
+            self.tally.add("client.found_ideal");
             let right = Self::members(nodes).owner(key);
             if right == Some(owner) {
                 return Ok(());
             }
-            let right = right.map_or("nobody".into(), |right| right.to_string());
+            let right = right.map_or("no member".into(), |right| right.to_string());
             format!("the ring is ideal, and key {key} belongs to {right}: the lookup found {owner}")
         };
         Err(Violation::new("right owner", [from], sentence))
     }
 }
 
-fn judged(
-    all: &ChordNodes,
-    nodes: &Nodes<'_, ChordNodes>,
-    property: &'static str,
-    holds: fn(&Members<'_>) -> Result<(), RingViolation>,
-) -> Result<(), Violation> {
-    if !all.unfounded.is_empty() {
-        return Ok(());
-    }
-    holds(&ChordNodes::members(nodes))
-        .map_err(|RingViolation { nodes, sentence }| Violation::new(property, nodes, sentence))
-}
-
 impl Ensemble for ChordNodes {
     type Machine = Chord;
 
-    const ROLES: RoleNames = &[('j', "joining"), ('m', "joined"), ('M', "member"), ('l', "leaving")];
-    const INVARIANTS: &'static [Invariant<Self>] = &[
-        Invariant {
-            property: "one live successor",
-            holds: |all, nodes| {
-                judged(all, nodes, "one live successor", |members| members.one_live_successor())
-            },
-        },
-        Invariant {
-            property: "ordered lists",
-            holds: |all, nodes| judged(all, nodes, "ordered lists", |members| members.ordered_lists()),
-        },
-        Invariant {
-            property: "one ordered ring",
-            holds: |all, nodes| judged(all, nodes, "one ordered ring", |members| members.one_ordered_ring()),
-        },
-        Invariant {
-            property: "one owner",
-            holds: |all, nodes| match all.crashes {
-                0 => judged(all, nodes, "one owner", |members| members.one_owner()),
-                _ => Ok(()),
-            },
-        },
-    ];
-
-    fn boot(&mut self, boot: &Boot<()>) -> Chord {
-        let others = || (1..=self.nodes).map(NodeId).filter(|node| *node != boot.node).map(Self::peer);
-        let founds = boot.kind == BootKind::First && boot.node.0 <= FOUNDERS;
-        let config = Config {
-            ring: Ring::of_bits(BITS),
-            id: Self::peer(boot.node).id,
-            successors: self.successors,
-            founders: if founds {
-                (1..=FOUNDERS).map(|node| Self::peer(NodeId(node))).collect()
-            } else {
-                Vec::new()
-            },
-            contacts: others().collect(),
-            join_after: if boot.kind == BootKind::First { FOUNDERS_UP } else { Duration::ZERO },
-            answer_timeout: self.answer_timeout,
-            flaws: self.flaws,
-            ..Config::default()
-        };
-        Chord::new(boot.node, config)
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Chord>) {
-        for node in 1..=self.nodes {
+        for NodeId(node) in self.group.config.nodes.clone() {
             let pause = ALL_STARTED + clients.draw.duration(Duration::ZERO, ms(30));
             clients.after(pause, node);
         }
@@ -291,18 +246,18 @@ impl Ensemble for ChordNodes {
             (Asked::Put { key, value }, Reply::Stored) => {
                 let written = self.keys.entry(key).or_default();
                 (written.complete, written.open) = (written.complete.max(value), false);
-                self.stored += 1;
+                self.tally.add("client.stored");
             }
             (Asked::Put { key, .. }, Reply::NotAMember) => self.keys.entry(key).or_default().open = false,
             (Asked::Get { key, least }, Reply::Value(value)) => {
                 self.judge(from, key, least, value.as_ref())?
             }
-            (Asked::Lookup, Reply::Found(_)) => self.found += 1,
-            (Asked::Leave, Reply::Left) => self.left += 1,
+            (Asked::Lookup, Reply::Found(_)) => self.tally.add("client.found"),
+            (Asked::Leave, Reply::Left) => self.tally.add("client.left"),
             (Asked::Leave, _) => {
                 self.away.remove(&from);
             }
-            (_, Reply::Unavailable) => self.unavailable += 1,
+            (_, Reply::Unavailable) => self.tally.add("client.unavailable"),
             _ => {}
         }
         Ok(())
@@ -321,7 +276,7 @@ impl Ensemble for ChordNodes {
                 Effect::Emit(event) => {
                     self.changes += 1;
                     if *event == Event::Joined {
-                        self.joined += 1;
+                        self.tally.add("chord.joined");
                         self.unfounded.remove(&step.node);
                         self.away.remove(&step.node);
                     }
@@ -332,11 +287,11 @@ impl Ensemble for ChordNodes {
                 _ => {}
             }
         }
-        Ok(())
+        self.check_ring(nodes, step.node)
     }
 
     fn crashed(&mut self, node: NodeId) {
-        self.crashes += 1;
+        self.group.config.restarted.push(node);
         self.changes += 1;
         self.away.remove(&node);
     }
@@ -361,42 +316,7 @@ impl Ensemble for ChordNodes {
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        vec![
-            ("client.operations", self.stored + self.read + self.found),
-            ("client.stored", self.stored),
-            ("client.read", self.read),
-            ("client.found", self.found),
-            ("client.found_ideal", self.found_settled),
-            ("client.left", self.left),
-            ("client.unavailable", self.unavailable),
-            ("chord.joined", self.joined),
-        ]
-    }
-
-    fn message_kind(&self, message: &Message) -> &'static str {
-        match message {
-            Message::Ask { question, .. } => match question {
-                Question::Neighbours => "neighbours",
-                Question::Route { joining: Some(_), .. } => "join",
-                Question::Route { .. } => "route",
-                Question::Forward { .. } => "forward",
-                Question::Put { .. } => "put",
-                Question::Get { .. } => "get",
-                Question::Take { .. } => "take",
-            },
-            Message::Answer { .. } => "answer",
-            Message::Notify { .. } => "notify",
-            Message::Arrived { .. } => "arrived",
-        }
-    }
-
-    fn role(&self, chord: &Chord) -> char {
-        match chord.membership() {
-            Membership::Outside { .. } => '·',
-            Membership::Joining => 'j',
-            Membership::Member if chord.owned_after().is_some() => 'M',
-            Membership::Member => 'm',
-            Membership::Leaving { .. } => 'l',
-        }
+        let operations = ["client.stored", "client.read", "client.found"].map(|name| self.tally.get(name));
+        self.tally.and(&[("client.operations", operations.iter().sum())])
     }
 }

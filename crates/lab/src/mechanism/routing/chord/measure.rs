@@ -1,10 +1,13 @@
-//! Measures the path length of lookups, and how evenly keys are distributed, for any number of
-//! nodes.
+//! Measures the path length of lookups, also after many nodes failed at once, and how evenly keys
+//! are distributed.
+
+use std::collections::BTreeMap;
 
 use synod_protocols::routing::chord::cost;
 
 use super::tables::{Tables, Walked};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 const PAPER: &str = "Stoica et al. 2003, section 6.3 and figure 10";
 
@@ -38,90 +41,93 @@ pub(super) const LOOKUP: Experiment = Experiment {
             ],
         },
     ],
-    run: lookup,
+    run: |trial| look_up(trial, None),
 };
 
 const NONE_FAILS: Expected =
     Expected::is("failed lookups", 0.0, Tolerance::Exact, "Stoica et al. 2003, theorem 2");
 
-fn lookup(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let (nodes, successors, lookups) =
-        (settings.integer("nodes"), settings.integer("successors"), settings.integer("lookups"));
-    let runs = trial.collect(|_, draw| {
-        let tables = Tables::draw(nodes, successors, draw);
-        Paths::of(lookups, || tables.lookup(draw))
-    });
-    Ok(figures(runs))
+const TABLE: &str = "Stoica et al. 2003, table II";
+
+/// A row of the paper's table: the share of failed nodes, the mean path length and the timeouts.
+macro_rules! row {
+    ($failed:literal, $path:literal, $timeouts:literal) => {
+        Row {
+            settings: &[("failed", $failed), ("lookups", "*")],
+            expected: &[
+                Expected::is("mean path", $path, Tolerance::Relative(0.05), TABLE),
+                Expected::is("timeouts a lookup", $timeouts, Tolerance::Relative(0.25), TABLE),
+                Expected::is("failed lookups", 0.0, Tolerance::Exact, TABLE),
+            ],
+        }
+    };
 }
 
-/// The number of paths of each length, so that any number of lookups takes little memory.
+pub(super) const FAILURES: Experiment = Experiment {
+    name: "chord-failures",
+    sentence: "Path lengths and timeouts after a share of the nodes failed at once and before any stabilization. Uses the mechanism's own lookup over \
+               tables in memory.",
+    parameters: parameters![
+        /// Nodes (N).
+        integer("nodes", 1_000, 2..=1 << 22),
+        /// Successors that a node knows (r).
+        integer("successors", 20, 1..=64),
+        /// The share of the nodes that failed (p).
+        number("failed", 0.1, 0.0..=0.9),
+        /// Lookups in a run; each run has a ring of its own.
+        integer("lookups", 2_000, 1..=100_000_000),
+    ],
+    runs: 20,
+    rows: &[row!("0", 3.84, 0.0), row!("0.1", 4.03, 0.60), row!("0.2", 4.22, 1.17), row!("0.3", 4.44, 2.02)],
+    run: |trial| look_up(trial, Some(trial.settings.number("failed"))),
+};
+
+/// Makes lookups in a ring, after a share of its nodes has `failed`.
+fn look_up(trial: &Trial<'_>, failed: Option<f64>) -> Result<Vec<Measured>, String> {
+    let [nodes, successors, lookups] =
+        ["nodes", "successors", "lookups"].map(|name| trial.settings.integer(name));
+    let runs = trial.collect(|_, draw| {
+        let mut tables = Tables::draw(nodes, successors, draw);
+        failed.into_iter().for_each(|share| tables.fail(share, draw));
+        let mut paths = Paths::default();
+        (0..lookups).for_each(|_| paths.add(tables.lookup(draw)));
+        paths
+    });
+    // The confidence intervals come from the differences between rings.
+    Ok(vec![
+        mean("mean path", &runs, |run| run.hops as f64 / lookups as f64),
+        Measured::exact("p1 path", quantile(&runs, 0.01)),
+        Measured::exact("p99 path", quantile(&runs, 0.99)),
+        mean("timeouts a lookup", &runs, |run| run.timeouts as f64 / lookups as f64),
+        Measured::exact("failed lookups", runs.iter().map(|run| run.wrong).sum::<u64>() as f64),
+    ])
+}
+
+/// The lookups of a run. Only counts are kept, so that any number of lookups takes little memory.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Paths {
-    by_hops: Vec<u64>,
-    lookups: u64,
+struct Paths {
+    /// The number of paths of each length.
+    by_hops: BTreeMap<u32, u64>,
+    hops: u64,
     timeouts: u64,
     wrong: u64,
 }
 
 impl Paths {
-    pub(super) fn of(lookups: u64, mut lookup: impl FnMut() -> Walked) -> Self {
-        let mut paths = Paths::default();
-        for _ in 0..lookups {
-            paths.add(lookup());
-        }
-        paths
-    }
-
     fn add(&mut self, walked: Walked) {
-        let hops = walked.hops as usize;
-        if self.by_hops.len() <= hops {
-            self.by_hops.resize(hops + 1, 0);
-        }
-        self.by_hops[hops] += 1;
-        self.lookups += 1;
+        *self.by_hops.entry(walked.hops).or_default() += 1;
+        self.hops += u64::from(walked.hops);
         self.timeouts += u64::from(walked.timeouts);
         self.wrong += u64::from(!walked.right);
     }
-
-    fn mean(&self) -> f64 {
-        let hops: u64 = self.by_hops.iter().enumerate().map(|(hops, count)| hops as u64 * count).sum();
-        hops as f64 / self.lookups.max(1) as f64
-    }
-
-    fn merge(&mut self, other: &Paths) {
-        self.by_hops.resize(self.by_hops.len().max(other.by_hops.len()), 0);
-        self.by_hops.iter_mut().zip(&other.by_hops).for_each(|(sum, count)| *sum += count);
-        self.lookups += other.lookups;
-        self.timeouts += other.timeouts;
-        self.wrong += other.wrong;
-    }
-
-    /// The quantile of the path length.
-    fn quantile(&self, share: f64) -> f64 {
-        let enough = (self.lookups as f64 * share).ceil().max(1.0) as u64;
-        let mut sum = 0;
-        let length = self.by_hops.iter().position(|count| {
-            sum += count;
-            sum >= enough
-        });
-        length.unwrap_or(0) as f64
-    }
 }
 
-/// The figures of all runs. The confidence intervals come from the differences between rings.
-pub(super) fn figures(runs: Vec<Paths>) -> Vec<Measured> {
-    let mean: Sample = runs.iter().map(Paths::mean).collect();
-    let timeouts: Sample = runs.iter().map(|run| run.timeouts as f64 / run.lookups.max(1) as f64).collect();
-    let mut all = Paths::default();
-    runs.iter().for_each(|run| all.merge(run));
-    vec![
-        mean.mean_as("mean path"),
-        Measured::exact("p1 path", all.quantile(0.01)),
-        Measured::exact("p99 path", all.quantile(0.99)),
-        timeouts.mean_as("timeouts a lookup"),
-        Measured::exact("failed lookups", all.wrong as f64),
-    ]
+/// A quantile of the path length in all runs.
+fn quantile(runs: &[Paths], share: f64) -> f64 {
+    let up_to =
+        |hops| runs.iter().flat_map(|run| run.by_hops.range(..=hops)).map(|(_, count)| count).sum::<u64>();
+    let enough = (up_to(u32::MAX) as f64 * share).ceil() as u64;
+    f64::from((0..).find(|hops| up_to(*hops) >= enough).unwrap_or(0))
 }
 
 pub(super) const KEYS: Experiment = Experiment {
@@ -168,21 +174,19 @@ const VIRTUAL_NODES: &str = "Stoica et al. 2001, section 6.2 and figure 9";
 fn keys(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
     let (nodes, keys) = (settings.integer("nodes"), settings.integer("keys"));
-    let places = nodes * settings.integer("virtual-nodes");
+    let positions = nodes * settings.integer("virtual-nodes");
     let runs = trial.collect(|_, draw| {
-        let tables = Tables::draw(places, 1, draw);
-        // The node of each place. The places are in order, so the nodes must not be.
-        let mut node_at: Vec<usize> = (0..tables.nodes().len()).map(|place| place % nodes as usize).collect();
+        let tables = Tables::draw(positions, 1, draw);
+        // The node of each position. The positions are in order, so the nodes must not be.
+        let mut node_at: Vec<usize> = (0..tables.nodes().len()).map(|index| index % nodes as usize).collect();
         draw.shuffle(&mut node_at);
         let mut counts = vec![0_u64; nodes as usize];
         for _ in 0..keys {
             counts[node_at[tables.owner(draw.bits())]] += 1;
         }
-        let mean = keys as f64 / nodes as f64;
-        let mut sample: Sample = counts.into_iter().map(|count| count as f64 / mean).collect();
+        let fair = keys as f64 / nodes as f64;
+        let mut sample: Sample = counts.into_iter().map(|count| count as f64 / fair).collect();
         (sample.quantile(0.99), sample.quantile(0.01))
     });
-    let p99: Sample = runs.iter().map(|(p99, _)| *p99).collect();
-    let p1: Sample = runs.iter().map(|(_, p1)| *p1).collect();
-    Ok(vec![p99.mean_as("p99 over mean"), p1.mean_as("p1 over mean")])
+    Ok(vec![mean("p99 over mean", &runs, |run| run.0), mean("p1 over mean", &runs, |run| run.1)])
 }

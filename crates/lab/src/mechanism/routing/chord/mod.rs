@@ -3,47 +3,41 @@
 use std::time::Duration;
 
 use synod_machine::{Machine, NodeId};
-use synod_protocols::routing::chord::{Chord as Node, Flaws, Ring, SOURCE, cost};
+use synod_protocols::routing::chord::{Chord as Node, Ring, SOURCE, cost};
 use synod_sim::{Delay, Fault, FaultKind, Plan, Swarm};
 
 use super::hash_ring;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod churn;
 mod ensemble;
-mod failures;
+
 mod measure;
 mod tables;
 
-use ensemble::ChordNodes;
+use ensemble::{BITS, ChordNodes, FOUNDERS, QUIET};
 
 /// The catalogue entry.
 pub struct Chord;
 
-/// The length of identifiers: enough to distinguish nodes, and short enough to read.
-const BITS: u32 = 16;
-/// The number of nodes that found the ring: one more than the longest successor list.
-const FOUNDERS: u64 = 5;
 /// By then all founders are up and know each other.
 const FOUNDED: Duration = ms(200);
-/// The least time between two departures, in which the other nodes notice the first. The mechanism
-/// assumes this.
-const QUIET: Duration = ms(900);
 
 impl Mechanism for Chord {
     type Subject = EnsembleSubject<ChordNodes>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["neighbours", "join", "route", "forward", "put", "get", "take", "answer", "notify", "arrived"];
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<ChordNodes> {
-        let flaws = Flaws {
-            original_join: settings.switch("original-join"),
-            serve_at_once: settings.switch("serve-at-once"),
-        };
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
+        let mut setup =
+            config_in_full::<Node>(settings, plan.nodes, &format!("bits={BITS} founders=n1..n{FOUNDERS}"));
+        // The timeout is a round trip, and some more for clock drift.
         let bound = plan.network.delay_bound.unwrap_or(plan.network.delay.most());
-        EnsembleSubject::new(ChordNodes::new(plan, settings.integer("successors") as usize, bound, flaws))
+        setup.config.answer_timeout = bound * 2 + bound / 10 + micros(100);
+        // The founders are up by then.
+        setup.config.join_after = ms(15);
+        EnsembleSubject::new(ChordNodes::new(setup))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
@@ -94,12 +88,17 @@ fn crash_successor_list(plan: &mut Plan) {
     let mut order: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
     order.sort_by_key(|node| ring.of_node(*node));
     for node in order.into_iter().take(SUCCESSORS as usize) {
-        plan.faults.faults.push(Fault { at: ms(1_500), what: FaultKind::Crash(node), lasts: Some(secs(1)) });
+        let crash = Fault { at: ms(1_500), what: FaultKind::Crash(node), lasts: Some(secs(1)) };
+        plan.faults.faults.push(crash);
     }
     plan.faults.faults.sort_by_key(|fault| fault.at);
 }
 
 const SUCCESSORS: u64 = 3;
+
+/// The properties of which a false report of death violates one.
+const ANY_PROPERTY: &[&str] =
+    &["one live successor", "one ordered ring", "ordered lists", "one owner", "latest value", "liveness"];
 
 static ABOUT: About = About {
     name: "chord",
@@ -128,7 +127,10 @@ static ABOUT: About = About {
         new("one live successor", "Zave 2017, section 5: OneLiveSuccessor"),
         /// The first live successors lead from every member to one ring, which is ordered by
         /// identifiers.
-        new("one ordered ring", "Zave 2012, section 3: AtLeastOneRing, AtMostOneRing, OrderedRing, ConnectedAppendages"),
+        new(
+            "one ordered ring",
+            "Zave 2012, section 3: AtLeastOneRing, AtMostOneRing, OrderedRing, ConnectedAppendages"
+        ),
         /// A member's list goes round the ring at most once and has no node twice.
         new("ordered lists", "Zave 2017, section 5: NoDuplicates, OrderedSuccessorLists"),
         /// A lookup returns two nodes with the key between them. In an ideal ring they are the
@@ -150,7 +152,7 @@ static ABOUT: About = About {
         Cost::new("messages of an iterative lookup", "log2(N)", "messages", |settings| {
             2.0 * cost::mean_path((settings.integer("nodes") as f64).log2())
         }),
-        Cost::new("messages of a round of stabilization", "3", "messages", |_| {
+        Cost::new("messages of per round of stabilization", "3", "messages", |_| {
             cost::STABILIZE_MESSAGES as f64
         }),
         Cost::new("share of the keys that move to a joining node", "1 / (N + 1)", "of all", |settings| {
@@ -168,78 +170,46 @@ static ABOUT: About = About {
         figure!("8.1 The ring 8, 14, 21, 42, 56 and key 50", "chord/scripts/figure_8_1"),
         figure!("8.2 Virtual nodes", "hash_ring/scripts/figure_8_2"),
     ],
-    weaknesses: &[
-        Weakness {
-            name: "original-join",
-            sentence: "A node that has just joined knows only its successor. If that one fails, its list has no live node.",
-            origin: Origin::Known("Zave 2012, section 4"),
-            violates: &["one live successor", "one ordered ring", "ordered lists", "liveness"],
-            settings: &[("original-join", "true")],
-            space: |space| space.nodes = vec![6],
-            // n1 is the successor of n6. It leaves after n6 has joined, but before n6 has got n1's
-            // successor list.
-            plan: |plan| {
-                let slow = ms(10);
-                plan.network.delay = Delay::Constant(slow);
-                plan.network.delay_bound = Some(slow);
-                plan.faults = "at 0.06s crash n1 for 0.3s".parse().expect("a fault line");
-            },
-        },
-        Weakness {
-            name: "lost-messages",
-            sentence: "Answers are lost, so live nodes are considered dead and removed from successor lists.",
-            origin: Origin::Need("reliable"),
-            violates: &[
-                "one live successor",
-                "one ordered ring",
-                "ordered lists",
-                "one owner",
-                "latest value",
-                "liveness",
-            ],
-            plan: |plan| plan.network.loss = synod_sim::Odds::percent(30),
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "late-answers",
-            sentence: "Messages take longer than the stated bound, so live nodes are considered dead.",
-            origin: Origin::Need("bounded_delay"),
-            violates: &[
-                "one live successor",
-                "one ordered ring",
-                "ordered lists",
-                "one owner",
-                "latest value",
-                "liveness",
-            ],
-            plan: |plan| {
-                plan.network.delay = Delay::micros(1_000, 30_000);
-                plan.network.delay_bound = Some(ms(2));
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "whole-list-crashes",
-            sentence: "All nodes of one successor list crash at once, so the list's owner knows no live node.",
-            origin: Origin::Known("Zave 2017, section 4: the assumption on failures"),
-            violates: &["one live successor", "one ordered ring"],
-            plan: crash_successor_list,
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "serve-at-once",
-            sentence: "A node serves its range before the keys are handed over, so reads miss stored values.",
-            origin: Origin::Planted,
-            violates: &["one owner", "latest value"],
-            settings: &[("serve-at-once", "true")],
-            space: |space| space.without.extend(["crash", "kill"]),
-            ..Weakness::EMPTY
-        },
+    weaknesses: explained![
+        /// A node that has just joined knows only its successor. If that one fails, its list has no
+        /// live node.
+        Weakness::known(
+            "original-join",
+            "Zave 2012, section 4",
+            &["one live successor", "one ordered ring", "ordered lists", "liveness"]
+        )
+        .settings(&[("original-join", "true")])
+        .space(|space| space.nodes = vec![6])
+        // n1 is the successor of n6. It leaves after n6 has joined, but before n6 has got n1's
+        // successor list.
+        .plan(|plan| {
+            set_delay(plan, Delay::Constant(ms(10)));
+            set_faults(plan, "at 0.06s crash n1 for 0.3s");
+        }),
+        /// Answers are lost, so live nodes are considered dead and removed from successor lists.
+        Weakness::need("lost-messages", "reliable", ANY_PROPERTY)
+            .plan(|plan| plan.network.loss = synod_sim::Odds::percent(30)),
+        /// Messages take longer than the stated bound, so live nodes are considered dead.
+        Weakness::need("late-answers", "bounded_delay", ANY_PROPERTY).plan(|plan| {
+            plan.network.delay = Delay::micros(1_000, 30_000);
+            plan.network.delay_bound = Some(ms(2));
+        }),
+        /// All nodes of one successor list crash at once, so the list's owner knows no live node.
+        Weakness::known(
+            "whole-list-crashes",
+            "Zave 2017, section 4: the assumption on failures",
+            &["one live successor", "one ordered ring"]
+        )
+        .plan(crash_successor_list),
+        /// A node serves its range before the keys are handed over, so reads miss stored values.
+        Weakness::planted("serve-at-once", &["one owner", "latest value"])
+            .settings(&[("serve-at-once", "true")])
+            .space(|space| space.without.extend(["crash", "kill"])),
     ],
     explorations: &[],
     experiments: &[
         measure::LOOKUP,
-        failures::FAILURES,
+        measure::FAILURES,
         churn::CHURN,
         measure::KEYS,
         hash_ring::BALANCE,

@@ -50,8 +50,8 @@ impl Tables {
     }
 
     /// The first node at or after a position.
-    pub(super) fn owner(&self, place: u64) -> usize {
-        let index = self.ids.partition_point(|id| *id < place);
+    pub(super) fn owner(&self, position: u64) -> usize {
+        let index = self.ids.partition_point(|id| *id < position);
         if index == self.ids.len() { 0 } else { index }
     }
 
@@ -82,8 +82,8 @@ impl Tables {
         }
     }
 
-    fn living_owner(&self, place: u64) -> usize {
-        let first = self.owner(place);
+    fn living_owner(&self, position: u64) -> usize {
+        let first = self.owner(position);
         let round = (first..self.ids.len()).chain(0..first);
         round.into_iter().find(|index| !self.failed[*index]).unwrap_or(first)
     }

@@ -1,28 +1,20 @@
 //! Elections in small worlds, for the model checker.
 
 use synod_machine::NodeId;
-use synod_protocols::time_sync::berkeley::{Berkeley, Config, Role};
+use synod_protocols::time_sync::berkeley::{Berkeley, Role};
 use synod_sim::explore::{Budgets, SmallWorld};
 
-use super::timekeeper::ROLES;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 /// The worlds.
-pub(super) static EXPLORATIONS: [Exploration; 2] = [
-    Exploration {
-        name: "election",
-        sentence: "Members stand for election at any time; all answers arrive before a candidate counts them.",
-        parameters: PARAMETERS,
-        run: |settings, explore, progress| explore.run_with(&world(settings).timers_wait(true), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "late-answers",
-        sentence: "The same world, but a candidate may count before the answers arrive: there are two masters for a time.",
-        parameters: PARAMETERS,
-        violates: Some("one master"),
-        run: |settings, explore, progress| explore.run_with(&world(settings).timers_wait(false), progress),
-    },
+pub(super) static EXPLORATIONS: &[Exploration] = explained![
+    /// Members stand for election at any time; all answers arrive before a candidate counts them.
+    Exploration::new("election", PARAMETERS, explorer!(|settings| world(settings).timers_wait(true))),
+    /// The same world, but a candidate may count before the answers arrive: there are two masters
+    /// for a time.
+    Exploration::new("late-answers", PARAMETERS, explorer!(|settings| world(settings).timers_wait(false)))
+        .violates("one master"),
 ];
 
 static PARAMETERS: &[Parameter] = parameters![
@@ -34,16 +26,8 @@ static PARAMETERS: &[Parameter] = parameters![
 
 fn world(settings: &Settings) -> SmallWorld<Berkeley> {
     let nodes = settings.integer("nodes");
-    let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-    let boot = move |me| Berkeley::new(me, Config { members: members.clone(), ..Config::default() });
-    SmallWorld::new(nodes as usize, boot)
+    SmallWorld::<Berkeley>::described(nodes as usize, settings.config::<Berkeley>(nodes))
         .budgets(Budgets { timeouts: settings.integer("timeouts") as u32, ..Budgets::NONE })
-        .role(|member| match member.role() {
-            Role::Master => 'M',
-            Role::Candidate => 'c',
-            Role::Member => '·',
-        })
-        .role_names(ROLES)
         .always("one master", |view| {
             let is_master = |(_, member): &(NodeId, &Berkeley)| member.role() == Role::Master;
             let masters: Vec<String> =

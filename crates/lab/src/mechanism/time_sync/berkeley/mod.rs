@@ -2,31 +2,25 @@
 
 use std::time::Duration;
 
-use synod_machine::{Machine, NodeId};
-use synod_protocols::time_sync::berkeley::{
-    Berkeley, Config, SOURCE, messages_per_election, messages_per_round, precision,
-};
+use synod_machine::Machine;
+use synod_protocols::time_sync::berkeley::*;
 use synod_sim::{Plan, Swarm};
 
 use super::ensemble::Clocks;
+use super::timekeeper::BERKELEY_DRIFT_PPM as DRIFT_PPM;
 use super::{INITIAL, calm};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod explore;
-mod timekeeper;
 
 /// The catalogue entry.
 pub struct BerkeleyEntry;
-
-/// The highest drift of a clock in a hunt, in parts per million.
-const DRIFT_PPM: u32 = 100;
 
 impl Mechanism for BerkeleyEntry {
     type Subject = EnsembleSubject<Clocks<Berkeley>>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] =
-        &["ask", "clock", "correct", "candidate", "accept", "refuse", "quit"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let clocks = Clocks::new(config(plan.nodes, settings), settings.duration("initial"), plan.workload);
@@ -34,19 +28,11 @@ impl Mechanism for BerkeleyEntry {
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
-        Swarm {
-            needs: Berkeley::NEEDS,
-            nodes: settings.sizes(&[2, 3, 5]),
-            safety: (secs(20), secs(120)),
-            heal: secs(240),
-            drift_ppm_bound: DRIFT_PPM,
-            ..Swarm::default()
-        }
+        super::space(Berkeley::NEEDS, settings.sizes(&[2, 3, 5]), DRIFT_PPM)
     }
 
     fn shape(&self, plan: &mut Plan, _: &Settings) {
-        plan.clock.drift_ppm_bound = DRIFT_PPM;
-        plan.clock.drift_ppm_max = plan.clock.drift_ppm_max.min(DRIFT_PPM);
+        super::limit_drift(plan, DRIFT_PPM);
     }
 
     fn stage(&self, plan: &mut Plan, settings: &Settings) {
@@ -56,18 +42,11 @@ impl Mechanism for BerkeleyEntry {
 }
 
 fn config(nodes: u64, settings: &Settings) -> Config {
-    let (interval, round_trip_max) = (settings.duration("interval"), settings.duration("round-trip"));
+    let config = config_in_full::<Berkeley>(settings, nodes, "");
     // A round ends before the next one begins, and before the election timeout.
-    let interval = interval.max(round_trip_max * 2);
-    Config {
-        members: (1..=nodes).map(NodeId).collect(),
-        interval,
-        gamma: settings.duration("gamma"),
-        delay_min: settings.duration("min"),
-        round_trip_max,
-        drift_ppb: DRIFT_PPM * 1_000,
-        election_timeout: settings.duration("election").max(interval * 2),
-    }
+    let interval = config.interval.max(config.round_trip_max * 2);
+    let election_timeout = config.election_timeout.max(interval * 2);
+    Config { interval, election_timeout, drift_ppb: DRIFT_PPM * 1_000, ..config }
 }
 
 const TIMES: std::ops::RangeInclusive<Duration> = ms(1)..=secs(3_600);
@@ -113,10 +92,10 @@ static ABOUT: About = About {
         new("liveness", "Gusella, Zatti and Bloom: The Berkeley UNIX Time Synchronization Protocol"),
     ],
     costs: &[
-        Cost::new("messages a round", "3 (N - 1)", "messages", |settings| {
+        Cost::new("messages per round", "3 (N - 1)", "messages", |settings| {
             messages_per_round(settings.integer("nodes")) as f64
         }),
-        Cost::new("messages an election", "2 (N - 1)", "messages", |settings| {
+        Cost::new("messages per election", "2 (N - 1)", "messages", |settings| {
             messages_per_election(settings.integer("nodes")) as f64
         }),
         Cost::new("distance of two clocks, at most", "2ε + 2ρT", "ms", |settings| {
@@ -131,31 +110,22 @@ static ABOUT: About = About {
         "10 The master asks, and tells each what it lacks (Tanenbaum, van Steen)",
         "time_sync/berkeley_scripts/figure"
     )],
-    weaknesses: &[
-        Weakness {
-            name: "drifting-oscillator",
-            sentence: "Clocks drift by more than ρ, and are apart again before all are corrected.",
-            origin: Origin::Need("bounded_drift"),
-            violates: &["agreement"],
+    weaknesses: explained![
+        /// Clocks drift by more than ρ, and are apart again before all are corrected.
+        Weakness::need("drifting-oscillator", "bounded_drift", &["agreement"])
             // Clocks are measured precisely, and their corrections come late.
-            settings: &[("round-trip", "1s"), ("interval", "5s"), ("min", "0.2ms")],
-            plan: |plan| {
+            .settings(&[("round-trip", "1s"), ("interval", "5s"), ("min", "0.2ms")])
+            .plan(|plan| {
                 calm(plan, "");
                 plan.clock.drift_ppm_max = 100_000;
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "faster-than-min",
-            sentence: "Messages can be faster than the configured minimum, and differences are measured less precisely than the master assumes.",
-            origin: Origin::Known("Cristian 1989: min is a lower bound on delays"),
-            violates: &["agreement"],
-            settings: &[("min", "1ms")],
-            plan: |plan| calm(plan, ""),
-            ..Weakness::EMPTY
-        },
+            }),
+        /// Messages can be faster than the configured minimum, and differences are measured less
+        /// precisely than the master assumes.
+        Weakness::known("faster-than-min", "Cristian 1989: min is a lower bound on delays", &["agreement"])
+            .settings(&[("min", "1ms")])
+            .plan(|plan| calm(plan, "")),
     ],
-    explorations: &explore::EXPLORATIONS,
+    explorations: explore::EXPLORATIONS,
     must_exercise: &[
         "time.followed",
         "time.ran on",

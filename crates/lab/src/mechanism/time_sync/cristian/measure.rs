@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use synod_machine::NodeId;
 use synod_protocols::time_sync::cristian::{Config, Cristian, drift, messages_per_reading};
-use synod_sim::{Delay, Plan};
+use synod_sim::Plan;
 
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 use crate::mechanism::time_sync::ensemble::Clocks;
+use crate::mechanism::time_sync::uniform_delay;
 
 const DELAYS: std::ops::RangeInclusive<Duration> = micros(1)..=ms(100);
 
@@ -26,7 +29,7 @@ pub(super) const ATTEMPTS: Experiment = Experiment {
     ],
     runs: 20,
     rows: &[Row {
-        settings: &[("least", "*"), ("most", "*"), ("error", "*"), ("seconds", "*")],
+        settings: &[ANY],
         expected: &[Expected::of(
             "messages a reading",
             |settings| messages_per_reading(failure(settings)),
@@ -43,21 +46,19 @@ fn failure(settings: &Settings) -> f64 {
     let seconds = |name| settings.duration(name).as_secs_f64();
     let (width, allowed) = (seconds("most") - seconds("least"), 2.0 * seconds("error"));
     let tail = (2.0 * width - allowed).max(0.0);
-    match allowed < width {
-        true => 1.0 - allowed.powi(2) / (2.0 * width.powi(2)),
-        false => tail.powi(2) / (2.0 * width.powi(2).max(f64::MIN_POSITIVE)),
+    if allowed < width {
+        1.0 - allowed.powi(2) / (2.0 * width.powi(2))
+    } else {
+        tail.powi(2) / (2.0 * width.powi(2).max(f64::MIN_POSITIVE))
     }
 }
 
 fn attempts(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
-    let (least, most) = (settings.duration("least"), settings.duration("most"));
-    if least > most {
-        return Err(format!("expected least <= most, found {least:?} and {most:?}"));
-    }
+    let delay = uniform_delay(settings)?;
     // Clocks that drift fast are read often.
     let mut config = Config {
-        delay_min: least,
+        delay_min: settings.duration("least"),
         drift_ppb: 500_000,
         error_max: settings.duration("error"),
         attempts_max: 1,
@@ -67,15 +68,14 @@ fn attempts(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     config.deviation_max = config.error_max + drift(config.attempt_interval * 2, config.drift_ppb * 2);
     let results = trial.collect(|run, _| {
         let mut plan = Plan::calm(trial.seed_of(run), 2);
-        plan.network.delay = Delay::Uniform { least, most };
-        plan.network.delay_bound = Some(most);
+        set_delay(&mut plan, delay.clone());
         plan.safety = secs(settings.integer("seconds"));
-        let clocks = Clocks::<Cristian>::new(config, Duration::ZERO, plan.workload);
-        synod_sim::run(plan, |_| EnsembleSubject::new(clocks))
+        let clocks = Clocks::<Cristian>::new((NodeId(1), config), Duration::ZERO, plan.workload);
+        simulate(plan, clocks)
     });
     let (mut messages, mut violations) = (Sample::default(), 0);
     for run in results {
-        let run = run.map_err(|error| error.to_string())?;
+        let run = run?;
         violations += u64::from(run.found.is_some());
         let readings = run.exercised.count("note.cristian.readings").max(1);
         messages.add(run.exercised.count("message.delivered") as f64 / readings as f64);

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use synod_protocols::time_sync::ntp::selection::marzullo;
-use synod_protocols::time_sync::ntp::{Config, Exchange, Ntp, Offset, Timestamp};
-use synod_sim::{Delay, EPOCH, Plan};
+use synod_protocols::time_sync::ntp::{Exchange, Ntp, Offset, Timestamp};
+use synod_sim::{EPOCH, Plan};
 
-use super::Nodes;
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 use crate::mechanism::time_sync::ensemble::Clocks;
+use crate::mechanism::time_sync::uniform_delay;
 
 const RFC_8: &str = "RFC 5905, 8: an error of half the asymmetry, at most half the delay";
 
@@ -28,16 +29,11 @@ pub(super) const EXCHANGE: Experiment = Experiment {
     ],
     runs: 100_000,
     rows: &[Row {
-        settings: &[("there", "*"), ("back", "*"), ("server", "*"), ("offset", "*")],
+        settings: &[ANY],
         expected: &[
             Expected::is("largest |error| / (delay / 2)", 1.0, Tolerance::AtMost, RFC_8),
-            Expected {
-                figure: "largest |error - asymmetry / 2| [ns]",
-                // The calculation rounds by half a nanosecond.
-                value: Value::Is(0.5),
-                tolerance: Tolerance::AtMost,
-                source: RFC_8,
-            },
+            // The calculation rounds by half a nanosecond.
+            Expected::is("largest |error - asymmetry / 2| [ns]", 0.5, Tolerance::AtMost, RFC_8),
         ],
     }],
     run: exchange,
@@ -80,13 +76,13 @@ pub(super) const MARZULLO: Experiment = Experiment {
     sentence: "The interval that most of the given intervals have in common.",
     parameters: parameters![
         /// The intervals that the servers claim.
-        text("intervals", "8..12 11..13 14..15", "low..high low..high, with low <= high", |text| intervals(text).is_some()),
+        text("intervals", "8..12 11..13 14..15", "low..high low..high, with low <= high", |text| intervals(
+            text
+        )
+        .is_some()),
     ],
     runs: 1,
-    rows: &[Row {
-        settings: &[],
-        expected: &[expected("low", 11.0), expected("high", 12.0), expected("agree", 2.0)],
-    }],
+    rows: &[row(&[], &[expected("low", 11.0), expected("high", 12.0), expected("agree", 2.0)])],
     run: |trial| {
         let given = intervals(&trial.settings.text("intervals")).ok_or("expected low..high")?;
         let (low, high, count) = marzullo(&given).ok_or("expected an interval at least")?;
@@ -134,40 +130,18 @@ pub(super) const ACCURACY: Experiment = Experiment {
     ],
     runs: 20,
     rows: &[
-        Row {
-            settings: &[("servers", "*"), ("initial", "*"), ("drift", "*"), ("hours", "*")],
-            expected: &[
-                Expected::is(
-                    "off, root mean square [ms]",
-                    1.0,
-                    Tolerance::AtMost,
-                    "RFC 5905, 1: typically better than 1 ms in a local network",
-                ),
-                HELD,
-            ],
-        },
-        Row {
-            settings: &[
-                ("least", "10ms"),
-                ("most", "40ms"),
-                ("servers", "*"),
-                ("initial", "*"),
-                ("drift", "*"),
-                ("hours", "*"),
-            ],
-            expected: &[
-                Expected::is(
-                    "off, root mean square [ms]",
-                    10.0,
-                    Tolerance::AtMost,
-                    "typically about 10 ms in a wide-area network",
-                ),
-                HELD,
-            ],
-        },
+        row(&[ANY, ("least", "0.2ms"), ("most", "1ms"), ("max-poll", "6")], &[rms(1.0, LOCAL), HELD]),
+        row(&[ANY, ("least", "10ms"), ("most", "40ms"), ("max-poll", "6")], &[rms(10.0, WIDE), HELD]),
     ],
     run: accuracy,
 };
+
+const LOCAL: &str = "typically better than 1 ms in a local network";
+const WIDE: &str = "typically about 10 ms in a wide-area network";
+
+const fn rms(most: f64, source: &'static str) -> Expected {
+    Expected::is("off, root mean square [ms]", most, Tolerance::AtMost, source)
+}
 
 const HELD: Expected = Expected::is(
     "runs in which the stated error did not hold",
@@ -179,34 +153,23 @@ const HELD: Expected = Expected::is(
 fn accuracy(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
     let servers = settings.integer("servers");
-    let (least, most) = (settings.duration("least"), settings.duration("most"));
-    if least > most {
-        return Err(format!("expected least <= most, found {least:?} and {most:?}"));
-    }
-    let hour = secs(3_600);
-    let hours = u32::try_from(settings.integer("hours")).map_err(|_| "too many hours".to_owned())?;
+    let delay = uniform_delay(settings)?;
     let results = trial.collect(|run, _| {
         let mut plan = Plan::calm(trial.seed_of(run), servers + 1);
-        plan.network.delay = Delay::Uniform { least, most };
-        plan.network.delay_bound = Some(most);
+        set_delay(&mut plan, delay.clone());
         plan.clock.drift_ppm_max = 0;
         plan.clock.wall_offset_max = Duration::ZERO;
         plan.clock.wall_error = micros(100);
         let ppm = settings.number("drift").round() as i32;
         plan.clock.drift_ppm_bound = ppm.unsigned_abs().max(15);
-        let line = format!("at 0s drift n{} {ppm:+}ppm", servers + 1);
-        plan.faults = line.parse().expect("a fault line");
-        plan.safety = hour * hours;
-        synod_sim::run(plan, |plan| {
-            let max_poll = i8::try_from(settings.integer("max-poll")).unwrap_or(i8::MAX);
-            let config = Config { max_poll, ..Config::default() };
-            let nodes = Nodes { nodes: plan.nodes, primaries: servers, config };
-            let clocks = Clocks::<Ntp>::new(nodes, settings.duration("initial"), plan.workload);
-            EnsembleSubject::new(clocks.measured_from(plan.safety / 4))
-        })
+        set_faults(&mut plan, &format!("at 0s drift n{} {ppm:+}ppm", servers + 1));
+        plan.safety = secs(3_600 * settings.integer("hours"));
+        let setup = config_in_full::<Ntp>(settings, plan.nodes, &format!("primaries={servers}"));
+        let mut clocks = Clocks::<Ntp>::new(setup, settings.duration("initial"), plan.workload);
+        clocks.measured_from = plan.safety / 4;
+        simulate(plan, clocks)
     });
-    let results: Result<Vec<_>, _> = results.into_iter().collect();
-    let results = results.map_err(|error| error.to_string())?;
+    let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
     let figure =
         |name: &str| -> Sample { results.iter().map(|run| run.exercised.count(name) as f64 / 1e6).collect() };
     let broken = results.iter().filter(|run| run.found.is_some()).count();

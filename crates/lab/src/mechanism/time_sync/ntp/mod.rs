@@ -1,16 +1,18 @@
 //! NTP in the laboratory.
 
-use synod_protocols::time_sync::ntp::{Config, Flaws, Ntp, SOURCE};
+use synod_machine::Machine;
+use synod_protocols::time_sync::ntp::{Ntp, SOURCE};
 use synod_sim::{FaultKind, Plan, Swarm};
 
 use super::ensemble::Clocks;
 use super::{INITIAL, calm};
 use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod measure;
-mod timekeeper;
 
-pub(super) use timekeeper::Nodes;
+/// The largest drift of a free-running clock (PHI), in parts per million.
+const DRIFT_PPM: u32 = 15;
 
 /// The catalogue entry.
 pub struct NtpEntry;
@@ -22,35 +24,26 @@ impl Mechanism for NtpEntry {
     type Subject = EnsembleSubject<Clocks<Ntp>>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["ask", "time"];
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Clocks<Ntp>> {
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         // A link that is slow from the start is an asymmetric path, not a fault.
         let is_path = |what: &FaultKind| matches!(what, FaultKind::Slow { .. });
         let has_only_paths =
             plan.faults.faults.iter().all(|f| f.at.is_zero() && f.lasts.is_none() && is_path(&f.what));
         let is_local = plan.network.delay.most() <= ms(1);
-        let primaries = settings.integer("primaries").clamp(1, plan.nodes - 1);
-        let nodes = Nodes { nodes: plan.nodes, primaries, config: config(settings) };
-        let clocks = Clocks::new(nodes, settings.duration("initial"), plan.workload);
-        EnsembleSubject::new(clocks.accurate(has_only_paths && is_local))
+        let mut setup = config_in_full::<Ntp>(settings, plan.nodes, "");
+        setup.primaries = setup.primaries.min(setup.nodes.len() - 1);
+        let mut clocks = Clocks::new(setup, settings.duration("initial"), plan.workload);
+        clocks.judges_accuracy = has_only_paths && is_local;
+        EnsembleSubject::new(clocks)
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
-        Swarm {
-            needs: <Ntp as synod_machine::Machine>::NEEDS,
-            nodes: settings.sizes(&[3, 4, 6]),
-            safety: (secs(20), secs(120)),
-            heal: secs(240),
-            // PHI, the largest drift of a free-running clock.
-            drift_ppm_bound: 15,
-            ..Swarm::default()
-        }
+        super::space(Ntp::NEEDS, settings.sizes(&[3, 4, 6]), DRIFT_PPM)
     }
 
     fn shape(&self, plan: &mut Plan, _: &Settings) {
-        plan.clock.drift_ppm_bound = 15;
-        plan.clock.drift_ppm_max = plan.clock.drift_ppm_max.min(15);
+        super::limit_drift(plan, DRIFT_PPM);
         // A majority must also contain the midpoints of the intervals. Reference clocks at the edge
         // of their stated error could be right and still have no majority.
         plan.clock.wall_offset_max = plan.clock.wall_offset_max.min(plan.clock.wall_error / 5);
@@ -59,21 +52,6 @@ impl Mechanism for NtpEntry {
     fn stage(&self, plan: &mut Plan, _: &Settings) {
         // Clients first ask each server eight times. A minute later they must be accurate.
         plan.safety = secs(90);
-    }
-}
-
-fn config(settings: &Settings) -> Config {
-    let exponent = |name| i8::try_from(settings.integer(name)).unwrap_or(i8::MAX);
-    Config {
-        min_poll: exponent("min-poll"),
-        max_poll: exponent("max-poll").max(exponent("min-poll")),
-        stepout: settings.duration("stepout"),
-        step_threshold: settings.duration("step-threshold"),
-        flaws: Flaws {
-            trust_anybody: !settings.switch("selection"),
-            ignore_loops: !settings.switch("loop-test"),
-        },
-        ..Config::default()
     }
 }
 
@@ -112,7 +90,7 @@ static ABOUT: About = About {
     parameters: PARAMETERS,
     properties: PROPERTIES,
     costs: &[
-        Cost::new("messages a server and poll", "2", "messages", |_| 2.0),
+        Cost::new("messages per server and poll", "2", "messages", |_| 2.0),
         Cost::new("shortest poll interval", "2^min-poll", "s", |settings| {
             (1_u64 << settings.integer("min-poll")) as f64
         }),
@@ -147,56 +125,35 @@ static PROPERTIES: &[Property] = properties![
     new("liveness", "RFC 5905, 9"),
 ];
 
-static WEAKNESSES: &[Weakness] = &[
-    Weakness {
-        name: "asymmetric-path",
-        sentence: "The way to the client takes longer than the way back; the clock is off by half the difference and cannot detect that.",
-        origin: Origin::Known("RFC 5905, 8"),
-        violates: &["accuracy"],
-        settings: &[("nodes", "2"), ("primaries", "1")],
-        plan: |plan| calm(plan, "at 0s slow n1 -> n2 x50"),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "falsetickers-in-majority",
-        sentence: "Two of three reference clocks are wrong by the same amount: a majority agrees on a wrong time.",
-        origin: Origin::Need("wall_clock"),
-        violates: &["within its bound"],
-        settings: &[("nodes", "4"), ("primaries", "3")],
-        plan: |plan| calm(plan, "at 5s jump n1 +3s\nat 5s jump n2 +3s"),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "drifting-oscillator",
-        sentence: "Oscillators drift by more than phi; while servers are out of reach the stated error grows more slowly than the true one.",
-        origin: Origin::Need("bounded_drift"),
-        violates: &["within its bound"],
-        settings: &[("nodes", "4"), ("primaries", "2"), ("initial", "0s")],
-        plan: |plan| {
+static WEAKNESSES: &[Weakness] = explained![
+    /// The way to the client takes longer than the way back; the clock is off by half the
+    /// difference and cannot detect that.
+    Weakness::known("asymmetric-path", "RFC 5905, 8", &["accuracy"])
+        .settings(&[("nodes", "2"), ("primaries", "1")])
+        .plan(|plan| calm(plan, "at 0s slow n1 -> n2 x50")),
+    /// Two of three reference clocks are wrong by the same amount: a majority agrees on a wrong
+    /// time.
+    Weakness::need("falsetickers-in-majority", "wall_clock", &["within its bound"])
+        .settings(&[("nodes", "4"), ("primaries", "3")])
+        .plan(|plan| calm(plan, "at 5s jump n1 +3s\nat 5s jump n2 +3s")),
+    /// Oscillators drift by more than phi; while servers are out of reach the stated error grows
+    /// more slowly than the true one.
+    Weakness::need("drifting-oscillator", "bounded_drift", &["within its bound"])
+        .settings(&[("nodes", "4"), ("primaries", "2"), ("initial", "0s")])
+        .plan(|plan| {
             calm(plan, "at 60s partition n1 n2 | n3 | n4 for 60s");
             plan.clock.drift_ppm_max = 2_000;
-        },
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "one-falseticker-without-selection",
-        sentence: "One of three reference clocks is wrong, and it happens to be the nearest; without a selection the client follows it.",
-        origin: Origin::Planted,
-        violates: &["within its bound"],
-        settings: &[("nodes", "4"), ("primaries", "3"), ("selection", "false")],
-        plan: |plan| {
+        }),
+    /// One of three reference clocks is wrong, and it happens to be the nearest; without a
+    /// selection the client follows it.
+    Weakness::planted("one-falseticker-without-selection", &["within its bound"])
+        .settings(&[("nodes", "4"), ("primaries", "3"), ("selection", "false")])
+        .plan(|plan| {
             calm(plan, "at 5s jump n1 +3s");
             plan.break_assumptions = true;
-        },
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "followers-of-followers",
-        sentence: "The reference clock is gone, and two clocks follow each other.",
-        origin: Origin::Planted,
-        violates: &["no loop"],
-        settings: &[("nodes", "4"), ("primaries", "1"), ("loop-test", "false")],
-        plan: |plan| calm(plan, "at 40s crash n1"),
-        ..Weakness::EMPTY
-    },
+        }),
+    /// The reference clock is gone, and two clocks follow each other.
+    Weakness::planted("followers-of-followers", &["no loop"])
+        .settings(&[("nodes", "4"), ("primaries", "1"), ("loop-test", "false")])
+        .plan(|plan| calm(plan, "at 40s crash n1")),
 ];
