@@ -104,6 +104,8 @@ impl Routes for Table {
         let known = self.fingers.iter().rev().flatten().chain(self.successors.iter());
         let mut nearer: Vec<Peer> =
             known.copied().filter(|peer| self.ring.between(self.me.id, peer.id, key)).collect();
+        // Most fingers repeat the one before them.
+        nearer.dedup();
         nearer.sort_by_key(|peer| self.ring.distance(peer.id, key));
         nearer.dedup();
         nearer.truncate(count);
