@@ -24,7 +24,7 @@ pub const BUCKET: u32 = 1;
 pub struct Header {
     pub number: u64,
     pub kind: u16,
-    /// Of elements.
+    /// The number of elements.
     pub count: u16,
     /// The number of further pages that belong to this one.
     pub overflow: u32,
@@ -47,7 +47,7 @@ impl Header {
     }
 }
 
-/// What a meta page says.
+/// The content of a meta page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     pub page_bytes: u32,

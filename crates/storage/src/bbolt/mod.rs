@@ -12,7 +12,7 @@
 //! [`Reader`] reads a page when it is needed. So memory is limited by the tree's depth, whatever
 //! the file's size. Pages other than the meta pages have no checksums. But their numbers, kinds and
 //! lengths are checked, keys must ascend, and no tree has more pages than the file. So a damaged
-//! file gives an error with its place, and a walk ends.
+//! file gives an error with its offset, and a walk ends.
 //!
 //! # Writing
 //! [`write()`] writes a file from its beginning to its end, with full pages in the order of the
@@ -38,9 +38,9 @@ pub enum BboltError {
     /// The file system failed.
     #[error("it cannot be read at offset {offset}: {source}")]
     Read {
-        /// Where.
+        /// The offset in the file.
         offset: u64,
-        /// Why.
+        /// The error.
         source: io::Error,
     },
     /// It is something else.
@@ -62,9 +62,9 @@ pub enum BboltError {
     Page {
         /// Its number.
         page: u64,
-        /// Where it begins in the file.
+        /// Its offset in the file.
         offset: u64,
-        /// What is wrong.
+        /// The problem.
         found: String,
     },
 }

@@ -18,7 +18,7 @@ const LONG_PAGE_BYTES_MAX: u64 = 256 << 20;
 /// Branches have two children at least, so no tree is deeper.
 const DEPTH_MAX: usize = 64;
 
-/// Bytes that can be read at any place.
+/// Bytes that can be read at any offset.
 pub trait ReadAt {
     /// How many there are.
     ///
@@ -243,7 +243,7 @@ impl Page {
 
     /// The flags, key and value of the leaf's element whose header is at `header_at`.
     fn entry(&self, header_at: usize) -> Option<(u32, Bytes, Bytes)> {
-        let number = |place: usize| u32_at(&self.bytes, header_at + 4 * place);
+        let number = |index: usize| u32_at(&self.bytes, header_at + 4 * index);
         // The position of the key is counted from the element's header.
         let key_at = header_at.checked_add(number(1)? as usize)?;
         let value_at = key_at.checked_add(number(2)? as usize)?;

@@ -11,7 +11,7 @@ const FIRST_PAGES: u64 = 3;
 /// twice, and must add the same both times.
 ///
 /// # Errors
-/// Those of `fill` and `write`.
+/// The errors of `fill` and `write`.
 pub fn write<E>(
     mut fill: impl FnMut(&mut Buckets<'_, E>) -> Result<(), E>,
     mut write: impl FnMut(Bytes) -> Result<(), E>,
@@ -32,7 +32,7 @@ pub fn write<E>(
     let mut buckets = Buckets::new(&mut write);
     fill(&mut buckets)?;
     let written = buckets.finish()?;
-    debug_assert_eq!(written, (root, pages), "expected the same content both times");
+    assert_eq!(written, (root, pages), "expected the same content both times");
     Ok(())
 }
 
@@ -133,7 +133,7 @@ impl Level {
 
 /// A tree that grows at its end. Level 0 has the leaves.
 struct Tree {
-    /// Of all elements of leaves.
+    /// The flags of all elements of leaves.
     flags: u32,
     levels: Vec<Level>,
 }

@@ -5,7 +5,6 @@
 //! [`MemoryKv::crash`] returns to that state and applies a prefix of the batches again. These are
 //! exactly the crashes that the contract of [`super::Kv`] allows: some suffix of the batches is
 //! lost, but no batch is torn or reordered.
-//! batch is torn, no order is changed.
 
 use std::collections::VecDeque;
 

@@ -12,19 +12,19 @@ pub enum DecodeError {
     /// The input ends before the value does.
     #[error("cut off while reading {what}")]
     Truncated {
-        /// What was being read.
+        /// The name of the value.
         what: &'static str,
     },
     /// A number that does not fit its type.
     #[error("{what} is out of range")]
     OutOfRange {
-        /// What was being read.
+        /// The name of the value.
         what: &'static str,
     },
     /// A tag that this version does not know.
     #[error("{what} has unknown tag {tag}")]
     UnknownTag {
-        /// What was being read.
+        /// The name of the value.
         what: &'static str,
         /// The tag found.
         tag: u8,
@@ -32,7 +32,7 @@ pub enum DecodeError {
     /// Written by a newer version, or by another program.
     #[error("{what} has format version {found}, this program reads up to {supported}")]
     UnknownVersion {
-        /// What was being read.
+        /// The name of the value.
         what: &'static str,
         /// The version found.
         found: u8,
@@ -45,13 +45,13 @@ pub enum DecodeError {
     /// More bytes than the value has.
     #[error("{count} bytes too many")]
     TrailingBytes {
-        /// How many.
+        /// The number of extra bytes.
         count: usize,
     },
     /// The checksum does not fit the bytes.
     #[error("the checksum of {what} does not match")]
     Checksum {
-        /// What was being read.
+        /// The name of the value.
         what: &'static str,
     },
 }

@@ -20,13 +20,13 @@ use super::{
     LeaseId, PutRequest, PutResponse, RequestOp, ResponseOp, Revision, StoreError, TxnRequest, TxnResponse,
     check::check_key,
     overlay::Overlay,
-    range::{Window, range},
+    range::range,
     range_tombstones::LiveReader,
     record::{
         EncodedPut, LoggedChange, Position, Version, attachment_key, damaged, lease_key, milestone_key,
         split_lease_key,
     },
-    state::State,
+    state::{State, Window},
     versions::{expand_key, newest_version, newest_without_value, supersede},
 };
 use crate::kv::{Direction, Entry, Reader, Space, Span};
@@ -330,9 +330,10 @@ fn use_first_previous(events: &mut [Event]) {
 }
 
 fn branch(request: &TxnRequest, chosen: Option<bool>) -> (bool, &[RequestOp]) {
-    match chosen.expect("the path has one choice for every transaction on it") {
-        true => (true, &request.success),
-        false => (false, &request.failure),
+    if chosen.expect("the path has one choice for every transaction on it") {
+        (true, &request.success)
+    } else {
+        (false, &request.failure)
     }
 }
 

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::{
     Revision, StoreError, View,
-    encoding::{put_bytes, put_signed, put_varint},
+    encoding::{put_bytes, put_signed},
     record::{Position, Version},
     state::STATE_KEY,
 };
@@ -110,8 +110,7 @@ impl Sum {
         let one = &mut self.one;
         one.clear();
         put_bytes(one, key);
-        put_signed(one, position.main);
-        put_varint(one, u64::from(position.sub));
+        position.put(one);
         if let Some(version) = version {
             put_signed(one, version.create_revision);
             put_signed(one, version.version);

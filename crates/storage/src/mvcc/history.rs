@@ -63,11 +63,8 @@ impl<S: Reader> View<S> {
             return Ok(page);
         }
         let (mut bytes, mut changes, mut at) = (0, 0, from);
-        for entry in self.snapshot.scan(
-            Space::Log,
-            LoggedChange::span(Position { main: from, sub: 0 }, end),
-            Direction::Forward,
-        ) {
+        let span = LoggedChange::span(Position { main: from, sub: 0 }, end);
+        for entry in self.snapshot.scan(Space::Log, span, Direction::Forward) {
             let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
             let full = page.events.len() >= limits.events_max
                 || bytes >= limits.bytes_max

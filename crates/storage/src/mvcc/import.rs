@@ -12,12 +12,12 @@
 //! A change *at* the compacted revision can be watched, but the version before it is gone. It gets
 //! a pointer to a position that no change has, which no reader follows and no sweep finds.
 //!
-//! [`Importer::in_place`] writes into an empty engine itself. Each batch says how far the import
-//! has come, so it continues after a crash.
+//! [`Importer::in_place`] writes into an empty engine itself. Each batch records the progress, so
+//! the import continues after a crash.
 //!
 //! # What is checked
 //! Revisions ascend, and after the compacted revision each version follows the one before. So
-//! whatever the other database says, reads of any revision find what they need.
+//! with any input, reads of each revision find their versions.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ use bytes::Bytes;
 use super::{
     KeyChange, KeyValue, LeaseId, Revision, StoreError,
     check::check_key,
-    encoding::{DecodeError, Decoder, put_signed, put_varint},
+    encoding::Decoder,
     overlay::Overlay,
     range_tombstones::RangeTombstones,
     record::{
@@ -42,22 +42,22 @@ use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Stagi
 
 /// About how many bytes of keys and values are written to the engine at once.
 const BATCH_BYTES: usize = 4 << 20;
-/// What a change takes in memory beside its key and value.
+/// The memory of a change beside its key and value.
 const CHANGE_BYTES: usize = 256;
 /// The `Meta` key of the last change of an import that is not complete.
 const PROGRESS_KEY: Bytes = Bytes::from_static(&[2]);
-/// Where the version before a change at the compacted revision was.
+/// Stands for the version before a change at the compacted revision.
 const COMPACTED_VERSION: VersionPointer =
     VersionPointer { position: Position { main: 0, sub: 0 }, in_past: true };
 
 /// Takes another database's history.
 pub struct Importer<T> {
     overlay: Overlay<T>,
-    /// As of the last change.
+    /// The state after the last change.
     state: State,
     last: Option<Position>,
     leases: BTreeSet<LeaseId>,
-    /// Not written to the engine yet.
+    /// The size of the changes that the engine does not have yet.
     pending_bytes: usize,
 }
 
@@ -126,7 +126,8 @@ impl<K: Kv> Importer<InPlace<K>> {
                 Some(_) => Err(refused("the engine has a store already".to_owned())),
             };
         };
-        let last = decode_progress(progress).map_err(damaged(Space::Meta))?;
+        let last =
+            Position::take(&mut Decoder::new(progress), "imported position").map_err(damaged(Space::Meta))?;
         importer.last = Some(last);
         importer.state.revision = importer.state.revision.max(last.main);
         for entry in importer.overlay.scan(Space::Lease, Span::ALL, Direction::Forward) {
@@ -176,8 +177,8 @@ impl<T: Staging> Importer<T> {
         })
     }
 
-    /// The revision of the last change that was added, and its place in that revision. If there is
-    /// one, all leases were added too.
+    /// The revision of the last change that was added, and its sub revision. If there is one, all
+    /// leases were added too.
     pub fn last_change(&self) -> Option<(Revision, u32)> {
         self.last.map(|last| (last.main, last.sub))
     }
@@ -190,11 +191,8 @@ impl<T: Staging> Importer<T> {
         if id == 0 || !self.leases.insert(id) {
             return Err(refused(format!("lease {id:x} is there twice, or has no number")));
         }
-        self.overlay.put(
-            Space::Lease,
-            lease_key(id),
-            Lease { ttl_seconds, remaining_seconds: None }.encode(),
-        );
+        let lease = Lease { ttl_seconds, remaining_seconds: None };
+        self.overlay.put(Space::Lease, lease_key(id), lease.encode());
         self.written(0)
     }
 
@@ -212,7 +210,7 @@ impl<T: Staging> Importer<T> {
         let position = Position { main: kv.mod_revision, sub: *sub_revision };
         let refused = |found: &str| {
             let (Position { main, sub }, key) = (position, kv.key.escape_ascii());
-            refused(format!("the change of \"{key}\" at revision {main}, place {sub}, {found}"))
+            refused(format!("the change of \"{key}\" at revision {main}, sub revision {sub}, {found}"))
         };
         check_revision(position.main, 2)?;
         check_key(&kv.key).map_err(|error| refused(&format!("cannot be taken over: {error}")))?;
@@ -319,10 +317,9 @@ impl<T: Staging> Importer<T> {
     }
 
     fn flush_with_progress(&mut self) -> Result<(), StoreError> {
-        if let Some(Position { main, sub }) = self.last {
+        if let Some(last) = self.last {
             let mut progress = Vec::new();
-            put_signed(&mut progress, main);
-            put_varint(&mut progress, sub.into());
+            last.put(&mut progress);
             self.overlay.put(Space::Meta, PROGRESS_KEY, progress.into());
         }
         self.flush()
@@ -333,11 +330,6 @@ impl<T: Staging> Importer<T> {
         let batch = self.overlay.take_batch();
         Ok(self.overlay.engine.write(batch)?)
     }
-}
-
-fn decode_progress(bytes: Bytes) -> Result<Position, DecodeError> {
-    let mut decoder = Decoder::new(bytes);
-    Ok(Position { main: decoder.signed("imported revision")?, sub: decoder.unsigned_32("imported change")? })
 }
 
 fn version_of(kv: &KeyValue, position: Position) -> Version {
@@ -351,9 +343,10 @@ fn version_of(kv: &KeyValue, position: Position) -> Version {
 }
 
 fn check_revision(found: Revision, least: Revision) -> Result<(), StoreError> {
-    match (least..REVISION_MAX).contains(&found) {
-        true => Ok(()),
-        false => Err(refused(format!("revision {found} is impossible"))),
+    if (least..REVISION_MAX).contains(&found) {
+        Ok(())
+    } else {
+        Err(refused(format!("revision {found} is impossible")))
     }
 }
 

@@ -264,10 +264,7 @@ mod tests {
                     let changed = if is_there { model.insert(key.clone()) } else { model.remove(&key) };
                     if changed {
                         changes.push((key.clone(), is_there));
-                        match is_there {
-                            true => overlay.put(Space::Current, key, Bytes::new()),
-                            false => overlay.remove(Space::Current, key),
-                        }
+                        if is_there {overlay.put(Space::Current, key, Bytes::new())} else {overlay.remove(Space::Current, key)}
                     }
                 }
                 counts.update(&mut overlay, &changes).unwrap();

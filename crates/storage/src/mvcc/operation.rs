@@ -21,6 +21,13 @@ const VERSION: u8 = 1;
 /// enough for memory.
 pub const TXN_LIST_ITEMS_MAX: usize = 65_536;
 
+// The tag of each of these values is its index.
+const SORT_ORDERS: [SortOrder; 3] = [SortOrder::None, SortOrder::Ascend, SortOrder::Descend];
+const SORT_TARGETS: [SortTarget; 5] =
+    [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod, SortTarget::Value];
+const COMPARE_RESULTS: [CompareResult; 4] =
+    [CompareResult::Equal, CompareResult::Greater, CompareResult::Less, CompareResult::NotEqual];
+
 impl Operation {
     /// Its binary form.
     pub fn encode(&self) -> Bytes {
@@ -122,18 +129,8 @@ fn decode_delete(decoder: &mut Decoder) -> Result<DeleteRequest, DecodeError> {
 fn encode_range(out: &mut Vec<u8>, request: &RangeRequest) {
     encode_range_of_keys(out, &request.range);
     out.push(flags([request.keys_only, request.count_only]));
-    out.push(match request.sort_order {
-        SortOrder::None => 0,
-        SortOrder::Ascend => 1,
-        SortOrder::Descend => 2,
-    });
-    out.push(match request.sort_target {
-        SortTarget::Key => 0,
-        SortTarget::Version => 1,
-        SortTarget::Create => 2,
-        SortTarget::Mod => 3,
-        SortTarget::Value => 4,
-    });
+    out.push(tag_of(&SORT_ORDERS, &request.sort_order));
+    out.push(tag_of(&SORT_TARGETS, &request.sort_target));
     for number in [
         request.limit,
         request.revision,
@@ -149,24 +146,10 @@ fn encode_range(out: &mut Vec<u8>, request: &RangeRequest) {
 fn decode_range(decoder: &mut Decoder) -> Result<RangeRequest, DecodeError> {
     let range = decode_range_of_keys(decoder)?;
     let [keys_only, count_only] = split_flags(decoder, "options of a range")?;
-    let sort_order = match decoder.byte("sort order")? {
-        0 => SortOrder::None,
-        1 => SortOrder::Ascend,
-        2 => SortOrder::Descend,
-        tag => return Err(DecodeError::UnknownTag { what: "sort order", tag }),
-    };
-    let sort_target = match decoder.byte("sort target")? {
-        0 => SortTarget::Key,
-        1 => SortTarget::Version,
-        2 => SortTarget::Create,
-        3 => SortTarget::Mod,
-        4 => SortTarget::Value,
-        tag => return Err(DecodeError::UnknownTag { what: "sort target", tag }),
-    };
     Ok(RangeRequest {
         range,
-        sort_order,
-        sort_target,
+        sort_order: decode_tag(decoder, &SORT_ORDERS, "sort order")?,
+        sort_target: decode_tag(decoder, &SORT_TARGETS, "sort target")?,
         keys_only,
         count_only,
         limit: decoder.signed("limit")?,
@@ -214,12 +197,7 @@ fn decode_list<T>(
 
 fn encode_compare(out: &mut Vec<u8>, compare: &Compare) {
     encode_range_of_keys(out, &compare.range);
-    out.push(match compare.result {
-        CompareResult::Equal => 0,
-        CompareResult::Greater => 1,
-        CompareResult::Less => 2,
-        CompareResult::NotEqual => 3,
-    });
+    out.push(tag_of(&COMPARE_RESULTS, &compare.result));
     let (tag, number) = match &compare.target {
         CompareTarget::Version(number) => (0, *number),
         CompareTarget::Create(number) => (1, *number),
@@ -236,13 +214,7 @@ fn encode_compare(out: &mut Vec<u8>, compare: &Compare) {
 
 fn decode_compare(decoder: &mut Decoder) -> Result<Compare, DecodeError> {
     let range = decode_range_of_keys(decoder)?;
-    let result = match decoder.byte("result of a compare")? {
-        0 => CompareResult::Equal,
-        1 => CompareResult::Greater,
-        2 => CompareResult::Less,
-        3 => CompareResult::NotEqual,
-        tag => return Err(DecodeError::UnknownTag { what: "result of a compare", tag }),
-    };
+    let result = decode_tag(decoder, &COMPARE_RESULTS, "result of a compare")?;
     const WHAT: &str = "target of a compare";
     let target = match decoder.byte(WHAT)? {
         0 => CompareTarget::Version(decoder.signed(WHAT)?),
@@ -286,6 +258,15 @@ fn decode_request_op(decoder: &mut Decoder, nesting_left: usize) -> Result<Reque
     }
 }
 
+fn tag_of<T: PartialEq>(values: &[T], value: &T) -> u8 {
+    values.iter().position(|listed| listed == value).expect("each value is in its list of tags") as u8
+}
+
+fn decode_tag<T: Copy>(decoder: &mut Decoder, values: &[T], what: &'static str) -> Result<T, DecodeError> {
+    let tag = decoder.byte(what)?;
+    values.get(usize::from(tag)).copied().ok_or(DecodeError::UnknownTag { what, tag })
+}
+
 fn flags<const N: usize>(flags: [bool; N]) -> u8 {
     flags.iter().enumerate().map(|(bit, set)| u8::from(*set) << bit).sum()
 }
@@ -324,14 +305,7 @@ mod tests {
     }
 
     fn range() -> impl Strategy<Value = RangeRequest> {
-        let order = prop::sample::select(vec![SortOrder::None, SortOrder::Ascend, SortOrder::Descend]);
-        let target = prop::sample::select(vec![
-            SortTarget::Key,
-            SortTarget::Version,
-            SortTarget::Create,
-            SortTarget::Mod,
-            SortTarget::Value,
-        ]);
+        let (order, target) = (prop::sample::select(&SORT_ORDERS), prop::sample::select(&SORT_TARGETS));
         (range_of_keys(), order, target, any::<[bool; 2]>(), any::<[i64; 6]>()).prop_map(
             |(range, sort_order, sort_target, flags, numbers)| RangeRequest {
                 range,
@@ -350,12 +324,7 @@ mod tests {
     }
 
     fn compare() -> impl Strategy<Value = Compare> {
-        let result = prop::sample::select(vec![
-            CompareResult::Equal,
-            CompareResult::Greater,
-            CompareResult::Less,
-            CompareResult::NotEqual,
-        ]);
+        let result = prop::sample::select(&COMPARE_RESULTS);
         let target = prop_oneof![
             any::<i64>().prop_map(CompareTarget::Version),
             any::<i64>().prop_map(CompareTarget::Create),

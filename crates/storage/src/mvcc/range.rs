@@ -19,53 +19,15 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
+use super::state::Window;
 use super::{
-    KeyRange, KeyValue, RangeRequest, RangeResponse, Revision, SortOrder, SortTarget, StoreError,
+    KeyRange, KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget, StoreError,
     range_counts::count_at,
     range_tombstones::LiveReader,
     record::{Version, damaged},
-    state::State,
     versions::{newest_version, version_at, versions_at},
 };
-use crate::kv::{CountCache, Direction, Reader, Space, Span, successor};
-
-/// The revisions that can be read.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Window<'c> {
-    /// The revision of `Current`.
-    pub newest: Revision,
-    pub compacted: Revision,
-    /// Whether the counts of blocks are up to date.
-    pub counts_are_current: bool,
-    /// Earlier counts at old revisions.
-    pub count_cache: Option<&'c CountCache>,
-}
-
-impl Window<'_> {
-    /// The revisions of a store in that state.
-    pub fn of(state: &State) -> Self {
-        Self {
-            newest: state.revision,
-            compacted: state.compacted,
-            counts_are_current: true,
-            count_cache: None,
-        }
-    }
-
-    /// The revision that a request asks for; 0 or less is the newest.
-    pub fn resolve(self, requested: Revision) -> Result<Revision, StoreError> {
-        match requested {
-            ..=0 => Ok(self.newest),
-            _ if requested > self.newest => {
-                Err(StoreError::FutureRevision { requested, current: self.newest })
-            }
-            _ if requested < self.compacted => {
-                Err(StoreError::Compacted { requested, compacted: self.compacted })
-            }
-            _ => Ok(requested),
-        }
-    }
-}
+use crate::kv::{Direction, Reader, Space, Span, successor};
 
 impl KeyRange {
     /// A single key.
@@ -150,9 +112,10 @@ fn answer<R: Reader>(
     }
     if request.range.is_single() {
         let key = &request.range.key;
-        let version = match revision < window.newest {
-            true => version_at(reader, key, revision)?,
-            false => newest_version(reader, key)?,
+        let version = if revision < window.newest {
+            version_at(reader, key, revision)?
+        } else {
+            newest_version(reader, key)?
         };
         let found = version.map(|version| Ok(Candidate::Decoded((key.clone(), version))));
         if request.count_only {

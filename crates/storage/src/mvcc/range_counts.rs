@@ -20,9 +20,9 @@
 
 use super::{
     Revision, StoreError, key_counts,
-    range::Window,
     range_tombstones::LiveReader,
     record::{LoggedChange, Position, damaged},
+    state::Window,
     versions::count_by_walk,
 };
 use crate::kv::{Reader, Space, Span};
@@ -58,9 +58,10 @@ fn count_uncached<R: Reader>(
         return Ok(0);
     }
     if revision == window.newest {
-        return match window.counts_are_current {
-            true => key_counts::count(reader, span),
-            false => Ok(reader.count(Space::Current, span.clone())?),
+        return if window.counts_are_current {
+            key_counts::count(reader, span)
+        } else {
+            Ok(reader.count(Space::Current, span.clone())?)
         };
     }
     // The log lacks the deletions of a range tombstone until they are expanded.

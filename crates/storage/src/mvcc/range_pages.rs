@@ -20,7 +20,7 @@ use super::{
 };
 use crate::kv::{Direction, Reader, Space, Span, successor};
 
-/// What an answer says about the whole range.
+/// The part of an answer that concerns the whole range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeTotal {
     /// The number of keys in the range, without the limit.
@@ -29,7 +29,7 @@ pub struct RangeTotal {
     pub more: bool,
 }
 
-/// The place in an answer where a page begins. The default is the first page.
+/// The position in an answer where a page begins. The default is the first page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeCursor {
     /// The last key of the pages before.
@@ -94,12 +94,11 @@ impl<S: Reader> View<S> {
         if span.is_empty() || request.count_only {
             return Ok(RangePage { kvs: Vec::new(), next: None });
         }
-        match revision < window.newest {
-            true => {
-                let live = self.live();
-                fill_page(versions_at(&live, &span, revision, Direction::Forward), request, cursor, bytes_max)
-            }
-            false => fill_page(newest(&self.live(), span, cursor), request, cursor, bytes_max),
+        if revision < window.newest {
+            let live = self.live();
+            fill_page(versions_at(&live, &span, revision, Direction::Forward), request, cursor, bytes_max)
+        } else {
+            fill_page(newest(&self.live(), span, cursor), request, cursor, bytes_max)
         }
     }
 

@@ -21,7 +21,7 @@
 //! include them.
 //!
 //! All deletions of a tombstone have its position, followed in the log of changes by the user key.
-//! So neither the place of a deletion nor a hash depends on what was expanded before.
+//! So neither the position of a deletion nor a hash depends on what was expanded before.
 //!
 //! # Guarantees
 //! Answers, counts, hashes and the keys of leases are always those of an immediate deletion. Only
@@ -45,7 +45,7 @@ use bytes::Bytes;
 
 use super::{
     Revision,
-    encoding::{DecodeError, Decoder, put_bytes, put_signed, put_varint},
+    encoding::{DecodeError, Decoder, put_bytes},
     record::{Position, Version, split_lease_key},
 };
 use crate::kv::{Direction, Entry, KvError, Reader, Space, Span};
@@ -58,7 +58,7 @@ pub(super) const RANGE_TOMBSTONES_MAX: usize = 16;
 pub(super) struct RangeTombstone {
     /// The part that is not expanded yet.
     pub span: Span,
-    /// Of the deletion.
+    /// The position of the deletion.
     pub position: Position,
 }
 
@@ -114,8 +114,7 @@ impl RangeTombstones {
     /// Appends the binary form.
     pub fn encode(&self, out: &mut Vec<u8>) {
         for tombstone in self.0.iter() {
-            put_signed(out, tombstone.position.main);
-            put_varint(out, u64::from(tombstone.position.sub));
+            tombstone.position.put(out);
             put_bytes(out, &tombstone.span.start);
             out.push(u8::from(tombstone.span.end.is_some()));
             put_bytes(out, tombstone.span.end.as_deref().unwrap_or_default());
@@ -126,13 +125,12 @@ impl RangeTombstones {
     pub fn decode(decoder: &mut Decoder) -> Result<Self, DecodeError> {
         let mut tombstones: Vec<RangeTombstone> = Vec::new();
         while !decoder.is_empty() {
-            let main = decoder.signed("revision of a mark")?;
-            let position = Position { main, sub: decoder.unsigned_32("place of a mark")? };
-            let start = decoder.bytes("start of a mark")?;
-            let has_end = decoder.flag("whether a mark has an end")?;
-            let end = Some(decoder.bytes("end of a mark")?).filter(|_| has_end);
+            let position = Position::take(decoder, "position of a range tombstone")?;
+            let start = decoder.bytes("start of a range tombstone")?;
+            let has_end = decoder.flag("end of a range tombstone")?;
+            let end = Some(decoder.bytes("end of a range tombstone")?).filter(|_| has_end);
             if tombstones.last().is_some_and(|before| before.position >= position) {
-                return Err(DecodeError::OutOfRange { what: "position of a mark" });
+                return Err(DecodeError::OutOfRange { what: "position of a range tombstone" });
             }
             tombstones.push(RangeTombstone { span: Span { start, end }, position });
         }
@@ -153,12 +151,9 @@ impl<R: Reader> LiveReader<'_, R> {
         space: Space,
         entries: impl Iterator<Item = Result<Entry, KvError>>,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        entries.filter_map(move |entry| match entry {
-            Ok((key, value)) => match self.is_live(space, &key, &value) {
-                Ok(live) => live.then_some(Ok((key, value))),
-                Err(error) => Some(Err(error)),
-            },
-            Err(error) => Some(Err(error)),
+        entries.filter_map(move |entry| {
+            let live = |(key, value): Entry| Ok(self.is_live(space, &key, &value)?.then_some((key, value)));
+            entry.and_then(live).transpose()
         })
     }
 
@@ -209,7 +204,7 @@ impl<R: Reader> Reader for LiveReader<'_, R> {
 }
 
 fn damaged(error: DecodeError) -> KvError {
-    KvError::Damaged { what: "an entry that a mark covers".to_owned(), cause: error.to_string() }
+    KvError::Damaged { what: "an entry that a range tombstone covers".to_owned(), cause: error.to_string() }
 }
 
 #[cfg(test)]
@@ -218,41 +213,34 @@ mod tests {
 
     use super::*;
 
-    fn tombstone(start: &'static str, end: Option<&'static str>, main: Revision) -> RangeTombstone {
-        RangeTombstone {
-            span: Span { start: start.into(), end: end.map(Bytes::from) },
-            position: Position { main, sub: 0 },
-        }
+    fn span(start: &'static str, end: Option<&'static str>) -> Span {
+        Span { start: start.into(), end: end.map(Bytes::from) }
+    }
+
+    /// Tombstones of these spans and revisions, and the result of encoding and decoding them.
+    fn copied(listed: [(Span, Revision); 2]) -> (RangeTombstones, Result<RangeTombstones, DecodeError>) {
+        let tombstone = |(span, main)| RangeTombstone { span, position: Position { main, sub: 0 } };
+        let (tombstones, mut out) = (RangeTombstones(Arc::new(listed.map(tombstone).into())), Vec::new());
+        tombstones.encode(&mut out);
+        (tombstones, RangeTombstones::decode(&mut Decoder::new(out.into())))
     }
 
     #[test]
     fn range_tombstones_come_back() {
-        let mut tombstones = RangeTombstones::default();
-        tombstones.push(tombstone("a", Some("c"), 3));
-        tombstones.push(tombstone("b", None, 9));
-        let mut out = Vec::new();
-        tombstones.encode(&mut out);
-        assert_eq!(RangeTombstones::decode(&mut Decoder::new(out.into())), Ok(tombstones.clone()));
-        assert_eq!(tombstones.first_overlapping(&Span { start: "c".into(), end: None }, 1), Some(9));
-        assert_eq!(
-            tombstones.first_overlapping(&Span { start: "a".into(), end: Some("b".into()) }, 3),
-            Some(3)
-        );
-        assert_eq!(tombstones.first_overlapping(&Span { start: "a".into(), end: Some("b".into()) }, 4), None);
+        let (mut tombstones, copy) = copied([(span("a", Some("c")), 3), (span("b", None), 9)]);
+        assert_eq!(copy.as_ref(), Ok(&tombstones));
+        assert_eq!(tombstones.first_overlapping(&span("c", None), 1), Some(9));
+        assert_eq!(tombstones.first_overlapping(&span("a", Some("b")), 3), Some(3));
+        assert_eq!(tombstones.first_overlapping(&span("a", Some("b")), 4), None);
         tombstones.shrink(Some("b".into()));
-        assert_eq!(tombstones.first_overlapping(&Span { start: "a".into(), end: Some("b".into()) }, 1), None);
+        assert_eq!(tombstones.first_overlapping(&span("a", Some("b")), 1), None);
         tombstones.shrink(None);
         assert_eq!(tombstones.oldest().map(|tombstone| tombstone.position.main), Some(9));
     }
 
     #[test]
     fn range_tombstones_out_of_order_are_refused() {
-        let mut tombstones = RangeTombstones::default();
-        tombstones.push(tombstone("a", None, 9));
-        tombstones.push(tombstone("a", None, 3));
-        let mut out = Vec::new();
-        tombstones.encode(&mut out);
-        assert!(RangeTombstones::decode(&mut Decoder::new(out.into())).is_err());
+        assert!(copied([(span("a", None), 9), (span("a", None), 3)]).1.is_err());
     }
 
     proptest! {

@@ -56,6 +56,17 @@ pub(super) struct Position {
 }
 
 impl Position {
+    /// Appends the short form, which values use.
+    pub fn put(self, out: &mut Vec<u8>) {
+        put_signed(out, self.main);
+        put_varint(out, u64::from(self.sub));
+    }
+
+    /// Reads the short form.
+    pub fn take(decoder: &mut Decoder, what: &'static str) -> Result<Self, DecodeError> {
+        Ok(Self { main: decoder.signed(what)?, sub: decoder.unsigned_32(what)? })
+    }
+
     /// The key of the change in the `Log`, and of its version in `Past`.
     pub fn key(self) -> Bytes {
         Bytes::copy_from_slice(&self.encode())
@@ -118,8 +129,7 @@ impl Version {
     /// Encodes all but the value, which follows.
     fn encode_head(&self, out: &mut Vec<u8>) {
         out.push(FORMAT);
-        put_signed(out, self.position.main);
-        put_varint(out, u64::from(self.position.sub));
+        self.position.put(out);
         put_signed(out, self.create_revision);
         put_signed(out, self.version);
         put_signed(out, self.lease);
@@ -129,15 +139,13 @@ impl Version {
     pub fn decode_position(bytes: Bytes) -> Result<Position, DecodeError> {
         let mut decoder = Decoder::new(bytes);
         decoder.format("version", FORMAT)?;
-        let main = decoder.signed("mod revision")?;
-        Ok(Position { main, sub: decoder.unsigned_32("sub revision")? })
+        Position::take(&mut decoder, "mod revision")
     }
 
     pub fn decode_current(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut decoder = Decoder::new(bytes);
         decoder.format("version", FORMAT)?;
-        let main = decoder.signed("mod revision")?;
-        let position = Position { main, sub: decoder.unsigned_32("sub revision")? };
+        let position = Position::take(&mut decoder, "mod revision")?;
         let create_revision = decoder.signed("create revision")?;
         let version = decoder.signed("version")?;
         let lease = decoder.signed("lease")?;
@@ -145,7 +153,7 @@ impl Version {
     }
 }
 
-/// Where a superseded version is.
+/// The location of a superseded version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct VersionPointer {
     pub position: Position,
@@ -174,8 +182,8 @@ impl VersionPointer {
     }
 
     fn decode(decoder: &mut Decoder) -> Result<Self, DecodeError> {
-        const WHAT: &str = "ended sub revision";
-        let main = decoder.signed("ended main revision")?;
+        const WHAT: &str = "previous sub revision";
+        let main = decoder.signed("previous main revision")?;
         let rest = decoder.varint(WHAT)?;
         let sub = u32::try_from(rest >> 1).map_err(|_| DecodeError::OutOfRange { what: WHAT })?;
         Ok(Self { position: Position { main, sub }, in_past: rest & 1 == 1 })
@@ -210,7 +218,7 @@ pub(super) fn split_milestone_key(bytes: &Bytes) -> Result<(Bytes, Position), De
     let mut position = [0; POSITION_BYTES];
     position.copy_from_slice(&bytes[cut..]);
     let escaped = bytes[..cut].strip_suffix(&[0, 1]).ok_or(DecodeError::Truncated { what: WHAT })?;
-    // Keys without a zero byte are what users have: they are shared, not copied.
+    // Most keys have no zero byte: they are shared, not copied.
     let key = if escaped.contains(&0) { unescape(escaped)?.into() } else { bytes.slice(..escaped.len()) };
     Ok((key, Position::decode(position)))
 }
@@ -256,19 +264,16 @@ pub(super) struct LoggedChange {
 
 /// The entries that a put writes.
 pub(super) struct EncodedPut {
-    /// For the `Log`.
+    /// The entry in the `Log`.
     pub logged: Entry,
-    /// For `Current`.
+    /// The entry in `Current`.
     pub current: Entry,
 }
 
 impl LoggedChange {
     /// The `Log` key of one key's deletion by a range tombstone.
     pub fn expanded_log_key(position: Position, key: &[u8]) -> Bytes {
-        let mut out = Vec::with_capacity(POSITION_BYTES + key.len());
-        out.extend_from_slice(&position.encode());
-        out.extend_from_slice(key);
-        out.into()
+        [&position.encode(), key].concat().into()
     }
 
     /// The `Log` entries from position `from` up to revision `end`, exclusive.
@@ -300,9 +305,10 @@ impl LoggedChange {
             }
         };
         let mut record = arena.store(write_head, if has_version { &version.value } else { &[] });
-        let current = match has_version {
-            true => record.slice(key_end..),
-            false => arena.store(|out| version.encode_head(out), &version.value),
+        let current = if has_version {
+            record.slice(key_end..)
+        } else {
+            arena.store(|out| version.encode_head(out), &version.value)
         };
         let current = (record.slice(key_end - key.len()..key_end), current);
         EncodedPut { logged: (record.split_to(POSITION_BYTES), record), current }
@@ -368,17 +374,14 @@ pub(super) fn split_lease_key(bytes: Bytes) -> Result<(LeaseId, Bytes), DecodeEr
 }
 
 pub(super) fn attachment_key(id: LeaseId, key: &[u8]) -> Bytes {
-    let mut out = Vec::with_capacity(8 + key.len());
-    out.extend_from_slice(&sortable(id));
-    out.extend_from_slice(key);
-    out.into()
+    [&sortable(id), key].concat().into()
 }
 
 /// A lease in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Lease {
     pub ttl_seconds: i64,
-    /// What remained at the last checkpoint, if there was one since the last renewal.
+    /// The time that remained at the last checkpoint, if there was one since the last renewal.
     pub remaining_seconds: Option<i64>,
 }
 
@@ -409,10 +412,7 @@ fn sortable(id: LeaseId) -> [u8; 8] {
 
 /// The `Meta` key of the owner's entry `name`.
 pub(super) fn meta_key(name: &[u8]) -> Bytes {
-    let mut out = Vec::with_capacity(name.len() + 1);
-    out.push(1);
-    out.extend_from_slice(name);
-    out.into()
+    [&[1], name].concat().into()
 }
 
 /// Reports an entry that the store cannot have written.

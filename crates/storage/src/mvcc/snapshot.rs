@@ -140,7 +140,7 @@ impl<S: Reader> View<S> {
     }
 }
 
-/// What a chunk says of its snapshot.
+/// The facts about a snapshot that each chunk contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkSummary {
     /// The newest revision.
@@ -173,7 +173,7 @@ pub struct Installer<T> {
 }
 
 impl<T: Staging> Installer<T> {
-    /// Of content that did not come in chunks.
+    /// An installer of content that did not come in chunks.
     pub(super) fn complete(staged: T, state: State) -> Self {
         let state = Some((state, RangeTombstones::default()));
         Self { staged, state, cursor: SnapshotCursor::default(), complete: true }
@@ -271,7 +271,7 @@ impl ChunkContent {
         decoder.format(WHAT, VERSION)?;
         let state = State::decode_with(decoder.bytes("state")?)?;
         let chunk = decoder.varint("chunk number")?;
-        let last = decoder.flag("mark of the last chunk")?;
+        let last = decoder.flag("flag of the last chunk")?;
         let mut entries = Vec::new();
         while !decoder.is_empty() {
             let space = decode_space(&mut decoder)?;
@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Even if the checksum is right.
+        /// This holds even if the checksum is right.
         #[test]
         fn arbitrary_bytes_do_no_harm(mut bytes: Vec<u8>, versioned: bool) {
             if versioned {

@@ -8,7 +8,7 @@ use super::{
     range_tombstones::RangeTombstones,
     record::{FORMAT, Position, Version, VersionPointer, damaged},
 };
-use crate::kv::{Reader, Space};
+use crate::kv::{CountCache, Reader, Space};
 
 /// The `Meta` key of the store's own state.
 pub(super) const STATE_KEY: Bytes = Bytes::from_static(&[0]);
@@ -58,8 +58,7 @@ impl State {
         put_varint(&mut out, self.applied_index);
         put_signed(&mut out, self.revision);
         put_signed(&mut out, self.compacted);
-        put_signed(&mut out, self.swept.main);
-        put_varint(&mut out, u64::from(self.swept.sub));
+        self.swept.put(&mut out);
         out.into()
     }
 
@@ -77,15 +76,50 @@ impl State {
             applied_index: decoder.varint("applied index")?,
             revision: decoder.signed("revision")?,
             compacted: decoder.signed("compacted revision")?,
-            swept: Position {
-                main: decoder.signed("swept revision")?,
-                sub: decoder.unsigned_32("swept change")?,
-            },
+            swept: Position::take(decoder, "swept position")?,
         };
         let sound = (1..=REVISION_MAX).contains(&state.revision)
             && (0..=state.revision).contains(&state.compacted)
             && (0..=state.compacted + 1).contains(&state.swept.main);
         if sound { Ok(state) } else { Err(DecodeError::OutOfRange { what: "the store's state" }) }
+    }
+}
+
+/// The revisions that can be read.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Window<'c> {
+    /// The revision of `Current`.
+    pub newest: Revision,
+    pub compacted: Revision,
+    /// Whether the counts of blocks are up to date.
+    pub counts_are_current: bool,
+    /// Earlier counts at old revisions.
+    pub count_cache: Option<&'c CountCache>,
+}
+
+impl Window<'_> {
+    /// The revisions of a store in that state.
+    pub fn of(state: &State) -> Self {
+        Self {
+            newest: state.revision,
+            compacted: state.compacted,
+            counts_are_current: true,
+            count_cache: None,
+        }
+    }
+
+    /// The revision that a request asks for; 0 or less is the newest.
+    pub fn resolve(self, requested: Revision) -> Result<Revision, StoreError> {
+        match requested {
+            ..=0 => Ok(self.newest),
+            _ if requested > self.newest => {
+                Err(StoreError::FutureRevision { requested, current: self.newest })
+            }
+            _ if requested < self.compacted => {
+                Err(StoreError::Compacted { requested, compacted: self.compacted })
+            }
+            _ => Ok(requested),
+        }
     }
 }
 

@@ -47,7 +47,7 @@ pub struct Store<K> {
     pub(super) sweep_from: Option<Bytes>,
     /// The compacted revision before the last compaction. The sweep sees its changes twice.
     pub(super) formerly_compacted: Revision,
-    /// Versions and deletions that the sweep has removed, and nobody has asked about.
+    /// Versions and deletions that the sweep has removed since this number was last taken.
     pub(super) swept_versions: u64,
     /// The applied index that survives power loss.
     persisted_index: u64,
@@ -64,7 +64,7 @@ pub enum Events {
     Skip,
 }
 
-/// What an operation did.
+/// The effects of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// The answer, or why the operation was refused.
@@ -89,8 +89,8 @@ impl Applied {
 pub const RANGE_TOMBSTONE_KEYS_MIN: u64 = 4_096;
 
 impl<K: Kv> Store<K> {
-    /// Opens the store in the engine, or an empty one. Of the keys it reads one count for about a
-    /// thousand.
+    /// Opens the store in the engine, or an empty one. It reads one count for about a thousand
+    /// keys.
     pub fn open(engine: K) -> Result<Self, StoreError> {
         let (state, tombstones) = load_state(&engine)?;
         let mut overlay = Overlay::new(engine);
@@ -148,6 +148,11 @@ impl<K: Kv> Store<K> {
         self.overlay.begin(matches!(operation, Operation::Txn(_)));
         match self.execute(operation, events) {
             Ok(applied) => {
+                let (before, found) = (self.state.revision, applied.revision);
+                assert!(
+                    found == before || found == before + 1,
+                    "expected revision {before} or the next, found {found}"
+                );
                 self.state.revision = applied.revision;
                 Ok(applied)
             }
@@ -295,20 +300,11 @@ impl<K: Kv> Store<K> {
 
     fn execute(&mut self, operation: &Operation, events: Events) -> Result<Applied, StoreError> {
         let before = self.state;
-        let unchanged = |outcome| Ok(Applied::without_change(Ok(outcome), before.revision));
-        match operation {
-            Operation::Compact { revision } => {
-                self.compact(*revision)?;
-                return unchanged(Outcome::Compact);
-            }
-            Operation::LeaseGrant { id, ttl_seconds } => {
-                self.grant(*id, *ttl_seconds)?;
-                return unchanged(Outcome::LeaseGrant { id: *id, ttl_seconds: *ttl_seconds });
-            }
-            Operation::Delete(request) if self.needs_range_tombstone(request)? => {
-                return self.write_range_tombstone(request);
-            }
-            _ => {}
+        let unchanged = |outcome| Applied::without_change(Ok(outcome), before.revision);
+        if let Operation::Delete(request) = operation
+            && self.needs_range_tombstone(request)?
+        {
+            return self.write_range_tombstone(request);
         }
         let mut execution = Execution::new(&mut self.overlay, before, events == Events::Collect);
         let outcome = match operation {
@@ -324,7 +320,13 @@ impl<K: Kv> Store<K> {
                 execution.revoke(*id)?;
                 Outcome::LeaseRevoke
             }
-            Operation::Compact { .. } | Operation::LeaseGrant { .. } => unreachable!("answered above"),
+            &Operation::Compact { revision } => {
+                return self.compact(revision).map(|()| unchanged(Outcome::Compact));
+            }
+            &Operation::LeaseGrant { id, ttl_seconds } => {
+                self.grant(id, ttl_seconds)?;
+                return Ok(unchanged(Outcome::LeaseGrant { id, ttl_seconds }));
+            }
         };
         let (revision, events, created_or_deleted) = execution.finish();
         self.counts.update(&mut self.overlay, &created_or_deleted)?;

@@ -52,7 +52,7 @@ pub enum SortOrder {
     Descend,
 }
 
-/// What a range is sorted by.
+/// The field by which a range is sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum SortTarget {
     /// By key.
@@ -71,7 +71,7 @@ pub enum SortTarget {
 /// Reads a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RangeRequest {
-    /// Which keys.
+    /// The keys.
     pub range: KeyRange,
     /// The maximum number of keys in the answer; 0 for no limit.
     pub limit: i64,
@@ -79,7 +79,7 @@ pub struct RangeRequest {
     pub revision: Revision,
     /// Whether to sort.
     pub sort_order: SortOrder,
-    /// By what.
+    /// The field to sort by.
     pub sort_target: SortTarget,
     /// Leave the values out.
     pub keys_only: bool,
@@ -109,9 +109,9 @@ pub struct RangeResponse {
 /// Writes a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PutRequest {
-    /// Never empty.
+    /// The key, which is never empty.
     pub key: Bytes,
-    /// What to store.
+    /// The value to store.
     pub value: Bytes,
     /// The lease to attach to; 0 detaches.
     pub lease: LeaseId,
@@ -133,7 +133,7 @@ pub struct PutResponse {
 /// Deletes a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DeleteRequest {
-    /// Which keys.
+    /// The keys.
     pub range: KeyRange,
     /// Return the deleted versions.
     pub prev_kv: bool,
@@ -179,7 +179,7 @@ pub enum CompareTarget {
 /// A condition of a transaction. Over a range it must hold for every key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Compare {
-    /// Which keys.
+    /// The keys.
     pub range: KeyRange,
     /// The operator.
     pub result: CompareResult,
@@ -223,28 +223,28 @@ pub struct TxnResponse {
 /// The answer to one operation of a transaction. Each has a revision for its header, as in etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ResponseOp {
-    /// Of a range.
+    /// The answer to a range.
     Range {
         /// The store's revision after the operation.
         revision: Revision,
         /// The answer.
         response: RangeResponse,
     },
-    /// Of a put.
+    /// The answer to a put.
     Put {
         /// The store's revision after the operation.
         revision: Revision,
         /// The answer.
         response: PutResponse,
     },
-    /// Of a deletion.
+    /// The answer to a deletion.
     Delete {
         /// The store's revision after the operation.
         revision: Revision,
         /// The answer.
         response: DeleteResponse,
     },
-    /// Of a nested transaction.
+    /// The answer to a nested transaction.
     Txn {
         /// The store's revision after the operation.
         revision: Revision,
@@ -269,7 +269,7 @@ pub enum Operation {
     },
     /// Grant a lease. The proposer has chosen `id` and raised `ttl_seconds` to the minimum.
     LeaseGrant {
-        /// Not in use, and never 0.
+        /// An id that is unused and not 0.
         id: LeaseId,
         /// The time to live without a renewal, in seconds.
         ttl_seconds: i64,
@@ -284,22 +284,22 @@ pub enum Operation {
 /// The result of an [`Operation`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// Of a put.
+    /// The answer to a put.
     Put(PutResponse),
-    /// Of a deletion.
+    /// The answer to a deletion.
     Delete(DeleteResponse),
-    /// Of a transaction.
+    /// The answer to a transaction.
     Txn(TxnResponse),
-    /// Of a compaction.
+    /// The history was compacted.
     Compact,
-    /// Of a granted lease.
+    /// The lease was granted.
     LeaseGrant {
         /// Its id.
         id: LeaseId,
         /// The time to live without a renewal, in seconds.
         ttl_seconds: i64,
     },
-    /// Of a revoked lease.
+    /// The lease was revoked.
     LeaseRevoke,
 }
 

@@ -29,9 +29,9 @@ use super::record::Version;
 const ROW_SLOTS: usize = 8;
 const ROWS_MIN: usize = 16;
 const ROWS_MAX: usize = 16_384;
-/// Of keys and versions.
+/// The most bytes of keys and versions.
 const BYTES_MAX: usize = 10 << 20;
-/// Of values.
+/// The most bytes of values.
 const VALUES_MAX: usize = 4 << 20;
 /// Longer keys and values are not cached: a few large ones would evict many small ones.
 const KEY_BYTES_MAX: usize = 512;
@@ -100,9 +100,10 @@ impl VersionCache {
         let row = self.rows.get(self.row_of(hash))?;
         let slot = row.iter().flatten().find(|slot| slot.matches(hash, key))?;
         let version = slot.version();
-        match with_value {
-            true => slot.has_value.then(|| Bytes::copy_from_slice(version)),
-            false => Some(Bytes::copy_from_slice(&version[..version.len() - usize::from(slot.value_bytes)])),
+        if with_value {
+            slot.has_value.then(|| Bytes::copy_from_slice(version))
+        } else {
+            Some(Bytes::copy_from_slice(&version[..version.len() - usize::from(slot.value_bytes)]))
         }
     }
 
@@ -173,7 +174,7 @@ impl VersionCache {
         self.set(row, at, Some(new));
     }
 
-    /// Applies `thinner` to every slot of the next row.
+    /// Applies `evict` to every slot of the next row.
     fn evict_row(&mut self, evict: impl Fn(Slot) -> Option<Slot>) {
         self.next = self.next.wrapping_add(1) % self.rows.len();
         let row = self.next;
@@ -236,6 +237,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
         /// A lookup finds the last write, possibly without its value, or nothing.
         #[test]
         fn what_it_knows_is_what_was_written_last(

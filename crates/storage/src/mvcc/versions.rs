@@ -81,11 +81,8 @@ pub(super) fn expand_key<K>(
     let pointer =
         if is_compacted { state.pointer_to(&version) } else { supersede(overlay, state, &version, value) };
     overlay.put(Space::Milestone, milestone_key(key, deletion), pointer.encode_milestone());
-    overlay.put(
-        Space::Log,
-        LoggedChange::expanded_log_key(deletion, key),
-        LoggedChange::encode_delete(pointer, &[]),
-    );
+    let log_key = LoggedChange::expanded_log_key(deletion, key);
+    overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
     Ok(())
 }
 
@@ -95,9 +92,10 @@ pub(super) fn superseded_version<R: Reader>(
     pointer: VersionPointer,
 ) -> Result<Version, StoreError> {
     let VersionPointer { position, in_past } = pointer;
-    let value = match in_past {
-        true => reader.get(Space::Past, &position.key())?,
-        false => read_change(reader, position)?.version,
+    let value = if in_past {
+        reader.get(Space::Past, &position.key())?
+    } else {
+        read_change(reader, position)?.version
     };
     decode_current(value.ok_or_else(|| missing("version", position))?)
 }
@@ -165,7 +163,7 @@ pub(super) fn count_by_walk<R: Reader>(
     Ok(count)
 }
 
-/// Where the search for a key's version at some revision begins.
+/// The start of the search for a key's version at some revision.
 struct SearchStart {
     key: Bytes,
     /// The pointer of the key's first milestone after the revision.
@@ -256,7 +254,7 @@ fn read_change<R: Reader>(reader: &R, position: Position) -> Result<LoggedChange
 }
 
 fn missing(what: &str, Position { main, sub }: Position) -> StoreError {
-    StoreError::Engine(format!("the {what} at revision {main}, place {sub}, is missing"))
+    StoreError::Engine(format!("the {what} at revision {main}, sub revision {sub}, is missing"))
 }
 
 fn decode_current(value: Bytes) -> Result<Version, StoreError> {

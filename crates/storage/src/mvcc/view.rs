@@ -7,10 +7,10 @@ use bytes::Bytes;
 use super::{
     LeaseId, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
     execute::{attached_keys, read_only_txn},
-    range::{Window, range},
+    range::range,
     range_tombstones::{LiveReader, RangeTombstones},
     record::{Lease, damaged, lease_key, meta_key, split_lease_key},
-    state::{State, load_state},
+    state::{State, Window, load_state},
 };
 use crate::kv::{CountCache, Direction, Reader, Space, Span};
 

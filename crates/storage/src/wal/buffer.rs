@@ -29,9 +29,10 @@ impl AlignedBuffer {
     /// `bytes` zeros, rounded up to whole blocks.
     pub fn zeroed(bytes: usize) -> AlignedBuffer {
         let length = bytes.next_multiple_of(BLOCK_BYTES);
-        let (memory, alignment) = match length < HUGE_BYTES / 4 {
-            true => (Memory::Small(vec![0; length + BLOCK_BYTES]), BLOCK_BYTES),
-            false => (Memory::Large(map_huge(length)), HUGE_BYTES),
+        let (memory, alignment) = if length < HUGE_BYTES / 4 {
+            (Memory::Small(vec![0; length + BLOCK_BYTES]), BLOCK_BYTES)
+        } else {
+            (Memory::Large(map_huge(length)), HUGE_BYTES)
         };
         let start = memory.bytes().as_ptr().align_offset(alignment);
         assert!(start < alignment, "an address is at most as far away from a multiple of that");

@@ -195,7 +195,7 @@ pub struct Frame<'a> {
 pub struct FrameOutline {
     /// The kind.
     pub kind: FrameKind,
-    /// As in [`Frame`].
+    /// The index, as in [`Frame`].
     pub index: u32,
     /// The offset of the next frame.
     pub end: usize,
@@ -227,7 +227,7 @@ pub struct Framer {
 }
 
 impl Framer {
-    /// For the segment with this identity.
+    /// The framer of the segment with this identity.
     #[must_use]
     pub fn new(log_id: LogId, sequence: u64) -> Framer {
         let empty = crc32fast::Hasher::new();

@@ -132,9 +132,12 @@ impl Log {
         };
         let mut pool = create_pool(directory.clone(), &options, &files)?;
         let file = pool.prepare(header.sequence).map_err(|source| LogError::NoSegment { source })?;
-        write_header(&*file, &header).map_err(|source| match lacks_room(&source) {
-            true => LogError::NoSegment { source },
-            false => LogError::io(format!("beginning {}", segment_name(header.sequence)))(source),
+        write_header(&*file, &header).map_err(|source| {
+            if lacks_room(&source) {
+                LogError::NoSegment { source }
+            } else {
+                LogError::io(format!("beginning {}", segment_name(header.sequence)))(source)
+            }
         })?;
 
         // From now on the new header says that the log continues behind the last record. The rest

@@ -38,7 +38,7 @@ pub struct Recovered {
     _reading: Arc<()>,
 }
 
-/// The place where a torn tail was cut.
+/// The position at which a torn tail was cut.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TornTail {
     /// The name of the segment file.

@@ -11,9 +11,11 @@ use std::{
 use bytes::Bytes;
 use synod_storage::kv::{Batch, Direction, FjallKv, FjallOptions, Kv, KvError, Reader, Space, Span};
 
+use crate::common::quick_directory;
+
 const BATCHES: u8 = 5;
 /// The number of bytes that are damaged in each file, one at a time.
-const PLACES: usize = 8;
+const DAMAGED_BYTES: usize = 8;
 
 fn open(directory: &Path) -> Result<FjallKv, KvError> {
     FjallKv::open(directory, FjallOptions::default())
@@ -22,7 +24,7 @@ fn open(directory: &Path) -> Result<FjallKv, KvError> {
 /// Copies of the directory as a power cut leaves it after each number of persisted batches. Each
 /// batch wrote to two spaces. One more batch was written every time, and not persisted.
 fn cut_off() -> Vec<tempfile::TempDir> {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = quick_directory();
     let mut kv = open(directory.path()).unwrap();
     let mut cuts = Vec::new();
     for number in 0..=BATCHES {
@@ -32,7 +34,7 @@ fn cut_off() -> Vec<tempfile::TempDir> {
         batch.push(Space::Current, key.clone(), Some(vec![number; 20].into()));
         batch.push(Space::Log, key, Some(Bytes::new()));
         kv.write(batch).unwrap();
-        let cut = tempfile::tempdir().unwrap();
+        let cut = quick_directory();
         copy(directory.path(), cut.path());
         cuts.push(cut);
     }
@@ -52,10 +54,7 @@ fn batches(kv: &FjallKv) -> Result<u8, KvError> {
     };
     let found = keys(Space::Current, 20)?;
     assert_eq!(found, keys(Space::Log, 0)?, "a batch was torn");
-    assert!(
-        found.iter().copied().eq(0..found.len() as u8),
-        "expected a prefix of the batches, found {found:?}"
-    );
+    assert!(found.iter().copied().eq(0..found.len() as u8), "expected the first batches, found {found:?}");
     Ok(found.len() as u8)
 }
 
@@ -65,6 +64,9 @@ fn copy(from: &Path, to: &Path) {
         let (path, target) = (entry.as_ref().unwrap().path(), to.join(entry.unwrap().file_name()));
         if path.is_dir() {
             copy(&path, &target);
+        } else if path.extension().is_some_and(|extension| extension == "jnl") {
+            // The journal is 64 MiB of zeros, which the engine never writes.
+            fs::File::create(&target).unwrap().set_len(path.metadata().unwrap().len()).unwrap();
         } else if fs::copy(&path, &target).is_err() {
             // A compaction in the background has just removed it. No file names it any more.
             assert!(!path.exists(), "{} cannot be copied", path.display());
@@ -89,7 +91,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 
 /// Damages a copy, opens it and returns the number of batches.
 fn opened_after(directory: &Path, spoil: impl FnOnce(&Path)) -> Result<u8, KvError> {
-    let copied = tempfile::tempdir().unwrap();
+    let copied = quick_directory();
     copy(directory, copied.path());
     spoil(copied.path());
     batches(&open(copied.path())?)
@@ -134,8 +136,8 @@ fn a_damaged_file_never_shows_what_was_not_written() {
     let (mut damaged, mut noticed) = (0, 0);
     for path in content {
         let bytes = fs::read(&path).unwrap();
-        for place in 0..PLACES.min(bytes.len()) {
-            let at = bytes.len() * place / PLACES.min(bytes.len());
+        for index in 0..DAMAGED_BYTES.min(bytes.len()) {
+            let at = bytes.len() * index / DAMAGED_BYTES.min(bytes.len());
             let spoil = |copied: &Path| {
                 let mut bytes = bytes.clone();
                 bytes[at] ^= 0x10;

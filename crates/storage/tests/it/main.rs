@@ -1,7 +1,9 @@
 //! The log, the engine and the store, through their public interfaces.
 
+mod common;
 mod engine;
 mod etcd_semantics;
 mod fjall_power_loss;
 mod store_model;
+mod strategies;
 mod wal;

@@ -9,8 +9,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_storage::{
-    kv::{Kv, MemoryKv},
+    kv::{MemoryKv, MemorySnapshot},
     mvcc::*,
+};
+
+use crate::{
+    common::{reading, sweep, transfer},
+    strategies::{operation, range_of_keys},
 };
 
 /// The model: every change, in order.
@@ -140,7 +145,7 @@ impl Model {
     }
 }
 
-/// What happens to a store between operations.
+/// An event between two operations.
 #[derive(Clone, Copy, Debug)]
 enum Trouble {
     Flush,
@@ -149,58 +154,6 @@ enum Trouble {
     Crash(usize),
     Transfer(usize),
     None,
-}
-
-fn key() -> impl Strategy<Value = Bytes> {
-    // Zero bytes, and keys that are prefixes of others.
-    prop::sample::select(vec!["a", "a\0", "a\0b", "ab", "b", "c\u{7f}"]).prop_map(Bytes::from)
-}
-
-fn range_of_keys() -> impl Strategy<Value = KeyRange> {
-    let end = prop_oneof![Just(Bytes::new()), Just(Bytes::from_static(b"\0")), key()];
-    (key(), end).prop_map(|(key, end)| KeyRange { key, end })
-}
-
-fn put() -> impl Strategy<Value = PutRequest> {
-    let lease = prop_oneof![3 => Just(0), 2 => 1i64..4];
-    (key(), any::<u8>(), lease).prop_map(|(key, value, lease)| PutRequest {
-        key,
-        value: vec![value].into(),
-        lease,
-        ..PutRequest::default()
-    })
-}
-
-fn delete() -> impl Strategy<Value = DeleteRequest> {
-    range_of_keys().prop_map(|range| DeleteRequest { range, prev_kv: false })
-}
-
-fn txn() -> impl Strategy<Value = TxnRequest> {
-    let branch = || {
-        let operation = prop_oneof![put().prop_map(RequestOp::Put), delete().prop_map(RequestOp::Delete)];
-        prop::collection::vec(operation, 0..4)
-    };
-    (key(), 0i64..12, branch(), branch()).prop_map(|(key, than, success, failure)| {
-        let compare = Compare {
-            range: KeyRange::key(key),
-            result: CompareResult::Equal,
-            target: CompareTarget::Mod(than),
-        };
-        TxnRequest { compare: vec![compare], success, failure }
-    })
-}
-
-fn operation() -> impl Strategy<Value = Operation> {
-    prop_oneof![
-        8 => put().prop_map(Operation::Put),
-        3 => delete().prop_map(Operation::Delete),
-        4 => txn()
-            .prop_filter("a key twice", |txn| check_txn(txn, TXN_OPERATIONS_MAX, TXN_NESTING_MAX).is_ok())
-            .prop_map(Operation::Txn),
-        2 => (0i64..30).prop_map(|revision| Operation::Compact { revision }),
-        2 => (1i64..4, 1i64..9).prop_map(|(id, ttl_seconds)| Operation::LeaseGrant { id, ttl_seconds }),
-        1 => (1i64..4).prop_map(|id| Operation::LeaseRevoke { id }),
-    ]
 }
 
 fn trouble() -> impl Strategy<Value = Trouble> {
@@ -212,21 +165,6 @@ fn trouble() -> impl Strategy<Value = Trouble> {
         1 => (1usize..200).prop_map(Trouble::Transfer),
         6 => Just(Trouble::None),
     ]
-}
-
-/// Transfers the store's flushed state to an empty one.
-fn transfer<K: Kv>(from: &mut Store<K>, mut to: Store<K>, chunk_bytes_max: usize) -> Store<K> {
-    from.flush().unwrap();
-    let view = from.view();
-    let mut installer = to.begin_install().unwrap();
-    while !installer.is_complete() {
-        let cursor = SnapshotCursor::decode(installer.cursor().encode()).unwrap();
-        let chunk = view.snapshot_chunk(&cursor, chunk_bytes_max).unwrap();
-        installer.accept(&chunk.bytes).unwrap();
-        assert!(chunk.next.is_none_or(|next| next == *installer.cursor()));
-    }
-    to.install(installer).unwrap();
-    to
 }
 
 /// Applies all operations with such events in between. Operations that a crash loses are applied
@@ -263,7 +201,8 @@ fn run_troubled(
                 assert!(store.applied_index() >= persisted);
             }
             Trouble::Transfer(bytes) => {
-                store = transfer(&mut store, open(MemoryKv::new()), bytes);
+                store.flush().unwrap();
+                store = transfer(&store.view(), open(MemoryKv::new()), bytes);
             }
         }
         let applied = store.applied_index();
@@ -274,14 +213,8 @@ fn run_troubled(
     store
 }
 
-fn kvs_of(model: &Model, revision: Revision, range: &KeyRange) -> (Vec<KeyValue>, i64) {
-    let kvs = model.at(revision, range);
-    let count = kvs.len() as i64;
-    (kvs, count)
-}
-
 /// The same answer, in pages of all sizes; a single key is read at once.
-fn in_pages<S: synod_storage::kv::Reader>(view: &View<S>, request: &RangeRequest) -> (Vec<KeyValue>, i64) {
+fn in_pages(view: &View<MemorySnapshot>, request: &RangeRequest) -> (Vec<KeyValue>, i64) {
     let count = view.range_total(request).unwrap().count;
     if !request.is_pageable() {
         return (view.range(request).unwrap().kvs, count);
@@ -297,11 +230,7 @@ fn in_pages<S: synod_storage::kv::Reader>(view: &View<S>, request: &RangeRequest
 }
 
 /// Lists the range one key at a time from both ends, with and without a cache of counts.
-fn check_limits<S: synod_storage::kv::Reader + Clone>(
-    view: &View<S>,
-    request: &RangeRequest,
-    kvs: &[KeyValue],
-) {
+fn check_limits(view: &View<MemorySnapshot>, request: &RangeRequest, kvs: &[KeyValue]) {
     let page = |kv: Option<&KeyValue>, count: usize| {
         Ok(RangeResponse { kvs: kv.cloned().into_iter().collect(), more: count > 1, count: count as i64 })
     };
@@ -317,44 +246,29 @@ fn check_limits<S: synod_storage::kv::Reader + Clone>(
     }
 }
 
-fn check_against_model<S: synod_storage::kv::Reader + Clone>(
-    view: &View<S>,
-    model: &Model,
-    ranges: &[KeyRange],
-) {
-    check_reads(view, model, ranges);
-    for range in ranges {
-        for from in model.compacted.max(1)..=model.revision + 1 {
-            let page = view.history(range, from, true, HistoryLimits::default()).unwrap();
-            assert_eq!(page.events, model.history(from, range), "from {from}");
-            assert_eq!(page.next_revision, model.revision + 1);
-        }
-    }
-}
-
-/// Checks everything except events, which may come later.
-fn check_reads<S: synod_storage::kv::Reader + Clone>(view: &View<S>, model: &Model, ranges: &[KeyRange]) {
+/// Compares all reads with the model. Events may be late while there are range tombstones.
+fn check_reads(store: &Store<MemoryKv>, model: &Model, ranges: &[KeyRange]) {
+    let (view, has_tombstones) = (&store.view(), store.has_range_tombstones());
     assert_eq!((view.revision(), view.compacted()), (model.revision, model.compacted));
     for range in ranges {
         for revision in model.compacted.max(1)..=model.revision {
-            let request = RangeRequest { range: range.clone(), revision, ..RangeRequest::default() };
+            let request = RangeRequest { revision, ..reading(range.clone()) };
             let kvs = model.at(revision, range);
             let count = kvs.len() as i64;
+            assert_eq!(in_pages(view, &request), (kvs.clone(), count), "in pages at {revision}");
+            check_limits(view, &request, &kvs);
             assert_eq!(view.range(&request), Ok(RangeResponse { kvs, more: false, count }), "at {revision}");
-            assert_eq!(in_pages(view, &request), kvs_of(model, revision, range), "in pages at {revision}");
-            check_limits(view, &request, &model.at(revision, range));
             let counted = view.range(&RangeRequest { count_only: true, ..request }).unwrap();
             assert_eq!((counted.count, counted.kvs.len()), (count, 0));
         }
         for from in model.compacted.max(1)..=model.revision + 1 {
             let page = view.history(range, from, true, HistoryLimits::default()).unwrap();
-            let told: Vec<Event> = model
-                .history(from, range)
-                .into_iter()
-                .filter(|event| event.kv.mod_revision < page.next_revision)
-                .collect();
-            assert_eq!(page.events, told, "from {from} to {}", page.next_revision);
-            assert!((from..=model.revision + 1).contains(&page.next_revision));
+            let mut expected = model.history(from, range);
+            expected.retain(|event| event.kv.mod_revision < page.next_revision);
+            assert_eq!(page.events, expected, "from {from} to {}", page.next_revision);
+            let end = model.revision + 1;
+            let is_late = has_tombstones && (from..end).contains(&page.next_revision);
+            assert!(page.next_revision == end || is_late, "history ends at {}", page.next_revision);
         }
     }
     for id in 1..4 {
@@ -369,7 +283,7 @@ proptest! {
 
     #[test]
     fn every_store_is_the_model(
-        operations in prop::collection::vec(operation(), 1..40),
+        operations in prop::collection::vec(operation(8, 30), 1..40),
         troubles in prop::collection::vec(trouble(), 0..80),
         ranges in prop::collection::vec(range_of_keys(), 3),
         pages in (1usize..5, 1usize..40, 1usize..6),
@@ -403,8 +317,6 @@ proptest! {
         calm.flush().unwrap();
         let mut troubled = run_troubled(&operations, &troubles, range_tombstone_keys_min);
         let ranges = [&ranges[..], &[KeyRange::all()]].concat();
-        check_reads(&calm.view(), &model, &ranges);
-        check_reads(&troubled.view(), &model, &ranges);
         prop_assert_eq!(calm.view().hash(), troubled.view().hash());
         for revision in model.compacted.max(1)..=model.revision {
             prop_assert_eq!(calm.view().hash_kv(revision), troubled.view().hash_kv(revision));
@@ -413,18 +325,18 @@ proptest! {
         // Once all range tombstones are expanded, history has their events.
         for store in [&mut calm, &mut troubled] {
             let hash = store.view().hash();
+            check_reads(store, &model, &ranges);
             while store.has_range_tombstones() {
                 store.compact_step(1).unwrap();
-                check_reads(&store.view(), &model, &ranges);
+                check_reads(store, &model, &ranges);
             }
-            check_against_model(&store.view(), &model, &ranges);
             prop_assert_eq!(store.view().hash(), hash);
         }
 
         // Sweeping to the end changes no answer, and a second sweep does nothing.
         let mut swept = troubled.clone();
-        while swept.compact_step(2).unwrap() == Sweep::Unfinished {}
-        check_against_model(&swept.view(), &model, &ranges);
+        sweep(&mut swept, 2);
+        check_reads(&swept, &model, &ranges);
         prop_assert_eq!(swept.view().hash(), calm.view().hash());
 
         // Pages of any size contain whole revisions, each once.
@@ -461,7 +373,7 @@ mod disk {
 
         #[test]
         fn the_engine_makes_no_difference(
-            operations in prop::collection::vec(operation(), 1..40),
+            operations in prop::collection::vec(operation(8, 30), 1..40),
             flush_every in 1usize..8,
             chunk_bytes_max in 1usize..300,
         ) {
@@ -489,7 +401,7 @@ mod disk {
             prop_assert_eq!(store.view().hash(), memory.view().hash());
 
             let elsewhere = tempfile::tempdir().unwrap();
-            let copy = transfer(&mut store, open(&elsewhere), chunk_bytes_max);
+            let copy = transfer(&store.view(), open(&elsewhere), chunk_bytes_max);
             prop_assert_eq!(copy.view().hash(), memory.view().hash());
             drop(copy);
             prop_assert_eq!(open(&elsewhere).view().hash(), memory.view().hash());

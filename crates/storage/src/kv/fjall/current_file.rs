@@ -6,7 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::KvError;
+use super::{
+    KvError,
+    errors::{damage, failed},
+};
 
 /// The file's name.
 pub const CURRENT: &str = "CURRENT";
@@ -36,10 +39,8 @@ pub fn read_current(directory: &Path) -> Result<Current, KvError> {
     }
     let number = text.strip_prefix("generation ").and_then(|rest| rest.strip_suffix('\n'));
     let number = number.and_then(|rest| rest.strip_suffix(FORMAT)?.strip_suffix(' '));
-    number.and_then(|number| number.parse().ok()).map(Current::Generation).ok_or_else(|| KvError::Damaged {
-        what: path.display().to_string(),
-        cause: format!("expected `generation`, a number and `{FORMAT}`, found {text:?}"),
-    })
+    let unknown = || damage(&path, format!("expected `generation`, a number and `{FORMAT}`, found {text:?}"));
+    number.and_then(|number| number.parse().ok()).map(Current::Generation).ok_or_else(unknown)
 }
 
 /// Names the live generation, atomically and durably.
@@ -95,8 +96,4 @@ pub fn remove_generations(directory: &Path, but: Option<u64>) -> Result<(), KvEr
         }
     }
     Ok(())
-}
-
-pub fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError {
-    move |error| KvError::Failed { doing: format!("{doing} {}", path.display()), cause: error.to_string() }
 }

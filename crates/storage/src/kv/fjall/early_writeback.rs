@@ -146,7 +146,7 @@ mod tests {
             for key in 0..4_000_u32 {
                 // Random enough that compression does not shrink it.
                 let value: Vec<u8> = (0..VALUE_BYTES as u32)
-                    .map(|place| (key ^ place).wrapping_mul(0x9e37_79b9).to_be_bytes()[0])
+                    .map(|index| (key ^ index).wrapping_mul(0x9e37_79b9).to_be_bytes()[0])
                     .collect();
                 run.write(key.to_be_bytes(), value).unwrap();
                 pieces.add_written(&mut written, VALUE_BYTES);

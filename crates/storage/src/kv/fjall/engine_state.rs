@@ -13,12 +13,7 @@ use std::{
 };
 
 use super::{
-    Batch, KvError,
-    generation::Generation,
-    jobs::{BackgroundJob, Job},
-    memtable::Memtable,
-    snapshot::FjallSnapshot,
-    tables::Tables,
+    Batch, KvError, generation::Generation, memtable::Memtable, snapshot::FjallSnapshot, tables::Tables,
 };
 
 /// A writer waits so long for a flush that keeps failing. Then the engine fails.
@@ -38,6 +33,18 @@ pub struct EngineTrouble {
     pub since: Duration,
 }
 
+/// A background job.
+#[derive(Clone, Copy, Debug)]
+pub enum Job {
+    /// Writes a full memtable as a table.
+    Flush,
+    /// Merges tables.
+    Compact,
+}
+
+/// Runs a step of a job in an engine without threads. Returns the pause that a thread would make.
+pub type ManualJob = Box<dyn FnMut(&EngineState) -> Duration + Send>;
+
 /// The shared state of an engine.
 pub struct EngineState {
     visible: RwLock<Visible>,
@@ -46,8 +53,9 @@ pub struct EngineState {
     changed: Condvar,
     /// The memtable has half the size at which the writer waits.
     is_backlogged: AtomicBool,
-    /// The flusher and the compactor of an engine without threads: whoever waits runs them.
-    manual_jobs: Mutex<Option<[BackgroundJob; 2]>>,
+    /// The flusher and the compactor of an engine without threads: a caller runs them while it
+    /// waits.
+    manual_jobs: Mutex<Option<[ManualJob; 2]>>,
 }
 
 struct Visible {
@@ -72,7 +80,7 @@ struct Status {
     compaction_result: Option<KvError>,
     troubles: [Option<Trouble>; 2],
     failure: Option<KvError>,
-    /// Nobody waits for an operation that fails.
+    /// Whether waiting for an operation ends at its first failure.
     is_closing: bool,
 }
 
@@ -104,7 +112,7 @@ impl EngineState {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the status and notifies all who wait.
+    /// Changes the status and wakes all waiting threads.
     fn change<T>(&self, change: impl FnOnce(&mut Status) -> T) -> T {
         let mut status = self.status();
         status.changes += 1;
@@ -134,7 +142,7 @@ impl EngineState {
         };
         self.is_backlogged.store(bytes >= memtable_max / 2, Ordering::Relaxed);
         if is_due {
-            self.change(|_| ());
+            self.notify();
         }
         if bytes < memtable_max {
             return self.status().failure.clone().map_or(Ok(()), Err);
@@ -179,7 +187,7 @@ impl EngineState {
         self.status().compaction_result.clone().map_or(Ok(()), Err)
     }
 
-    /// From now on nobody waits for an operation that fails.
+    /// Makes each wait for an operation end at its first failure.
     pub fn begin_close(&self) {
         self.change(|status| status.is_closing = true);
     }
@@ -225,7 +233,7 @@ impl EngineState {
             && let Some(jobs) = &mut *manual_jobs
         {
             drop(status);
-            return jobs.iter_mut().map(|job| job.step_manually(self)).sum();
+            return jobs.iter_mut().map(|job| job(self)).sum();
         }
         drop(self.changed.wait_timeout(status, CHECK_INTERVAL));
         began.elapsed()
@@ -244,7 +252,7 @@ fn given_up(trouble: KvError) -> KvError {
     }
 }
 
-/// For the flusher.
+/// The flusher's methods.
 impl EngineState {
     /// Makes the memtable immutable and returns it, if it should be flushed: it has `flushed_at`
     /// bytes, or a flush was requested.
@@ -305,7 +313,7 @@ pub struct Frozen {
     batches: u64,
 }
 
-/// For the compactor.
+/// The compactor's methods.
 impl EngineState {
     /// Replaces the visible tables by those that compactions have written, so that the old ones can
     /// be removed.
@@ -313,7 +321,7 @@ impl EngineState {
         if self.with_snapshot(|snapshot| snapshot.tables.version()) >= generation.version() {
             return;
         }
-        let tables = generation.tables();
+        let tables = Tables::of(generation);
         let old = {
             let visible = &mut self.visible_mut().snapshot.tables;
             // The new tables may already contain a memtable that is being flushed. Then the flusher
@@ -339,7 +347,7 @@ impl EngineState {
     }
 }
 
-/// For failures.
+/// Recording and reporting failures.
 impl EngineState {
     /// An operation that fails and is retried, or the failure that has ended the engine.
     pub fn trouble(&self) -> Option<EngineTrouble> {
@@ -375,7 +383,7 @@ impl EngineState {
     }
 }
 
-/// For the background threads.
+/// The methods of the background threads.
 impl EngineState {
     /// The number of changes of the status.
     pub fn changes(&self) -> u64 {
@@ -390,20 +398,20 @@ impl EngineState {
         waited.is_ok_and(|(_, waited)| waited.timed_out())
     }
 
-    /// Notifies all who wait.
+    /// Wakes all waiting threads.
     pub fn notify(&self) {
         self.change(|_| ());
     }
 
     /// Sets or removes the flusher and the compactor of an engine without threads.
-    pub fn set_manual_jobs(&self, jobs: Option<[BackgroundJob; 2]>) {
+    pub fn set_manual_jobs(&self, jobs: Option<[ManualJob; 2]>) {
         *self.manual_jobs.lock().unwrap_or_else(PoisonError::into_inner) = jobs;
     }
 
     /// Runs a step of a job in an engine without threads.
     pub fn step(&self, job: Job) {
         if let Some(jobs) = &mut *self.manual_jobs.lock().unwrap_or_else(PoisonError::into_inner) {
-            jobs[job as usize].step_manually(self);
+            jobs[job as usize](self);
         }
     }
 

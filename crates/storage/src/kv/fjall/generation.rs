@@ -15,7 +15,7 @@
 //! Overwritten and removed entries take space until a compaction reaches them, and a tombstone of
 //! twenty bytes can stand for a megabyte of dead data. So the size of the levels does not tell when
 //! a compaction is worthwhile. Each flush looks up some of its keys, and estimates how much live
-//! data it adds and how much it makes obsolete ([`growth`]). All tables are merged when more than
+//! data it adds and how much it makes obsolete (`tables.rs`). All tables are merged when more than
 //! half of their size, and more than twice [`FjallOptions::layer_bytes`], is dead. Such a merge
 //! writes less than it frees. The size of the live data is written with each flush, behind all
 //! spaces. A directory without it is compacted once.
@@ -25,7 +25,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError, RwLock, Weak,
+        Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
@@ -38,16 +38,12 @@ use super::{
     FjallOptions, KvError, Space,
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{replace_file, sync_directory},
+    errors::{database_error, failed, failure, tree_error},
     memtable::Memtable,
     panics::catch_panic,
-    tables::Tables,
-    tree_format::{TREE_POINTER, encode_pointer},
+    tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
 };
 
-/// The only keyspace. Its keys are those of the spaces, with the number of the space in front.
-pub const CONTENT: &str = "content";
-/// The directory in which fjall keeps a tree for each keyspace.
-pub const KEYSPACES: &str = "keyspaces";
 /// The number of first-level tables that are merged at once into the second level. The second level
 /// has the same number of tables of the size of a memtable, and each further level has ten times as
 /// many. A merge rewrites all tables that it overlaps, so merging many small tables at once costs
@@ -61,8 +57,6 @@ const RUNS_MAX: usize = 24;
 const RUNS_MAX_WHILE_MERGING_ALL: usize = 128;
 /// The number of table files that are kept open.
 const OPEN_FILES_MAX: usize = 64;
-/// The number of keys that a flush looks up to estimate how much data becomes dead.
-const SAMPLES_MAX: u64 = 1_024;
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
 const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
 /// Stands for a missing size of the live data.
@@ -72,7 +66,7 @@ const UNKNOWN: u64 = u64::MAX;
 pub struct Generation {
     open: Option<(Database, Keyspace)>,
     path: PathBuf,
-    /// It is not, or no longer, the generation that `CURRENT` names.
+    /// Whether `CURRENT` names another generation.
     retired: AtomicBool,
     control: Arc<WriteControl>,
     /// Flushes and compactions hold this lock shared while they write; the removal of leftovers
@@ -80,8 +74,8 @@ pub struct Generation {
     writing: RwLock<()>,
     /// Whether a failed attempt has left files behind.
     has_leftovers: AtomicBool,
-    /// The sets of tables that are in use, including those that were merged away.
-    readers: Mutex<Vec<Weak<Tables>>>,
+    /// The numbers of the tables that each reader uses, including those that were merged away.
+    readers: Mutex<Vec<Weak<[u64]>>>,
     /// The approximate size of the keys and values that no later write has replaced or removed, or
     /// [`UNKNOWN`].
     live_bytes: AtomicU64,
@@ -108,7 +102,7 @@ impl Generation {
             let content = database.keyspace(CONTENT, || {
                 KeyspaceCreateOptions::default().compaction_strategy(Arc::new(strategy(table_bytes)))
             })?;
-            // What was read must stay, including the existence of the keyspace.
+            // The state that was read must be durable, including the existence of the keyspace.
             database.persist(PersistMode::SyncAll)?;
             Ok((database, content))
         };
@@ -141,15 +135,10 @@ impl Generation {
         self.retired.store(retired, Ordering::Relaxed);
     }
 
-    /// The current tables.
-    pub fn tables(self: &Arc<Self>) -> Arc<Tables> {
-        // Locked first, so that none of these files is taken for a leftover before they are
-        // registered.
-        let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
-        let tables = Arc::new(Tables::of(self, self.tree()));
-        readers.retain(|reader| reader.strong_count() > 0);
-        readers.push(Arc::downgrade(&tables));
-        tables
+    /// The numbers of the tables that each reader uses. No file is removed as a leftover while this
+    /// lock is held.
+    pub fn readers(&self) -> MutexGuard<'_, Vec<Weak<[u64]>>> {
+        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The number of the tables' version. It changes with each flush and compaction.
@@ -157,21 +146,16 @@ impl Generation {
         self.tree().current_version().id()
     }
 
-    /// Writes a memtable as an SSTable, durably and atomically. `tables` are the newest ones,
-    /// except for compactions.
+    /// Writes a memtable as an SSTable, durably and atomically. It adds `growth` bytes of live
+    /// data.
     ///
     /// Content that is written in key order sets `writes_live_bytes` for the last flush only: that
     /// key is behind all others, and tables that do not overlap need no compaction.
-    pub fn flush(
-        &self,
-        memtable: &Memtable,
-        tables: &Tables,
-        writes_live_bytes: bool,
-    ) -> Result<(), KvError> {
+    pub fn flush(&self, memtable: &Memtable, growth: i64, writes_live_bytes: bool) -> Result<(), KvError> {
         if memtable.entries() == 0 {
             return Ok(());
         }
-        let growth = growth(memtable, tables);
+
         let live_bytes = self.live_bytes().map_or(UNKNOWN, |live| live.saturating_add_signed(growth));
         self.write("writing a table", |tree| {
             let mut run = tree.ingestion()?;
@@ -241,16 +225,16 @@ impl Generation {
         let (needed, free) = (needed >> 20, free >> 20);
         let cause =
             format!("it takes about {needed} MiB more, and {free} MiB are free; free some, and try again");
-        Err(KvError::Failed { doing: format!("merging all tables of {}", self.path.display()), cause })
+        Err(failure(format!("merging all tables of {}", self.path.display()), cause))
     }
 
-    /// Whether merging all tables is worthwhile once `memtable` is flushed, and there is space for
-    /// it.
-    pub fn is_full_merge_worthwhile(&self, memtable: &Memtable, tables: &Tables) -> bool {
+    /// Whether merging all tables is worthwhile once the live data has grown by `growth` bytes, and
+    /// there is space for it.
+    pub fn is_full_merge_worthwhile(&self, growth: i64) -> bool {
         let bytes = self.tree().disk_space();
         let (live, needed) = match self.live_bytes() {
             Some(live) => {
-                let live = live.saturating_add_signed(growth(memtable, tables));
+                let live = live.saturating_add_signed(growth);
                 (live, live.min(bytes))
             }
             // The first merge determines the size.
@@ -276,14 +260,12 @@ impl Generation {
     }
 
     fn free_bytes(&self) -> Result<u64, KvError> {
-        let room = rustix::fs::statvfs(&self.path).map_err(|error| KvError::Failed {
-            doing: format!("asking for the free room of {}", self.path.display()),
-            cause: error.to_string(),
-        })?;
+        let room = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
+        let room = room.map_err(failed("measuring the free space of", &self.path))?;
         Ok(room.f_bavail.saturating_mul(room.f_frsize))
     }
 
-    fn tree(&self) -> &AnyTree {
+    pub fn tree(&self) -> &AnyTree {
         &self.open.as_ref().expect("a generation is closed only when it is dropped").1.tree
     }
 
@@ -320,13 +302,13 @@ impl Generation {
             Err(_) if is_pointer_at(folder, self.version())? => return Ok(()),
             Err(_) => self.writing.write().unwrap_or_else(PoisonError::into_inner),
         };
-        let readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+        let readers = self.readers();
         let version = self.tree().current_version();
         if !is_pointer_at(folder, version.id())? {
             point_back_to(folder, version.id())?;
         }
         let mut known: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
-        known.extend(readers.iter().filter_map(Weak::upgrade).flat_map(|tables| tables.ids().to_vec()));
+        known.extend(readers.iter().filter_map(Weak::upgrade).flat_map(|ids| ids.to_vec()));
         for file in fs::read_dir(folder.join("tables"))? {
             let file = file?;
             let id = file.file_name().to_str().and_then(|name| name.parse().ok());
@@ -353,19 +335,6 @@ impl Drop for Generation {
 
 fn strategy(table_bytes: u64) -> Leveled {
     Leveled::default().with_l0_threshold(TABLES_MERGED).with_table_target_size(table_bytes)
-}
-
-/// Estimates how many bytes of live data the changes of `memtable` add: the size of what they
-/// write, without what they replace or remove. Computed from a sample.
-fn growth(memtable: &Memtable, tables: &Tables) -> i64 {
-    let every = memtable.entries().div_ceil(SAMPLES_MAX).max(1);
-    let sampled = memtable.every(every as usize).map(|(space, key, value)| {
-        let bytes = |value: &Bytes| (key.len() + value.len()) as i64;
-        // A read error does not matter here. Readers that need the entry report it.
-        let replaced = tables.get_without_retries(space, &key).ok().flatten();
-        value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes)
-    });
-    every.cast_signed() * sampled.sum::<i64>()
 }
 
 /// The size of the live data, if the newest flush has written it. Another program may have written
@@ -395,30 +364,9 @@ fn remove_if_there(file: &Path) -> io::Result<()> {
     })
 }
 
+/// The key in the tree: the number of the space, then the key.
 pub fn prefixed(space: Space, key: &[u8]) -> Bytes {
-    let mut prefixed = Vec::with_capacity(key.len() + 1);
-    prefixed.push(space as u8);
-    prefixed.extend_from_slice(key);
-    prefixed.into()
-}
-
-fn database_error(doing: String, error: fjall::Error) -> KvError {
-    match error {
-        fjall::Error::Storage(error) => tree_error(doing, error),
-        fjall::Error::Io(error) => KvError::Failed { doing, cause: error.to_string() },
-        fjall::Error::Locked => KvError::Failed { doing, cause: "another process has it open".to_owned() },
-        error => KvError::Failed { doing, cause: format!("{error:?}") },
-    }
-}
-
-pub fn tree_error(doing: String, error: lsm_tree::Error) -> KvError {
-    match error {
-        lsm_tree::Error::ChecksumMismatch { .. } => {
-            KvError::Damaged { what: doing, cause: "a checksum does not match".to_owned() }
-        }
-        lsm_tree::Error::Io(error) => KvError::Failed { doing, cause: error.to_string() },
-        error => KvError::Failed { doing, cause: format!("{error:?}") },
-    }
+    [&[space as u8], key].concat().into()
 }
 
 #[cfg(test)]

@@ -15,7 +15,14 @@ use std::{
     time::Duration,
 };
 
-use super::{KvError, engine_state::EngineState, generation::Generation, memtable::Memtable, priority};
+use super::{
+    KvError,
+    engine_state::{EngineState, Job, ManualJob},
+    errors::failure,
+    generation::Generation,
+    priority,
+    tables::Tables,
+};
 
 /// The first pause after a failure; each further one is twice as long.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -23,32 +30,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How often the flusher checks whether a flush and a full compaction would free much space.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A background job.
-#[derive(Clone, Copy, Debug)]
-pub enum Job {
-    /// Writes a full memtable as a table.
-    Flush,
-    /// Merges tables.
-    Compact,
-}
-
-impl Job {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Flush => "flush",
-            Self::Compact => "compact",
-        }
-    }
-
-    fn doing(self) -> &'static str {
-        match self {
-            Self::Flush => "flushing",
-            Self::Compact => "compacting",
-        }
-    }
-}
-
-/// What to do after a step.
+/// The action after a step.
 enum Next {
     /// Run another step.
     Continue,
@@ -59,7 +41,7 @@ enum Next {
 }
 
 /// The flusher or the compactor of a generation.
-pub struct BackgroundJob {
+struct BackgroundJob {
     job: Job,
     generation: Arc<Generation>,
     flushed_at: u64,
@@ -73,7 +55,7 @@ pub struct BackgroundJob {
 
 impl BackgroundJob {
     /// Creates a job. Memtables are flushed when they have `flushed_at` bytes.
-    pub fn new(job: Job, generation: &Arc<Generation>, flushed_at: u64) -> Self {
+    fn new(job: Job, generation: &Arc<Generation>, flushed_at: u64) -> Self {
         let generation = Arc::clone(generation);
         Self { job, generation, flushed_at, pause: Duration::ZERO, checked_at: 0, is_idle: false }
     }
@@ -86,13 +68,12 @@ impl BackgroundJob {
         }
     }
 
-    /// Runs a step in an engine without threads. Returns the pause that a thread would make.
-    pub fn step_manually(&mut self, state: &EngineState) -> Duration {
+    fn into_manual(mut self) -> ManualJob {
         self.is_idle = true;
-        match self.step(state) {
+        Box::new(move |state| match self.step(state) {
             Next::Retry(pause) => pause,
             Next::Continue | Next::Wait => Duration::ZERO,
-        }
+        })
     }
 
     fn run(mut self, state: &EngineState) {
@@ -118,9 +99,9 @@ impl BackgroundJob {
             return Next::Wait;
         }
         let Some(frozen) = state.freeze(self.flushed_at) else { return self.flush_if_worthwhile(state) };
-        let result = self.generation.flush(&frozen.memtable, &frozen.tables, true);
+        let result = self.generation.flush(&frozen.memtable, frozen.tables.growth(&frozen.memtable), true);
         if result.is_ok() {
-            state.install_flushed(frozen, self.generation.tables());
+            state.install_flushed(frozen, Tables::of(&self.generation));
         }
         self.finish_step(state, &result)
     }
@@ -133,7 +114,7 @@ impl BackgroundJob {
         }
         self.checked_at = written;
         let snapshot = state.snapshot();
-        if !self.generation.is_full_merge_worthwhile(&snapshot.memtable, &snapshot.tables) {
+        if !self.generation.is_full_merge_worthwhile(snapshot.tables.growth(&snapshot.memtable)) {
             return Next::Wait;
         }
         state.request_flush();
@@ -144,10 +125,7 @@ impl BackgroundJob {
         state.install_compacted(&self.generation);
         let before = self.generation.version();
         let requested = state.requested_full_compaction();
-        let snapshot = state.with_snapshot(|snapshot| Arc::clone(&snapshot.tables));
-        let is_full =
-            requested.is_some() || self.generation.is_full_merge_worthwhile(&Memtable::default(), &snapshot);
-        drop(snapshot);
+        let is_full = requested.is_some() || self.generation.is_full_merge_worthwhile(0);
         let result = if is_full { self.generation.compact_fully() } else { self.generation.compact() };
         state.install_compacted(&self.generation);
         let is_unchanged = self.generation.version() == before;
@@ -189,7 +167,7 @@ pub struct BackgroundThreads {
 }
 
 impl BackgroundThreads {
-    /// Starts a thread for each job; if `manual`, leaves them to those who wait for them.
+    /// Starts a thread for each job; if `manual`, leaves them to the callers that wait for them.
     pub fn start(
         state: &Arc<EngineState>,
         generation: &Arc<Generation>,
@@ -200,25 +178,23 @@ impl BackgroundThreads {
         let (state, generation) = (Arc::clone(state), Arc::clone(generation));
         let mut background = Self { state, generation, threads: Vec::new() };
         if manual {
-            background
-                .state
-                .set_manual_jobs(Some([background_job(Job::Flush), background_job(Job::Compact)]));
+            let jobs = [Job::Flush, Job::Compact].map(|job| background_job(job).into_manual());
+            background.state.set_manual_jobs(Some(jobs));
             return Ok(background);
         }
-        for job in [Job::Flush, Job::Compact] {
+        for (job, name, doing) in [(Job::Flush, "flush", "flushing"), (Job::Compact, "compact", "compacting")]
+        {
             let (background_job, state) = (background_job(job), Arc::clone(&background.state));
             let run = move || {
                 // Otherwise callers would wait for ever for a thread that has ended.
                 if let Err(panic) = catch_unwind(AssertUnwindSafe(|| background_job.run(&state))) {
                     let cause = panic.downcast_ref::<String>().map_or("a broken invariant", |text| text);
-                    state.fail(KvError::Failed { doing: job.doing().to_owned(), cause: cause.to_owned() });
+                    state.fail(failure(doing, cause));
                 }
             };
-            let thread = thread::Builder::new().name(format!("synod-{}", job.name())).spawn(run);
-            background.threads.push(thread.map_err(|error| KvError::Failed {
-                doing: format!("starting the thread for {}", job.doing()),
-                cause: error.to_string(),
-            })?);
+            let thread = thread::Builder::new().name(format!("synod-{name}")).spawn(run);
+            let not_started = |error| failure(format!("starting the thread for {doing}"), error);
+            background.threads.push(thread.map_err(not_started)?);
         }
         Ok(background)
     }

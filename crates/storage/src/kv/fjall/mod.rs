@@ -79,6 +79,7 @@ mod compaction_filter;
 mod current_file;
 mod early_writeback;
 mod engine_state;
+mod errors;
 mod generation;
 mod jobs;
 mod panics;
@@ -99,16 +100,20 @@ use bytes::Bytes;
 
 use self::{
     current_file::{
-        CURRENT, Current, GENERATION_PREFIX, failed, generation_path, generations, point_to, point_to_none,
+        CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to, point_to_none,
         read_current, remove_generations, sync_directory,
     },
     engine_state::EngineState,
+    errors::{damage, failed, failure},
     generation::Generation,
     jobs::BackgroundThreads,
     recovery_check::check_and_repair,
     snapshot::FjallSnapshot,
 };
-pub use self::{engine_state::EngineTrouble, jobs::Job, priority::lower_priority};
+pub use self::{
+    engine_state::{EngineTrouble, Job},
+    priority::lower_priority,
+};
 use super::{
     Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Staging, memtable, merged, tree::successor,
 };
@@ -187,8 +192,8 @@ impl FjallViews {
         self.state.trouble()
     }
 
-    /// Announces that the engine will be closed. From now on a flush or compaction that fails ends
-    /// those who wait for it: a full disk must not delay the end of the process.
+    /// Announces that the engine will be closed. Then a wait for a flush or compaction ends at its
+    /// first failure: a full disk must not delay the end of the process.
     pub fn begin_close(&self) {
         self.state.begin_close();
     }
@@ -200,8 +205,8 @@ impl FjallKv {
         Self::open_with(directory, options, false)
     }
 
-    /// Opens the engine without background threads, for tests: whoever waits for a job runs it, and
-    /// [`FjallKv::step`] runs a step on request.
+    /// Opens the engine without background threads, for tests: a caller that waits for a job runs
+    /// it, and [`FjallKv::step`] runs a step on request.
     #[doc(hidden)]
     pub fn open_without_threads(directory: &Path, options: FjallOptions) -> Result<Self, KvError> {
         Self::open_with(directory, options, true)
@@ -220,14 +225,11 @@ impl FjallKv {
                 let path = generation_path(directory, number);
                 // Checked before anything is removed: the other generations may be all there is.
                 if !path.is_dir() {
-                    return Err(KvError::Damaged {
-                        what: path.display().to_string(),
-                        cause: format!("{CURRENT} names it, and it does not exist"),
-                    });
+                    return Err(damage(&path, format!("{CURRENT} names it, and it does not exist")));
                 }
                 check_and_repair(&path)?;
                 let live = Generation::open(path, &options)?;
-                // At once, or an error below would remove its files.
+                // This comes first, or an error below would remove its files.
                 live.retire(false);
                 remove_generations(directory, Some(number))?;
                 (number, live)
@@ -238,12 +240,11 @@ impl FjallKv {
             }
             Current::Missing => {
                 if let Some(number) = generations(directory)?.first() {
-                    return Err(KvError::Damaged {
-                        what: directory.join(CURRENT).display().to_string(),
-                        cause: format!(
-                            "it is missing although there is {GENERATION_PREFIX}{number}; restore it, or remove the directory"
-                        ),
-                    });
+                    let found = format!("it is missing although there is {GENERATION_PREFIX}{number}");
+                    return Err(damage(
+                        &directory.join(CURRENT),
+                        format!("{found}; restore it, or remove the directory"),
+                    ));
                 }
                 create_first(directory, &options)?
             }
@@ -262,10 +263,7 @@ impl FjallKv {
 impl Drop for FjallKv {
     fn drop(&mut self) {
         // Views may exist longer, and a thread may be waiting for a defragmentation.
-        self.state.fail(KvError::Failed {
-            doing: format!("using {}", self.directory.display()),
-            cause: "it is closed".to_owned(),
-        });
+        self.state.fail(failure(format!("using {}", self.directory.display()), "it is closed"));
     }
 }
 
@@ -354,7 +352,8 @@ pub struct FjallStaging {
 
 impl FjallStaging {
     fn flush(&mut self, is_last: bool) -> Result<(), KvError> {
-        self.generation.flush(&self.view.memtable, &self.view.tables, is_last)?;
+        let FjallSnapshot { memtable, tables, .. } = &self.view;
+        self.generation.flush(memtable, tables.growth(memtable), is_last)?;
         self.view = FjallSnapshot::of(&self.generation);
         Ok(())
     }
@@ -400,16 +399,28 @@ fn create_first(directory: &Path, options: &FjallOptions) -> Result<(u64, Arc<Ge
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{tables::Tables, *};
 
     fn open(directory: &Path) -> Result<FjallKv, KvError> {
         FjallKv::open(directory, FjallOptions::default())
     }
 
-    fn put(key: &'static str, value: &'static str) -> Batch {
+    /// An engine in a new directory, with memtables of this size.
+    fn create(layer_bytes: u64, manual: bool) -> (tempfile::TempDir, FjallKv) {
+        let directory = tempfile::tempdir().unwrap();
+        let options = FjallOptions { layer_bytes, ..FjallOptions::default() };
+        let kv = FjallKv::open_with(directory.path(), options, manual).unwrap();
+        (directory, kv)
+    }
+
+    fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Batch {
         let mut batch = Batch::default();
         batch.push(Space::Current, key.into(), Some(value.into()));
         batch
+    }
+
+    fn list(reader: &impl Reader) -> Vec<Entry> {
+        reader.scan(Space::Current, Span::ALL, Direction::Forward).map(Result::unwrap).collect()
     }
 
     fn value(reader: &impl Reader, key: &str) -> Option<Bytes> {
@@ -418,8 +429,7 @@ mod tests {
 
     #[test]
     fn what_was_persisted_is_there_again() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut kv = open(directory.path()).unwrap();
+        let (directory, mut kv) = create(1 << 20, false);
         kv.write(put("a", "1")).unwrap();
         kv.write(put("b", "2")).unwrap();
         kv.persist().unwrap();
@@ -432,11 +442,10 @@ mod tests {
 
     #[test]
     fn batches_that_were_not_persisted_are_lost_from_the_end() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut kv = open(directory.path()).unwrap();
+        let (directory, mut kv) = create(1 << 20, false);
         kv.write(put("a", "1")).unwrap();
-        let mark = kv.begin_persist().unwrap();
-        while kv.persisted().unwrap() < mark {
+        let sequence = kv.begin_persist().unwrap();
+        while kv.persisted().unwrap() < sequence {
             std::thread::yield_now();
         }
         kv.write(put("a", "2")).unwrap();
@@ -449,8 +458,7 @@ mod tests {
     /// The tables of a memtable exist a moment before they become visible.
     #[test]
     fn a_snapshot_shows_nothing_of_what_is_flushed_after_it() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut kv = FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap();
+        let (_directory, mut kv) = create(1 << 20, true);
         let list = |visible: &FjallSnapshot| -> Vec<Entry> {
             visible.scan(Space::Current, Span::ALL, Direction::Forward).map(Result::unwrap).collect()
         };
@@ -460,13 +468,13 @@ mod tests {
         kv.write(put("a", "2")).unwrap();
         let generation = Arc::clone(before.tables.generation());
         let frozen = kv.state.freeze(0).expect("something was written");
-        generation.flush(&frozen.memtable, &frozen.tables, true).unwrap();
+        generation.flush(&frozen.memtable, 0, true).unwrap();
         // The compactor may do this at any time.
         kv.state.install_compacted(&generation);
         assert_eq!(kv.snapshot().tables.newest(), before.tables.newest(), "it is not shown yet");
         assert_eq!(list(&kv.snapshot()), [("a".into(), "2".into())]);
         assert_eq!(list(&before), [("a".into(), "1".into())]);
-        kv.state.install_flushed(frozen, generation.tables());
+        kv.state.install_flushed(frozen, Tables::of(&generation));
         assert_eq!(list(&kv.snapshot()), [("a".into(), "2".into())]);
         assert_eq!(list(&before), [("a".into(), "1".into())]);
     }
@@ -474,8 +482,7 @@ mod tests {
     /// An attempt can fail right after it has changed the tree's pointer.
     #[test]
     fn a_failed_attempt_leaves_the_tree_as_it_was() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut kv = FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap();
+        let (directory, mut kv) = create(1 << 20, true);
         kv.write(put("a", "1")).unwrap();
         kv.persist().unwrap();
         let generation = Arc::clone(kv.snapshot().tables.generation());
@@ -488,32 +495,21 @@ mod tests {
 
     #[test]
     fn what_nothing_shows_any_more_takes_no_room_after_defragmentation() {
-        let directory = tempfile::tempdir().unwrap();
-        let options = FjallOptions { layer_bytes: 64 << 10, ..FjallOptions::default() };
-        let mut kv = FjallKv::open(directory.path(), options.clone()).unwrap();
+        let (directory, mut kv) = create(64 << 10, false);
         let write = |kv: &mut FjallKv, turn: u8| {
             for key in 0..500_u32 {
-                let mut batch = Batch::default();
-                let mut value = vec![turn; 1_000];
-                // Random enough that compression does not shrink it.
-                for (place, byte) in value.iter_mut().enumerate() {
-                    *byte = (key.wrapping_mul(0x9e37_79b9).rotate_left(place as u32 % 31) as u8)
-                        ^ turn
-                        ^ place as u8;
-                }
-                batch.push(Space::Current, format!("{key:05}").into(), Some(value.into()));
-                kv.write(batch).unwrap();
+                // The value is random enough that compression does not shrink it.
+                let mixed = key.wrapping_mul(0x9e37_79b9);
+                let byte = |index: u32| mixed.rotate_left(index % 31) as u8 ^ turn ^ index as u8;
+                kv.write(put(format!("{key:05}"), (0..1_000).map(byte).collect::<Bytes>())).unwrap();
             }
         };
         (0..8).for_each(|turn| write(&mut kv, turn));
         kv.persist().unwrap();
         let live = 500 * 1_000;
         let views = kv.views();
-        assert!(
-            (live / 2..live * 2).contains(&views.live_bytes()),
-            "{} bytes for {live}",
-            views.live_bytes()
-        );
+        let estimate = views.live_bytes();
+        assert!((live / 2..live * 2).contains(&estimate), "{estimate} bytes for {live}");
         let merging = std::thread::spawn(move || views.defragment());
         // Writes continue meanwhile.
         write(&mut kv, 8);
@@ -521,21 +517,16 @@ mod tests {
         kv.persist().unwrap();
         kv.views().defragment().unwrap();
         assert!(kv.size_bytes() < live * 3 / 2, "{} bytes for {live} of values", kv.size_bytes());
-        let content = |kv: &FjallKv| -> Vec<Entry> {
-            kv.scan(Space::Current, Span::ALL, Direction::Forward).map(Result::unwrap).collect()
-        };
-        let before = content(&kv);
+        let before = list(&kv);
         assert_eq!(before.len(), 500);
         drop(kv);
-        assert_eq!(content(&FjallKv::open(directory.path(), options).unwrap()), before);
+        assert_eq!(list(&open(directory.path()).unwrap()), before);
     }
 
     #[test]
     fn layers_that_grow_full_are_written_while_the_writer_goes_on() {
         const KEYS: u32 = 20_000;
-        let directory = tempfile::tempdir().unwrap();
-        let options = FjallOptions { layer_bytes: 64 << 10, ..FjallOptions::default() };
-        let mut kv = FjallKv::open(directory.path(), options.clone()).unwrap();
+        let (directory, mut kv) = create(64 << 10, false);
         let batch = |number: u32| {
             let mut batch = Batch::default();
             let value = Bytes::copy_from_slice(&number.to_be_bytes());
@@ -566,18 +557,14 @@ mod tests {
         check(&kv);
         assert_eq!(frozen.count(Space::Current, Span::ALL), Ok(0), "a snapshot does not change");
         drop((kv, frozen));
-        check(&FjallKv::open(directory.path(), options).unwrap());
+        check(&open(directory.path()).unwrap());
     }
 
     #[test]
     fn a_backlog_shows_before_the_writer_has_to_wait() {
-        let directory = tempfile::tempdir().unwrap();
-        let options = FjallOptions { layer_bytes: 1_000, ..FjallOptions::default() };
-        let mut kv = FjallKv::open_without_threads(directory.path(), options).unwrap();
-        let mut write = |key: &'static str| {
-            let mut batch = Batch::default();
-            batch.push(Space::Current, key.into(), Some(vec![0; 2_000].into()));
-            kv.write(batch).unwrap();
+        let (_directory, mut kv) = create(1_000, true);
+        let mut write = |key| {
+            kv.write(put(key, vec![0; 2_000])).unwrap();
             kv.views().is_backlogged()
         };
         assert_eq!([write("a"), write("b")], [false, true]);
@@ -585,8 +572,7 @@ mod tests {
 
     #[test]
     fn a_switch_replaces_the_content_and_old_snapshots_stay_readable() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut kv = open(directory.path()).unwrap();
+        let (directory, mut kv) = create(1 << 20, false);
         kv.write(put("old", "1")).unwrap();
         let before = kv.snapshot();
         let mut staged = kv.stage().unwrap();
@@ -604,13 +590,12 @@ mod tests {
 
     #[test]
     fn a_content_that_was_never_switched_to_leaves_nothing() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut kv = open(directory.path()).unwrap();
+        let (directory, mut kv) = create(1 << 20, false);
         kv.write(put("old", "1")).unwrap();
         kv.persist().unwrap();
         drop(kv.stage().unwrap());
         assert_eq!(generations(directory.path()).unwrap(), [1]);
-        // As a crash would leave it.
+        // A crash would leave such a directory.
         fs::create_dir(generation_path(directory.path(), 7)).unwrap();
         drop(kv);
         assert_eq!(value(&open(directory.path()).unwrap(), "old"), Some("1".into()));

@@ -13,7 +13,7 @@ use std::{
     thread,
 };
 
-use super::{KvError, recovery_check::damaged};
+use super::{KvError, errors::damaged};
 
 thread_local! {
     /// The file or directory that this thread is opening.

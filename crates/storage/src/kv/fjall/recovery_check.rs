@@ -24,7 +24,6 @@
 //! is read. An older version of a tree that is complete: it is a state that the store once had.
 
 use std::{
-    fmt::Display,
     fs::{self, File, TryLockError},
     io::{self, Read as _},
     os::unix::fs::FileExt as _,
@@ -39,10 +38,13 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     KvError,
-    current_file::{failed, sync_directory},
-    generation::{CONTENT, KEYSPACES},
+    current_file::sync_directory,
+    errors::{damage, damaged, failed, foreign, missing, table_error, unreadable},
     panics::catch_panic,
-    tree_format::{ListedTable, TRAILER_BYTES, TREE_POINTER, Trailer, decode_manifest, encode_pointer},
+    tree_format::{
+        CONTENT, KEYSPACES, ListedTable, TRAILER_BYTES, TREE_POINTER, Trailer, decode_manifest,
+        encode_pointer,
+    },
 };
 
 /// The content of the file `version`.
@@ -54,7 +56,7 @@ const SMALL_TABLE_BYTES: u64 = 64 << 10;
 const TABLE_END_BYTES: u64 = 4 << 10;
 /// The beginnings of the names that NFS and FUSE give to a file that is removed while it is open.
 const REMOVED_FILE_PREFIXES: [&str; 2] = [".nfs", ".fuse_hidden"];
-/// As fjall does, wait a little for a process that is about to end.
+/// The lock is retried briefly, as in fjall: its process may be about to end.
 const LOCK_RETRIES_MAX: u32 = 2;
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
@@ -84,12 +86,10 @@ impl Lock {
     fn acquire(path: &Path) -> Result<Self, KvError> {
         let file = File::options().read(true).write(true).open(path).map_err(|error| match error.kind() {
             // It is not created here: a running process may hold the one that was removed.
-            io::ErrorKind::NotFound => KvError::Damaged {
-                what: path.display().to_string(),
-                cause:
-                    "it is missing; make sure that no process uses the store, and create it as an empty file"
-                        .to_owned(),
-            },
+            io::ErrorKind::NotFound => damage(
+                path,
+                "it is missing; make sure that no process uses the store, and create it as an empty file",
+            ),
             _ => failed("opening", path)(error),
         })?;
         for retries in 0..=LOCK_RETRIES_MAX {
@@ -137,12 +137,8 @@ fn check_journals(generation: &Path) -> Result<bool, KvError> {
             .and_then(|mut file| file.read(&mut first))
             .map_err(unreadable(&entry.path))?;
         if first != [0] {
-            return Err(KvError::Damaged {
-                what: entry.path.display().to_string(),
-                cause: "expected an empty journal, found data; the store does not need it: move it out of \
-                        the data directory"
-                    .to_owned(),
-            });
+            let advice = "the store does not need it: move it out of the data directory";
+            return Err(damage(&entry.path, format!("expected an empty journal, found data; {advice}")));
         }
         has_journal = true;
     }
@@ -330,44 +326,4 @@ fn list(directory: &Path) -> Result<Vec<Entry>, KvError> {
 /// A number as the engine writes it. It would take `07` for a second file `7`.
 fn number(name: &str) -> Option<u64> {
     name.parse().ok().filter(|number: &u64| number.to_string() == name)
-}
-
-/// The error for damage that only another copy of the data repairs.
-pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
-    KvError::Damaged {
-        what: path.display().to_string(),
-        cause: format!("{evidence}; replace this member, or restore the whole cluster from a snapshot"),
-    }
-}
-
-fn missing(path: &Path) -> KvError {
-    KvError::Damaged {
-        what: path.display().to_string(),
-        cause:
-            "it is missing; put it back, replace this member, or restore the whole cluster from a snapshot"
-                .to_owned(),
-    }
-}
-
-fn foreign(path: &Path) -> KvError {
-    KvError::Failed {
-        doing: format!("checking {}", path.display()),
-        cause: "expected only the store's own files here, found this one; move it out of the data directory"
-            .to_owned(),
-    }
-}
-
-fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
-    move |error| match error.kind() {
-        io::ErrorKind::NotFound => missing(path),
-        _ => failed("reading", path)(error),
-    }
-}
-
-fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
-    move |error| match error {
-        lsm_tree::Error::Io(error) if error.raw_os_error().is_some() => unreadable(path)(error),
-        lsm_tree::Error::ChecksumMismatch { .. } => damaged(path, "a checksum does not match"),
-        error => damaged(path, format!("expected a table, found {error:?}")),
-    }
 }

@@ -47,7 +47,7 @@ pub struct ScanCache(Mutex<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    /// By the start of their spans.
+    /// The entries, by the start of their spans.
     pages: BTreeMap<Bytes, Arc<Page>>,
     bytes: usize,
     /// How often something was not cached since the cache is full.

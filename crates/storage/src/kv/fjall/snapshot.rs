@@ -19,7 +19,7 @@ pub struct FjallSnapshot {
 
 impl FjallSnapshot {
     pub fn of(generation: &Arc<Generation>) -> Self {
-        Self { memtable: Memtable::default(), flushing: None, tables: generation.tables() }
+        Self { memtable: Memtable::default(), flushing: None, tables: Tables::of(generation) }
     }
 
     /// The size of its tables and memtables.

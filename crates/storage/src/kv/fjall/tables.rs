@@ -10,11 +10,13 @@
 use std::{ops::Bound, sync::Arc, thread, time::Duration};
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, AnyTree, InternalValue, SeqNo, UserValue, table::filter::standard_bloom};
+use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, UserValue, table::filter::standard_bloom};
 
 use super::{
     Direction, Entry, KvError, Space, Span,
-    generation::{Generation, prefixed, tree_error},
+    errors::tree_error,
+    generation::{Generation, prefixed},
+    memtable::Memtable,
     scan_cache::{CachedScan, ScanCache},
     successor,
 };
@@ -25,6 +27,8 @@ const SHORT_KEY_BYTES: usize = 127;
 /// double.
 const RETRIES_MAX: u32 = 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
+/// The number of keys that a flush looks up to estimate how much data becomes dead.
+const SAMPLES_MAX: u64 = 1_024;
 
 type Bounds = (Bound<Bytes>, Bound<Bytes>);
 type RawScan = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
@@ -33,7 +37,8 @@ type RawScan = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue
 pub struct Tables {
     version: u64,
     bytes: u64,
-    ids: Vec<u64>,
+    /// The numbers of the tables, which the generation does not remove while these exist.
+    _ids: Arc<[u64]>,
     newest: Option<SeqNo>,
     get: Box<dyn Fn(&[u8]) -> lsm_tree::Result<Option<UserValue>> + Send + Sync>,
     scan: Box<dyn Fn(Bounds) -> RawScan + Send + Sync>,
@@ -43,8 +48,11 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// The current tables of `tree`, which belongs to `generation`.
-    pub fn of(generation: &Arc<Generation>, tree: &AnyTree) -> Self {
+    /// The current tables of `generation`.
+    pub fn of(generation: &Arc<Generation>) -> Arc<Self> {
+        // The lock is taken first, so that none of these files is removed as a leftover before it
+        // is registered.
+        let (mut readers, tree) = (generation.readers(), generation.tree());
         // Both must be of the same version.
         let (tables, to_scan) = loop {
             let tables = tree.current_version();
@@ -53,10 +61,13 @@ impl Tables {
                 break (tables, to_scan);
             }
         };
-        Self {
+        let ids: Arc<[u64]> = tables.iter_tables().map(|table| table.id()).collect();
+        readers.retain(|reader| reader.strong_count() > 0);
+        readers.push(Arc::downgrade(&ids));
+        Arc::new(Self {
             version: tables.id(),
             bytes: tables.iter_tables().map(|table| table.metadata.file_size).sum(),
-            ids: tables.iter_tables().map(|table| table.id()).collect(),
+            _ids: ids,
             newest: tables.iter_tables().map(|table| table.get_highest_seqno()).max(),
             get: Box::new(move |key| {
                 let hash = standard_bloom::Builder::get_hash(key);
@@ -74,7 +85,7 @@ impl Tables {
             }),
             cache: Arc::default(),
             generation: Arc::clone(generation),
-        }
+        })
     }
 
     /// The number of the version. It grows within a generation.
@@ -92,9 +103,17 @@ impl Tables {
         self.generation.live_bytes().map_or(self.bytes, |live| live.min(self.bytes))
     }
 
-    /// The numbers of the tables, which are also their file names.
-    pub fn ids(&self) -> &[u64] {
-        &self.ids
+    /// Estimates how many bytes of live data the changes of `memtable` add to these tables: the
+    /// size of the new entries without that of the replaced ones. Computed from a sample.
+    pub fn growth(&self, memtable: &Memtable) -> i64 {
+        let every = memtable.entries().div_ceil(SAMPLES_MAX).max(1);
+        let sampled = memtable.every(every as usize).map(|(space, key, value)| {
+            let bytes = |value: &Bytes| (key.len() + value.len()) as i64;
+            // A read error does not matter here. Readers that need the entry report it.
+            let replaced = self.get_without_retries(space, &key).ok().flatten();
+            value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes)
+        });
+        every.cast_signed() * sampled.sum::<i64>()
     }
 
     /// The sequence number of their newest entry. It grows with each flush.
@@ -112,16 +131,14 @@ impl Tables {
         loop {
             match self.get_without_retries(space, key) {
                 Err(error) if retries.should_retry(&error) => {}
-                found => {
-                    return found
-                        .map_err(|error| tree_error(format!("reading space {}", space.name()), error));
-                }
+                Err(error) => return Err(tree_error(format!("reading space {}", space.name()), error)),
+                Ok(found) => return Ok(found),
             }
         }
     }
 
     /// Reads a value without retries.
-    pub fn get_without_retries(&self, space: Space, key: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
+    fn get_without_retries(&self, space: Space, key: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
         let mut short = [0; SHORT_KEY_BYTES + 1];
         let long;
         let key = match short.get_mut(..=key.len()) {

@@ -11,6 +11,10 @@
 use bytes::Buf as _;
 use xxhash_rust::xxh3::xxh3_128;
 
+/// The only keyspace. Its keys are those of the spaces, with the number of the space in front.
+pub const CONTENT: &str = "content";
+/// The directory in which fjall keeps a tree for each keyspace.
+pub const KEYSPACES: &str = "keyspaces";
 /// The file in which lsm-tree names the newest version of a tree.
 pub const TREE_POINTER: &str = "current";
 /// The length of an archive's trailer.

@@ -13,6 +13,8 @@ use bytes::Bytes;
 use synod_storage::kv::{Batch, Direction, Entry, FjallKv, FjallOptions, Kv, KvError, Reader, Space, Span};
 use tempfile::TempDir;
 
+use crate::common::quick_directory;
+
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const FLUSHES: u8 = 4;
 const JOURNAL: &str = "generation-1/0.jnl";
@@ -58,15 +60,13 @@ struct Store {
 
 impl Store {
     fn new(value_bytes: usize) -> Self {
-        // Thousands of openings would spend their time in syncs on a disk.
-        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        let mut store = Self { directory, value_bytes, intact: Files::new() };
+        let mut store = Self { directory: quick_directory(), value_bytes, intact: Files::new() };
         let mut kv = open(store.root()).unwrap();
         (1..=FLUSHES).for_each(|round| store.overwrite(&mut kv, round));
         drop(kv);
         // This cuts the journal's 64 MiB of zeros, and removes the old manifests.
         drop(open(store.root()).unwrap());
-        // As an interrupted transfer leaves it. A refusal must not remove that either.
+        // An interrupted transfer leaves such a directory. A refusal must not remove that either.
         fs::create_dir(store.path("generation-4")).unwrap();
         store.intact = files(store.root());
         store
@@ -136,10 +136,13 @@ impl Store {
                 None
             }
             Err(error) => {
-                let said = error.to_string();
-                assert!(said.contains(&*name.to_string_lossy()), "{case}: expected its name in: {said}");
-                assert!(files(self.root()) == before, "{case}: files have changed, after: {said}");
-                Some(said)
+                let message = error.to_string();
+                assert!(
+                    message.contains(&*name.to_string_lossy()),
+                    "{case}: expected its name in: {message}"
+                );
+                assert!(files(self.root()) == before, "{case}: files have changed, after: {message}");
+                Some(message)
             }
         }
     }
@@ -252,8 +255,8 @@ fn a_table_with_a_stale_sequence_number_is_refused() {
     table.write([Space::Current as u8, b'b'], "newer").unwrap();
     table.finish().unwrap();
     drop((content, database));
-    let said = store.refusal(&Path::new(CONTENT).join("tables"), "a stale number").unwrap();
-    assert!(said.contains("expected a sequence number above"), "{said}");
+    let message = store.refusal(&Path::new(CONTENT).join("tables"), "a stale number").unwrap();
+    assert!(message.contains("expected a sequence number above"), "{message}");
 }
 
 #[test]
@@ -292,8 +295,8 @@ fn a_foreign_file_or_folder_is_left_alone_or_refused_with_advice() {
     let names = names.map(OsStr::new).into_iter().chain([OsStr::from_bytes(b"caf\xe9")]);
     let directories = store.intact.iter().filter(|(_, content)| content.is_none()).map(|(name, _)| &**name);
     let directories = directories.filter(|name| name.starts_with("generation-1")).chain([Path::new("")]);
-    let places = directories.flat_map(|directory| names.clone().map(|name| directory.join(name)));
-    for name in places.filter(|name| !store.intact.contains_key(name)) {
+    let paths = directories.flat_map(|directory| names.clone().map(|name| directory.join(name)));
+    for name in paths.filter(|name| !store.intact.contains_key(name)) {
         for is_folder in [false, true] {
             let (path, case) = (store.path(&name), format!("{} (folder: {is_folder})", name.display()));
             let file = if is_folder { path.join("index") } else { path.clone() };
@@ -301,8 +304,8 @@ fn a_foreign_file_or_folder_is_left_alone_or_refused_with_advice() {
             fs::write(&file, "foreign").unwrap();
             drop(open(store.root()));
             assert!(file.exists(), "{case} was removed");
-            if let Some(said) = store.refusal(&name, &case) {
-                assert!(said.contains("move it out of the data directory"), "{case}: {said}");
+            if let Some(message) = store.refusal(&name, &case) {
+                assert!(message.contains("move it out of the data directory"), "{case}: {message}");
                 store.restore();
             }
         }

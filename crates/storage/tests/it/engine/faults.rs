@@ -1,6 +1,7 @@
-//! Persistent failures: who is told, and when they end.
+//! Persistent failures: how they are reported, and when they end.
 
 use std::{
+    ops::Range,
     thread,
     time::{Duration, Instant},
 };
@@ -16,6 +17,10 @@ const FULL: Limit = Limit::FileBytes(4 << 10);
 
 fn options() -> FjallOptions {
     FjallOptions { layer_bytes: LAYER_BYTES, ..FjallOptions::default() }
+}
+
+fn fill(kv: &mut FjallKv, numbers: Range<u32>) {
+    numbers.for_each(|number| write(kv, number).unwrap());
 }
 
 fn write(kv: &mut FjallKv, number: u32) -> Result<(), KvError> {
@@ -37,28 +42,21 @@ fn a_disk_that_is_full_for_a_moment_ends_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let mut kv = FjallKv::open_without_threads(directory.path(), options()).unwrap();
     for job in [Job::Flush, Job::Compact] {
-        let mut number = count(&kv) as u32;
-        let mut put = |kv: &mut FjallKv, end| {
-            while number < end {
-                write(kv, number).unwrap();
-                number += 1;
-            }
-        };
         let first = count(&kv) as u32;
-        for layer in 1..10 {
-            put(&mut kv, first + layer * 70);
+        for layer in 0..9 {
+            fill(&mut kv, first + layer * 70..first + (layer + 1) * 70);
             kv.step(Job::Flush);
         }
-        put(&mut kv, first + 700);
+        fill(&mut kv, first + 630..first + 700);
         let limited = FULL.set();
         kv.step(job);
-        let trouble = kv.views().trouble().expect("it is told");
+        let trouble = kv.views().trouble().expect("the failure is reported");
         assert!(trouble.cause.contains("File too large"), "{trouble:?}");
         assert!(trouble.doing.contains(directory.path().to_str().unwrap()), "{trouble:?}");
         drop(limited);
         kv.step(job);
         assert_eq!(kv.views().trouble(), None);
-        put(&mut kv, first + 2_000);
+        fill(&mut kv, first + 700..first + 2_000);
     }
     kv.persist().unwrap();
     drop(kv);
@@ -72,7 +70,7 @@ fn a_writer_waits_for_a_full_disk_only_so_long_and_learns_why() {
     }
     let directory = tempfile::tempdir().unwrap();
     let mut kv = FjallKv::open_without_threads(directory.path(), options()).unwrap();
-    (0..10).for_each(|number| write(&mut kv, number).unwrap());
+    fill(&mut kv, 0..10);
     kv.persist().unwrap();
     let limited = FULL.set();
     let written = (10..).find_map(|number| Some((number, write(&mut kv, number).err()?)));
@@ -98,7 +96,7 @@ fn nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close() {
     let mut kv = FjallKv::open(directory.path(), options()).unwrap();
     let views = kv.views();
     let limited = FULL.set();
-    (0..100).for_each(|number| write(&mut kv, number).unwrap());
+    fill(&mut kv, 0..100);
     let writer = thread::spawn(move || kv.persist());
     until_trouble(&views, true);
     let began = Instant::now();
@@ -119,13 +117,13 @@ fn threads_go_on_after_a_failure_and_end_during_one() {
     let mut kv = FjallKv::open(directory.path(), options()).unwrap();
     let views = kv.views();
     let limited = FULL.set();
-    (0..100).for_each(|number| write(&mut kv, number).unwrap());
+    fill(&mut kv, 0..100);
     until_trouble(&views, true);
     drop(limited);
     kv.persist().unwrap();
     until_trouble(&views, false);
     let limited = FULL.set();
-    (100..200).for_each(|number| write(&mut kv, number).unwrap());
+    fill(&mut kv, 100..200);
     until_trouble(&views, true);
     let waiting = thread::spawn(move || views.defragment());
     drop(kv);

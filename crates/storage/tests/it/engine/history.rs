@@ -3,28 +3,7 @@
 use bytes::Bytes;
 use synod_storage::mvcc::*;
 
-/// Numbers that a seed determines (splitmix64).
-#[derive(Clone, Debug)]
-pub struct Random(pub u64);
-
-impl Random {
-    pub fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % end
-    }
-
-    pub fn one_in(&mut self, chances: u64) -> bool {
-        self.below(chances) == 0
-    }
-
-    /// So many random bytes, which cannot be compressed.
-    pub fn bytes(&mut self, count: u64) -> Bytes {
-        (0..count).map(|_| self.below(256) as u8).collect()
-    }
-}
+use crate::common::{self, Random};
 
 /// One of sixty keys. Some are prefixes of others.
 fn key(random: &mut Random) -> Bytes {
@@ -42,7 +21,7 @@ fn range(random: &mut Random) -> KeyRange {
 
 fn put(random: &mut Random) -> PutRequest {
     let bytes = if random.one_in(4) { random.below(3_000) } else { random.below(40) };
-    PutRequest { key: key(random), value: random.bytes(bytes), ..PutRequest::default() }
+    common::put(key(random), random.bytes(bytes))
 }
 
 /// A random operation on a store at `revision`.

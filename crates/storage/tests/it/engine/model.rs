@@ -13,9 +13,10 @@ use synod_storage::{
 };
 
 use super::{
-    history::{Random, operation},
+    history::operation,
     limits::{Limit, is_own_process},
 };
+use crate::common::{Random, apply, reading, sweep};
 
 const CASES: u64 = 12;
 const STEPS: u64 = 500;
@@ -40,12 +41,12 @@ fn the_store_on_disk_is_the_store_in_memory() {
 }
 
 /// Prints the seed and the last steps if the test fails.
-struct Told {
+struct Trace {
     seed: u64,
     steps: Vec<String>,
 }
 
-impl Drop for Told {
+impl Drop for Trace {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let last = self.steps.len().saturating_sub(30);
@@ -64,7 +65,7 @@ struct Case {
     /// The replicated log.
     log: Vec<Operation>,
     held: Vec<Held>,
-    told: Told,
+    trace: Trace,
 }
 
 /// A view with its expected content, and a copy that is being made of it.
@@ -105,7 +106,7 @@ impl Case {
             options,
             log: Vec::new(),
             held: Vec::new(),
-            told: Told { seed, steps: Vec::new() },
+            trace: Trace { seed, steps: Vec::new() },
         }
     }
 
@@ -113,8 +114,8 @@ impl Case {
         self.disk.as_mut().expect("it is open")
     }
 
-    fn tell(&mut self, step: impl Into<String>) {
-        self.told.steps.push(step.into());
+    fn record(&mut self, step: impl Into<String>) {
+        self.trace.steps.push(step.into());
     }
 
     fn step(&mut self) {
@@ -134,28 +135,25 @@ impl Case {
 
     fn apply(&mut self) {
         let operation = operation(&mut self.random, self.memory.revision());
-        self.tell(format!("{operation:?}").chars().take(80).collect::<String>());
-        let index = self.log.len() as u64 + 1;
-        let expected = self.memory.apply(index, &operation, Events::Collect);
-        assert_eq!(self.disk().apply(index, &operation, Events::Collect), expected);
+        self.record(format!("{operation:?}").chars().take(80).collect::<String>());
+        let expected = apply(&mut self.memory, &operation);
+        assert_eq!(apply(self.disk(), &operation), expected);
         self.log.push(operation);
-        self.memory.flush().expect("memory does not fail");
-        self.disk().flush().expect("the engine takes a batch");
     }
 
     fn job(&mut self, job: Job) {
-        self.tell(format!("{job:?}"));
+        self.record(format!("{job:?}"));
         self.disk().engine().step(job);
     }
 
     fn sweep(&mut self) {
         let changes = 1 + self.random.below(20) as usize;
-        self.tell(format!("sweep {changes}"));
+        self.record(format!("sweep {changes}"));
         self.disk().compact_step(changes).expect("the engine works");
     }
 
     fn hold(&mut self) {
-        self.tell("hold a view");
+        self.record("hold a view");
         let (disk, memory) = (self.disk().view(), self.memory.view());
         let copy = self.random.one_in(6).then(|| {
             let directory = tempfile::tempdir().expect("a directory");
@@ -172,7 +170,7 @@ impl Case {
             return;
         }
         let at = self.random.below(self.held.len() as u64) as usize;
-        self.tell(format!("look at view {at} of {}", self.held.len()));
+        self.record(format!("look at view {at} of {}", self.held.len()));
         let mut held = self.held.swap_remove(at);
         let Some(copy) = held.copy.take() else {
             compare(&held.disk, &held.memory, &mut self.random);
@@ -181,26 +179,26 @@ impl Case {
             }
             return;
         };
-        held.copy = go_on(copy, &held, &mut self.random, &self.options);
+        held.copy = send_chunk(copy, &held, &mut self.random, &self.options);
         if held.copy.is_some() {
             self.held.push(held);
         }
     }
 
     fn persist(&mut self) {
-        self.tell("persist");
+        self.record("persist");
         let applied = self.log.len() as u64;
         assert_eq!(self.disk().persist(), Ok(applied));
     }
 
     fn defragment(&mut self) {
-        self.tell("defragment");
+        self.record("defragment");
         self.disk().engine().views().defragment().expect("there is room");
     }
 
     /// The process is killed, and a new one continues with the log.
     fn reopen(&mut self) {
-        self.tell("open again");
+        self.record("open again");
         let persisted = self.disk().persisted_index();
         // Views keep the directory locked.
         self.held.clear();
@@ -208,10 +206,7 @@ impl Case {
         let mut store = open(self.directory.path(), &self.options);
         let found = store.applied_index();
         assert!(found >= persisted, "expected what was persisted, {persisted}, found {found}");
-        for (index, operation) in (1..).zip(&self.log).skip(found as usize) {
-            store.apply(index, operation, Events::Skip).expect("the engine works");
-            store.flush().expect("the engine works");
-        }
+        self.log[found as usize..].iter().for_each(|operation| drop(apply(&mut store, operation)));
         self.disk = Some(store);
     }
 
@@ -221,7 +216,7 @@ impl Case {
             0 => Limit::FileBytes(1 << self.random.below(18)),
             _ => Limit::MoreFiles(self.random.below(8) as usize),
         };
-        self.tell(format!("{limit:?}"));
+        self.record(format!("{limit:?}"));
         let engine = self.disk.as_ref().expect("it is open").engine();
         let limited = limit.set();
         for _ in 0..1 + self.random.below(4) {
@@ -234,12 +229,9 @@ impl Case {
         for _ in 0..self.held.len() {
             self.look_again();
         }
-        while self.disk().compact_step(100).expect("the engine works") == Sweep::Unfinished {}
-        let (disk, memory) = (self.disk().view(), self.memory.view());
-        compare(&disk, &memory, &mut self.random);
-        drop(disk);
+        sweep(self.disk(), 100);
+        compare(&self.disk().view(), &self.memory.view(), &mut self.random);
         self.held.clear();
-        drop(memory);
         // After all failures no files are left that the next start would remove.
         self.apply();
         self.persist();
@@ -248,13 +240,17 @@ impl Case {
         let files = tables(self.directory.path());
         self.reopen();
         assert_eq!(files, tables(self.directory.path()), "expected the files of tables and no others");
-        let (disk, memory) = (self.disk().view(), self.memory.view());
-        compare(&disk, &memory, &mut self.random);
+        compare(&self.disk().view(), &self.memory.view(), &mut self.random);
     }
 }
 
 /// Sends the next chunk of a view to the copy.
-fn go_on(mut copy: Transfer, held: &Held, random: &mut Random, options: &FjallOptions) -> Option<Transfer> {
+fn send_chunk(
+    mut copy: Transfer,
+    held: &Held,
+    random: &mut Random,
+    options: &FjallOptions,
+) -> Option<Transfer> {
     let bytes_max = 100 + random.below(20_000) as usize;
     let chunk = held.disk.snapshot_chunk(copy.installer.cursor(), bytes_max).expect("the view can be read");
     if !copy.installer.accept(&chunk.bytes).expect("the chunks fit") {
@@ -275,7 +271,7 @@ fn compare(disk: &DiskView, memory: &MemoryView, random: &mut Random) {
     let revision = oldest + random.below((memory.revision() - oldest + 1) as u64) as Revision;
     for range in [KeyRange::prefix(prefix), KeyRange::all()] {
         for revision in [0, revision] {
-            let request = RangeRequest { range: range.clone(), revision, ..RangeRequest::default() };
+            let request = RangeRequest { revision, ..reading(range.clone()) };
             assert_eq!(disk.range(&request), memory.range(&request), "{request:?}");
         }
     }

@@ -7,7 +7,8 @@ use synod_storage::{
     mvcc::*,
 };
 
-use super::{history::Random, limits::is_own_process};
+use super::limits::is_own_process;
+use crate::common::{self, Random, apply, delete_all, sweep};
 
 const LAYER_BYTES: u64 = 256 << 10;
 const VALUE_BYTES: u64 = 20_000;
@@ -27,12 +28,11 @@ impl OnDisk {
     }
 
     fn apply(&mut self, operation: &Operation) {
-        self.store.apply(self.store.applied_index() + 1, operation, Events::Skip).unwrap().outcome.unwrap();
-        self.store.flush().unwrap();
+        apply(&mut self.store, operation).outcome.unwrap();
         self.work();
     }
 
-    /// Runs what the background threads would do now.
+    /// Runs a step of each background job.
     fn work(&self) {
         self.store.engine().step(Job::Flush);
         self.store.engine().step(Job::Compact);
@@ -40,18 +40,17 @@ impl OnDisk {
 
     fn put(&mut self, key: u64, bytes: u64) {
         let value = self.random.bytes(bytes);
-        let key = format!("k{key:05}").into();
-        self.apply(&Operation::Put(PutRequest { key, value, ..PutRequest::default() }));
+        self.apply(&Operation::Put(common::put(format!("k{key:05}"), value)));
     }
 
     fn compact(&mut self) {
         self.apply(&Operation::Compact { revision: self.store.revision() });
-        while self.store.compact_step(1_000).unwrap() == Sweep::Unfinished {}
+        sweep(&mut self.store, 1_000);
     }
 
     /// Deletes everything except a small key, and compacts the history.
     fn empty(&mut self) {
-        self.apply(&Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }));
+        self.apply(&delete_all());
         self.put(0, 1);
         self.compact();
     }
@@ -110,7 +109,11 @@ fn what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing() {
         return;
     }
     let mut on_disk = OnDisk::new();
-    (1_000..11_000).for_each(|key| on_disk.put(key, 50));
+    for key in 1_000..11_000 {
+        // The jobs run less often here, because each step of the flusher samples the memtable.
+        let put = Operation::Put(common::put(format!("k{key:05}"), on_disk.random.bytes(50)));
+        if key % 100 == 0 { on_disk.apply(&put) } else { drop(apply(&mut on_disk.store, &put)) }
+    }
     on_disk.compact();
     let (before, mut put, mut largest) = (written_bytes(), 0, 0);
     for round in 0..1_500 {
@@ -129,7 +132,7 @@ fn what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing() {
     assert!(written < 8 * put, "{written} bytes written for {put}");
 }
 
-/// What this process has written to files so far.
+/// The bytes that this process has written to files so far.
 fn written_bytes() -> u64 {
     let text = fs::read_to_string("/proc/self/io").unwrap();
     text.lines().find_map(|line| line.strip_prefix("wchar: ")).unwrap().parse().unwrap()

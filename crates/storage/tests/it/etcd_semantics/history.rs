@@ -11,7 +11,7 @@ fn events_say_what_happened_and_what_was_before() {
     let before = fixture.get("a");
     let put_event = fixture.put("a", "2").events.remove(0);
     assert_eq!((put_event.kind, &put_event.prev_kv), (EventKind::Put, &before));
-    let applied = fixture.apply(Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }));
+    let applied = fixture.apply(delete_all());
     let bare = KeyValue { key: "a".into(), mod_revision: 4, ..KeyValue::default() };
     let delete_event = Event { kind: EventKind::Delete, kv: bare, prev_kv: Some(put_event.kv.clone()) };
     assert_eq!(applied.events, std::slice::from_ref(&delete_event));
@@ -34,7 +34,7 @@ fn a_deletion_at_the_compacted_revision_is_still_watchable() {
         assert_eq!(fixture.history(3), compacted);
     };
     check(&fixture);
-    while fixture.store.compact_step(1).unwrap() == Sweep::Unfinished {}
+    sweep(&mut fixture.store, 1);
     check(&fixture);
 }
 
@@ -79,8 +79,8 @@ fn check_past(fixture: &Fixture, at: &[Option<KeyValue>]) {
     for event in fixture.history(from).unwrap().iter().filter(|event| event.kv.key == "a") {
         let main = event.kv.mod_revision as usize;
         assert_eq!(Some(&event.kv).filter(|_| event.kind == EventKind::Put), at[main].as_ref());
-        let is_told = main as Revision > fixture.store.compacted();
-        assert_eq!(event.prev_kv, at[main - 1].clone().filter(|_| is_told), "before {main}");
+        let has_previous = main as Revision > fixture.store.compacted();
+        assert_eq!(event.prev_kv, at[main - 1].clone().filter(|_| has_previous), "before {main}");
     }
 }
 
@@ -128,13 +128,13 @@ impl Reader for Counted {
 fn the_past_of_a_busy_key_is_as_near_as_that_of_others() {
     let mut fixture = Fixture::new();
     written_all_the_time(&mut fixture, 2_000);
-    let asked = Rc::new(Cell::new(0));
-    let view = View::of(Counted(fixture.store.engine().snapshot(), Rc::clone(&asked))).unwrap();
+    let reads = Rc::new(Cell::new(0));
+    let view = View::of(Counted(fixture.store.engine().snapshot(), Rc::clone(&reads))).unwrap();
     let mut longest = 0;
     for revision in 1..=fixture.store.revision() {
-        asked.set(0);
+        reads.set(0);
         view.range(&RangeRequest { revision, ..reading(KeyRange::key("a")) }).unwrap();
-        longest = longest.max(asked.get());
+        longest = longest.max(reads.get());
     }
-    assert!((10..=20).contains(&longest), "{longest} looks at the engine");
+    assert!((10..=20).contains(&longest), "{longest} reads of the engine");
 }

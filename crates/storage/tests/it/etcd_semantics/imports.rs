@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::strategies::operation;
 
 /// All changes of a store in the order of etcd's files.
 fn changes(store: &Store<MemoryKv>) -> Vec<KeyChange> {
@@ -38,7 +39,7 @@ fn copy(store: &Store<MemoryKv>) -> Store<MemoryKv> {
     import(store.compacted(), store.revision(), &leases, &changes(store)).unwrap()
 }
 
-/// What clients can see of a store.
+/// The content of a store, as clients see it.
 fn seen(store: &Store<MemoryKv>) -> impl PartialEq + std::fmt::Debug {
     let view = store.view();
     let at = |revision| view.range(&RangeRequest { revision, ..reading(KeyRange::all()) }).unwrap();
@@ -48,34 +49,6 @@ fn seen(store: &Store<MemoryKv>) -> impl PartialEq + std::fmt::Debug {
     let leases = view.leases().unwrap();
     let attached: Vec<_> = leases.iter().map(|(id, _)| view.lease_keys(*id).unwrap()).collect();
     (view.hash_kv(0).unwrap(), ranges, events, leases, attached)
-}
-
-fn operation() -> impl Strategy<Value = Operation> {
-    const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
-    let key = || prop::sample::select(&KEYS[..]);
-    let put = move || {
-        (key(), "[xyz]{0,3}", 0i64..3).prop_map(|(key, value, lease)| PutRequest {
-            key: key.into(),
-            value: value.into(),
-            lease,
-            ..PutRequest::default()
-        })
-    };
-    let delete = move || {
-        (key(), key()).prop_map(|(key, end)| DeleteRequest { range: between(key, end), prev_kv: false })
-    };
-    let several = prop::collection::vec(
-        prop_oneof![3 => put().prop_map(RequestOp::Put), 1 => delete().prop_map(RequestOp::Delete)],
-        1..4,
-    );
-    prop_oneof![
-        20 => put().prop_map(Operation::Put),
-        3 => delete().prop_map(Operation::Delete),
-        3 => several.prop_map(|success| Operation::Txn(then(success))),
-        2 => (1i64..60).prop_map(|revision| Operation::Compact { revision }),
-        1 => (1i64..3).prop_map(|id| Operation::LeaseRevoke { id }),
-        3 => (1i64..3).prop_map(|id| Operation::LeaseGrant { id, ttl_seconds: 60 + id }),
-    ]
 }
 
 fn run(store: &mut Store<MemoryKv>, operations: &[Operation], sweep: bool) {
@@ -92,8 +65,8 @@ fn run(store: &mut Store<MemoryKv>, operations: &[Operation], sweep: bool) {
 proptest! {
     #[test]
     fn an_imported_store_is_the_same_and_goes_on_the_same(
-        before in prop::collection::vec(operation(), 1..80),
-        after in prop::collection::vec(operation(), 1..60),
+        before in prop::collection::vec(operation(24, 60), 1..80),
+        after in prop::collection::vec(operation(24, 60), 1..60),
         sweeps: [bool; 3],
     ) {
         let mut store = Store::open(MemoryKv::new()).unwrap();
@@ -103,9 +76,9 @@ proptest! {
         run(&mut imported, &after, sweeps[1]);
         run(&mut store, &after, sweeps[2]);
         prop_assert_eq!(seen(&imported), seen(&store));
-        // What was compacted is found and removed, whoever wrote it.
-        while imported.compact_step(100).unwrap() == Sweep::Unfinished {}
-        while store.compact_step(100).unwrap() == Sweep::Unfinished {}
+        // The sweep removes compacted versions, whether they were imported or applied.
+        sweep(&mut imported, 100);
+        sweep(&mut store, 100);
         prop_assert_eq!(seen(&imported), seen(&store));
         prop_assert_eq!(changes(&imported), changes(&store));
     }
@@ -115,15 +88,13 @@ proptest! {
 fn changes_of_a_large_deletion_can_be_imported_once_they_are_numbered() {
     let mut fixture = Fixture::with(&["a", "b", "c"]);
     fixture.store.set_range_tombstone_keys_min(2);
-    fixture.apply(Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }));
+    fixture.apply(delete_all());
     let mut changes = changes(&fixture.store);
-    assert!(import(0, 0, &[], &changes).is_err(), "all deletions have the same place");
-    changes[3..].iter_mut().zip(0..).for_each(|(change, place)| change.sub_revision = place);
+    assert!(import(0, 0, &[], &changes).is_err(), "all deletions have the same position");
+    changes[3..].iter_mut().zip(0..).for_each(|(change, sub)| change.sub_revision = sub);
     let imported = import(0, 0, &[], &changes).unwrap();
-    assert_eq!(
-        (imported.revision(), imported.view().range(&reading(KeyRange::all())).unwrap().count),
-        (5, 0)
-    );
+    let count = imported.view().range(&reading(KeyRange::all())).unwrap().count;
+    assert_eq!((imported.revision(), count), (5, 0));
 }
 
 #[test]
@@ -142,16 +113,8 @@ fn what_does_not_fit_together_is_refused() {
     assert_eq!(error(5, &[change("a", 3, 3), deletion("b", 5)]), "revision 5");
     assert_eq!(error(9, &[change("a", 3, 3)]), "revision 9");
     for (compacted, changes, expected) in [
-        (
-            0,
-            vec![change("a", 2, 1), change("b", 2, 1)],
-            "revision 2, place 0, is not after the one before it",
-        ),
-        (
-            0,
-            vec![change("a", 2, 2)],
-            "\"a\" at revision 2, place 0, does not follow the key's version before",
-        ),
+        (0, vec![change("a", 2, 1), change("b", 2, 1)], "sub revision 0, is not after the one before it"),
+        (0, vec![change("a", 2, 2)], "\"a\" at revision 2, sub revision 0, does not follow the key's"),
         (0, vec![change("a", 2, 1), change("a", 3, 1)], "does not follow"),
         (5, vec![deletion("a", 6)], "does not follow"),
         (5, vec![change("a", 4, 0)], "does not follow"),

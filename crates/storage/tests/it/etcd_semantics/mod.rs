@@ -14,6 +14,8 @@ mod transactions;
 use bytes::Bytes;
 use synod_storage::{kv::MemoryKv, mvcc::*};
 
+use crate::common::{apply, delete_all, put, reading, sweep, transfer};
+
 /// A store in memory that is driven one operation at a time.
 struct Fixture {
     store: Store<MemoryKv>,
@@ -27,22 +29,19 @@ impl Fixture {
     /// A store with these puts, from revision 2 on.
     fn with(keys: &[&'static str]) -> Self {
         let mut fixture = Self::new();
-        keys.iter().for_each(|key| drop(fixture.put(key, key)));
+        keys.iter().for_each(|key| drop(fixture.put(*key, key)));
         fixture
     }
 
     fn apply(&mut self, operation: Operation) -> Applied {
-        let index = self.store.applied_index() + 1;
-        let applied = self.store.apply(index, &operation, Events::Collect).unwrap();
-        self.store.flush().unwrap();
-        applied
+        apply(&mut self.store, &operation)
     }
 
     fn try_apply(&mut self, operation: Operation) -> Result<Outcome, StoreError> {
         self.apply(operation).outcome
     }
 
-    fn put(&mut self, key: &'static str, value: &'static str) -> Applied {
+    fn put(&mut self, key: impl Into<Bytes>, value: &'static str) -> Applied {
         self.apply(Operation::Put(put(key, value)))
     }
 
@@ -86,10 +85,6 @@ impl Fixture {
     }
 }
 
-fn put(key: &'static str, value: &'static str) -> PutRequest {
-    PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() }
-}
-
 fn put_op(key: &'static str, value: &'static str) -> RequestOp {
     RequestOp::Put(put(key, value))
 }
@@ -112,10 +107,6 @@ fn then(success: Vec<RequestOp>) -> TxnRequest {
 
 fn between(key: &'static str, end: &'static str) -> KeyRange {
     KeyRange { key: key.into(), end: end.into() }
-}
-
-fn reading(range: KeyRange) -> RangeRequest {
-    RangeRequest { range, ..RangeRequest::default() }
 }
 
 fn compare(key: &'static str, result: CompareResult, target: CompareTarget) -> Compare {

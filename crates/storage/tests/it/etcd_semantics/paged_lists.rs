@@ -15,7 +15,7 @@ fn key(number: usize) -> Bytes {
 
 fn write(fixture: &mut Fixture, numbers: impl Iterator<Item = usize>) {
     for number in numbers {
-        fixture.apply(Operation::Put(PutRequest { key: key(number), ..PutRequest::default() }));
+        fixture.put(key(number), "");
     }
 }
 

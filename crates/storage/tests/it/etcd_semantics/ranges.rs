@@ -2,6 +2,10 @@
 
 use super::*;
 
+fn all() -> RangeRequest {
+    reading(KeyRange::all())
+}
+
 fn fixture() -> Fixture {
     Fixture::with(&["a", "ab", "abc", "b", "c\u{7f}", "d"])
 }
@@ -27,13 +31,10 @@ fn ends_mean_one_key_a_bound_or_everything() {
 #[test]
 fn count_ignores_limit_and_filters_and_more_is_the_limits() {
     let fixture = fixture();
-    let all = || reading(KeyRange::all());
-    let response = fixture.range(RangeRequest { limit: 2, ..all() }).unwrap();
-    assert_eq!((response.kvs.len(), response.more, response.count), (2, true, 6));
-    let response = fixture.range(RangeRequest { limit: 6, ..all() }).unwrap();
-    assert_eq!((response.kvs.len(), response.more, response.count), (6, false, 6));
-    let response = fixture.range(RangeRequest { min_mod_revision: 6, ..all() }).unwrap();
-    assert_eq!((response.kvs.len(), response.more, response.count), (2, false, 6));
+    for (limit, min_mod_revision, keys, more) in [(2, 0, 2, true), (6, 0, 6, false), (0, 6, 2, false)] {
+        let response = fixture.range(RangeRequest { limit, min_mod_revision, ..all() }).unwrap();
+        assert_eq!((response.kvs.len(), response.more, response.count), (keys, more, 6));
+    }
     let response = fixture.range(RangeRequest { count_only: true, limit: 2, ..all() }).unwrap();
     assert_eq!(response, RangeResponse { kvs: vec![], more: false, count: 6 });
     // The limit is applied after the filters.
@@ -45,7 +46,6 @@ fn count_ignores_limit_and_filters_and_more_is_the_limits() {
 fn filters_are_inclusive_on_both_revisions() {
     let mut fixture = fixture();
     fixture.put("a", "again");
-    let all = || reading(KeyRange::all());
     assert_eq!(fixture.keys(RangeRequest { max_mod_revision: 4, ..all() }), ["ab", "abc"]);
     assert_eq!(fixture.keys(RangeRequest { min_mod_revision: 7, ..all() }), ["a", "d"]);
     assert_eq!(fixture.keys(RangeRequest { max_create_revision: 3, ..all() }), ["a", "ab"]);
@@ -62,7 +62,7 @@ fn every_target_sorts_both_ways_and_before_the_cut() {
         fixture.put(key, value);
     }
     let sorted = |sort_target, sort_order, limit| {
-        let request = RangeRequest { sort_target, sort_order, limit, ..reading(KeyRange::all()) };
+        let request = RangeRequest { sort_target, sort_order, limit, ..all() };
         fixture.keys(request)
     };
     for (target, ascending) in [
@@ -86,27 +86,19 @@ fn every_target_sorts_both_ways_and_before_the_cut() {
 
 #[test]
 fn a_target_without_an_order_sorts_only_what_the_limit_left() {
-    let mut fixture = Fixture::new();
-    for key in ["c", "b", "a"] {
-        fixture.put(key, "");
-    }
+    let fixture = Fixture::with(&["c", "b", "a"]);
     // The first three by key are a, b, c; sorted by creation these are c, b, a.
-    let request = RangeRequest { sort_target: SortTarget::Create, limit: 1, ..reading(KeyRange::all()) };
+    let request = RangeRequest { sort_target: SortTarget::Create, limit: 1, ..all() };
     assert_eq!(fixture.keys(request), ["b"]);
 }
 
 #[test]
 fn a_sorted_cut_is_right_however_much_is_thrown_away() {
-    let mut fixture = Fixture::new();
     let keys: Vec<&'static str> =
         (0..500).map(|number: u32| &*format!("{:03}", number * 7 % 500).leak()).collect();
-    keys.iter().for_each(|key| drop(fixture.put(key, "")));
-    let request = RangeRequest {
-        sort_target: SortTarget::Mod,
-        sort_order: SortOrder::Descend,
-        limit: 3,
-        ..reading(KeyRange::all())
-    };
+    let fixture = Fixture::with(&keys);
+    let request =
+        RangeRequest { sort_target: SortTarget::Mod, sort_order: SortOrder::Descend, limit: 3, ..all() };
     let response = fixture.range(request).unwrap();
     assert_eq!((response.count, response.more), (500, true));
     let found: Vec<Bytes> = response.kvs.into_iter().map(|kv| kv.key).collect();
@@ -122,7 +114,7 @@ fn keys_only_leaves_values_out_but_sorts_by_them() {
         keys_only: true,
         sort_target: SortTarget::Value,
         sort_order: SortOrder::Ascend,
-        ..reading(KeyRange::all())
+        ..all()
     };
     let kvs = fixture.range(request).unwrap().kvs;
     assert_eq!([&kvs[0].key[..], &kvs[1].key[..]], [b"b", b"a"]);
@@ -135,7 +127,7 @@ fn old_revisions_answer_as_then_until_compacted() {
     fixture.put("a", "new");
     fixture.delete(KeyRange::key("b"));
     let at = |fixture: &Fixture, revision| {
-        fixture.range(RangeRequest { revision, ..reading(KeyRange::all()) }).map(|response| response.count)
+        fixture.range(RangeRequest { revision, ..all() }).map(|response| response.count)
     };
     assert_eq!([2, 3, 4, 5].map(|revision| at(&fixture, revision).unwrap()), [1, 2, 2, 1]);
     assert_eq!(at(&fixture, 6), Err(StoreError::FutureRevision { requested: 6, current: 5 }));
@@ -174,7 +166,6 @@ fn pages_make_the_whole_answer() {
 
 #[test]
 fn sorted_and_filtered_answers_have_no_pages() {
-    let all = || reading(KeyRange::all());
     assert!(all().is_pageable());
     assert!(RangeRequest { sort_order: SortOrder::Ascend, ..all() }.is_pageable());
     for request in [

@@ -57,20 +57,11 @@ fn counts_do_not_travel_and_are_made_anew() {
     let counts = Bytes::from_static(&[1, synod_storage::kv::Space::Count as u8, 0]);
     assert!(SnapshotCursor::decode(counts).is_err(), "no chunk begins among them");
     let fixture = Fixture::with(&["a", "b", "c"]);
-    let sent = chunks(&fixture.store.view(), 1 << 16);
-    let mut copy = Fixture::with(&["a", "z"]);
-    let mut installer = copy.store.begin_install().unwrap();
-    for chunk in &sent {
-        installer.accept(chunk).unwrap();
-    }
-    copy.store.install(installer).unwrap();
+    let mut copy = transfer(&fixture.store.view(), Fixture::with(&["a", "z"]).store, 1 << 16);
     let one = RangeRequest { limit: 1, ..reading(KeyRange::all()) };
-    for flushed in [false, true] {
-        if flushed {
-            copy.store.flush().unwrap();
-        }
-        assert_eq!(copy.store.view().range(&one).unwrap().count, 3);
-    }
+    assert_eq!(copy.view().range(&one).unwrap().count, 3);
+    copy.flush().unwrap();
+    assert_eq!(copy.view().range(&one).unwrap().count, 3);
 }
 
 #[test]
@@ -105,7 +96,7 @@ fn chunks_that_do_not_fit_are_refused_and_change_nothing() {
 fn chunks_with_other_progress_of_a_deletion_are_refused() {
     let mut fixture = Fixture::with(&["a", "b", "c", "d"]);
     fixture.store.set_range_tombstone_keys_min(2);
-    fixture.apply(Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }));
+    fixture.apply(delete_all());
     let before = chunks(&fixture.store.view(), 60);
     fixture.store.compact_step(2).unwrap();
     let after = chunks(&fixture.store.view(), 60);

@@ -2,7 +2,8 @@
 //! sectors.
 
 use super::disk::{Faults, MemoryDirectory};
-use super::{open, read};
+use super::{create, open, read};
+use crate::common::Random;
 use proptest::prelude::*;
 use std::sync::Arc;
 use synod_storage::wal::{Log, RecordNumber};
@@ -57,15 +58,15 @@ struct Life {
     records: Vec<Vec<u8>>,
     first: RecordNumber,
     durable_to: RecordNumber,
-    power_losses_with_unsynced_records: u32,
+    /// The number of power cuts that found records that were not synced.
+    unsynced_losses: u32,
 }
 
 impl Life {
     fn begin() -> Life {
-        let disk = MemoryDirectory::new();
-        let log = Some(open(&disk).unwrap().0);
+        let (disk, log) = create();
         let (first, durable_to) = (RecordNumber::FIRST, RecordNumber::FIRST);
-        Life { disk, log, records: Vec::new(), first, durable_to, power_losses_with_unsynced_records: 0 }
+        Life { disk, log: Some(log), records: Vec::new(), first, durable_to, unsynced_losses: 0 }
     }
 
     fn next(&self) -> RecordNumber {
@@ -115,16 +116,10 @@ impl Life {
                 self.reopen();
             }
             Step::PowerLoss(seed) => {
-                self.power_losses_with_unsynced_records += u32::from(self.durable_to < self.next());
+                self.unsynced_losses += u32::from(self.durable_to < self.next());
                 self.log = None;
-                let mut state = seed | 1;
-                let likely = seed >> 60;
-                self.disk.crash(|| {
-                    state ^= state << 13;
-                    state ^= state >> 7;
-                    state ^= state << 17;
-                    state >> 60 <= likely
-                });
+                let mut random = Random(seed);
+                self.disk.crash(|| random.below(16) <= seed >> 60);
                 self.reopen();
             }
         }
@@ -163,7 +158,7 @@ fn no_acknowledged_record_is_lost_and_none_is_invented() {
             life.live(step);
         }
         life.live(Step::PowerLoss(u64::from(exercised.get()) << 40));
-        exercised.set(exercised.get() + life.power_losses_with_unsynced_records);
+        exercised.set(exercised.get() + life.unsynced_losses);
         Ok(())
     });
     if let Err(error) = result {
@@ -180,7 +175,8 @@ fn a_log_that_crashes_at_every_start_does_not_grow() {
         if round % 2 == 0 {
             life.live(Step::Sync);
         }
-        life.live(Step::PowerLoss(round));
+        // Each start shortens the segment before it, without a sync. Here that reaches the disk.
+        life.live(Step::PowerLoss(u64::MAX));
     }
     let bytes: usize = life.disk.names().iter().map(|name| life.disk.get(name).len()).sum();
     let segments = life.disk.names().len();

@@ -2,7 +2,7 @@
 //! recovered exactly, or refused with file and offset, and never return other bytes.
 
 use super::disk::MemoryDirectory;
-use super::{open, payload, read, reopen};
+use super::{create, open, payload, read, reopen, write};
 use std::sync::Arc;
 use synod_storage::wal::format::{
     DATA_OFFSET, FRAME_HEADER_BYTES, MARK_FRAME_BYTES, SECTOR_BYTES, frame_bytes,
@@ -12,15 +12,13 @@ use synod_storage::wal::{LogError, RecordNumber};
 
 const RECORD_BYTES: usize = 100;
 
-/// A log with one synced record per write; the active segment is `0000000000000001.wal`. Without
-/// `settled`, no mark follows the last record.
-fn written(records: usize, settled: bool) -> (Arc<MemoryDirectory>, Vec<Vec<u8>>) {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    let payloads: Vec<Vec<u8>> = (0..records).map(|number| payload(number, RECORD_BYTES)).collect();
-    for payload in &payloads {
-        log.append(&[payload]).unwrap();
-        log.sync().unwrap();
+/// A log with one synced record per write; the first segment is [`SEGMENT`]. Without `settled`, no
+/// mark follows the last record.
+fn written(records: usize, bytes: usize, settled: bool) -> (Arc<MemoryDirectory>, Vec<Vec<u8>>) {
+    let (disk, mut log) = create();
+    let payloads: Vec<Vec<u8>> = (0..records).map(|number| payload(number, bytes)).collect();
+    for batch in payloads.chunks(1) {
+        write(&mut log, batch);
     }
     if settled {
         log.settle().unwrap();
@@ -35,12 +33,11 @@ fn frame_at(index: usize) -> usize {
     DATA_OFFSET + index * (frame_bytes(RECORD_BYTES) + MARK_FRAME_BYTES)
 }
 
-/// A copy of the disk with the segment changed.
-fn changed(disk: &Arc<MemoryDirectory>, change: impl FnOnce(&mut Vec<u8>)) -> Arc<MemoryDirectory> {
-    let copy = disk.image();
-    let mut bytes = copy.get(SEGMENT);
+/// A copy of the disk in which the file `name` is changed.
+fn changed(disk: &MemoryDirectory, name: &str, change: impl FnOnce(&mut Vec<u8>)) -> Arc<MemoryDirectory> {
+    let (copy, mut bytes) = (disk.image(), disk.get(name));
     change(&mut bytes);
-    copy.put(SEGMENT, bytes);
+    copy.put(name, bytes);
     copy
 }
 
@@ -52,16 +49,16 @@ fn refusal(disk: &Arc<MemoryDirectory>) -> Option<LogError> {
 #[test]
 fn every_flipped_bit_is_repaired_or_refused_with_its_place() {
     for settled in [false, true] {
-        let (disk, payloads) = written(5, settled);
-        let mut places: Vec<usize> = (0..64).chain(4096..4160).collect();
+        let (disk, payloads) = written(5, RECORD_BYTES, settled);
+        let mut offsets: Vec<usize> = (0..64).chain(4096..4160).collect();
         for index in [0, 2, 4] {
             let frame = frame_at(index);
-            places.extend(frame..frame + frame_bytes(RECORD_BYTES));
+            offsets.extend(frame..frame + frame_bytes(RECORD_BYTES));
         }
-        places.extend(frame_at(3) - MARK_FRAME_BYTES..frame_at(3));
-        for byte in places {
+        offsets.extend(frame_at(3) - MARK_FRAME_BYTES..frame_at(3));
+        for byte in offsets {
             for bit in 0..8 {
-                let damaged = changed(&disk, |bytes| bytes[byte] ^= 1 << bit);
+                let damaged = changed(&disk, SEGMENT, |bytes| bytes[byte] ^= 1 << bit);
                 match reopen(&damaged) {
                     Ok((_, records)) => assert_eq!(records, payloads, "bit {bit} of byte {byte}"),
                     Err(LogError::Corrupt { file, offset, .. }) => {
@@ -78,9 +75,9 @@ fn every_flipped_bit_is_repaired_or_refused_with_its_place() {
 
 #[test]
 fn a_flip_in_the_last_record_needs_no_mark_to_be_refused() {
-    let (disk, _) = written(3, false);
+    let (disk, _) = written(3, RECORD_BYTES, false);
     let byte = frame_at(2) + FRAME_HEADER_BYTES + 10;
-    let damaged = changed(&disk, |bytes| bytes[byte] ^= 4);
+    let damaged = changed(&disk, SEGMENT, |bytes| bytes[byte] ^= 4);
     let Some(LogError::Corrupt { offset, record, evidence, .. }) = refusal(&damaged) else {
         panic!("served")
     };
@@ -92,21 +89,19 @@ fn a_flip_in_the_last_record_needs_no_mark_to_be_refused() {
 fn a_lost_sector_that_held_a_single_bit_is_a_torn_write() {
     // The payload ends in the second data sector with a single bit: the loss of that sector looks
     // like a flipped bit, but is a torn write.
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     let mut record = payload(1, SECTOR_BYTES - FRAME_HEADER_BYTES);
     record.extend([0, 0, 1, 0]);
-    log.append(&[record]).unwrap();
-    log.sync().unwrap();
-    let damaged = changed(&disk, |bytes| bytes[DATA_OFFSET + SECTOR_BYTES..].fill(0));
+    write(&mut log, &[record]);
+    let damaged = changed(&disk, SEGMENT, |bytes| bytes[DATA_OFFSET + SECTOR_BYTES..].fill(0));
     assert!(reopen(&damaged).unwrap().1.is_empty());
 }
 
 #[test]
 fn a_file_cut_at_any_byte_is_refused() {
-    let (disk, _) = written(4, false);
+    let (disk, _) = written(4, RECORD_BYTES, false);
     for cut in (frame_at(2)..frame_at(3) + frame_bytes(RECORD_BYTES) + 32).chain([0, 1, 64, 4096, 5000]) {
-        let damaged = changed(&disk, |bytes| bytes.truncate(cut));
+        let damaged = changed(&disk, SEGMENT, |bytes| bytes.truncate(cut));
         match refusal(&damaged) {
             Some(LogError::Unusable { file, .. } | LogError::Corrupt { file, .. }) => {
                 assert_eq!(file, SEGMENT)
@@ -118,21 +113,17 @@ fn a_file_cut_at_any_byte_is_refused() {
 
 #[test]
 fn an_unsynced_batch_torn_at_any_byte_is_cut_to_its_whole_records() {
-    let (disk, mut payloads) = written(2, false);
+    let (disk, mut payloads) = written(2, RECORD_BYTES, false);
     let (mut log, _) = open(&disk).unwrap();
     let active = begun_segments(&disk).pop().unwrap();
     let batch: Vec<Vec<u8>> = (2..6).map(|number| payload(number, RECORD_BYTES)).collect();
-    log.append(&batch).unwrap();
-    log.sync().unwrap();
+    write(&mut log, &batch);
     payloads.extend(batch);
     // The same bytes also show the moment before the sync: there is no mark behind the batch.
     let end = DATA_OFFSET + 4 * frame_bytes(RECORD_BYTES);
     let mut flips = 0;
     for cut in DATA_OFFSET..end {
-        let damaged = disk.image();
-        let mut bytes = damaged.get(&active);
-        bytes[cut..].fill(0);
-        damaged.put(&active, bytes);
+        let damaged = changed(&disk, &active, |bytes| bytes[cut..].fill(0));
         let content_end = |index: usize| {
             DATA_OFFSET + index * frame_bytes(RECORD_BYTES) + FRAME_HEADER_BYTES + RECORD_BYTES
         };
@@ -155,10 +146,10 @@ fn an_unsynced_batch_torn_at_any_byte_is_cut_to_its_whole_records() {
 #[test]
 fn a_lost_sector_of_an_acknowledged_record_is_refused_once_anything_was_written_after_it() {
     for (records, settled, evidence_wanted) in [(16, false, true), (10, true, true), (10, false, false)] {
-        let (disk, payloads) = written(records, settled);
+        let (disk, payloads) = written(records, RECORD_BYTES, settled);
         // The record that extends into the third data sector, and what follows in that sector.
         let sector = frame_at(9) / 512 * 512;
-        let damaged = changed(&disk, |bytes| bytes[sector + 64..sector + 512].fill(0));
+        let damaged = changed(&disk, SEGMENT, |bytes| bytes[sector + 64..sector + 512].fill(0));
         let lost =
             (0..records).find(|index| frame_at(*index) + frame_bytes(RECORD_BYTES) > sector + 64).unwrap();
         match reopen(&damaged) {
@@ -180,15 +171,9 @@ fn a_lost_sector_of_an_acknowledged_record_is_refused_once_anything_was_written_
 
 /// A log of several full segments, at least one of them before the active one.
 fn several_segments() -> (Arc<MemoryDirectory>, Vec<Vec<u8>>, Vec<String>) {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    let payloads: Vec<Vec<u8>> = (0..120).map(|number| payload(number, 1000)).collect();
-    for payload in &payloads {
-        log.append(&[payload]).unwrap();
-        log.sync().unwrap();
-    }
-    assert!(log.segments() >= 4, "{} segments are too few", log.segments());
+    let (disk, payloads) = written(120, 1000, false);
     let names = begun_segments(&disk);
+    assert!(names.len() >= 4, "{} segments are too few", names.len());
     (disk, payloads, names)
 }
 
@@ -202,11 +187,7 @@ fn begun_segments(disk: &Arc<MemoryDirectory>) -> Vec<String> {
 #[test]
 fn damage_in_an_earlier_segment_is_refused_with_its_file() {
     let (disk, _, names) = several_segments();
-    let damaged = disk.image();
-    let mut bytes = damaged.get(&names[1]);
-    let last_frame = bytes.len() - 2048;
-    bytes[last_frame..].fill(0);
-    damaged.put(&names[1], bytes);
+    let damaged = changed(&disk, &names[1], |bytes| bytes.last_chunk_mut::<2048>().unwrap().fill(0));
     let Some(LogError::Corrupt { file, evidence: Evidence::LaterSegment { .. }, .. }) = refusal(&damaged)
     else {
         panic!("served")
@@ -229,32 +210,19 @@ fn a_missing_or_renamed_or_foreign_segment_is_refused() {
     renamed.put(&names[2], first);
     assert!(matches!(refusal(&renamed), Some(LogError::Unusable { file, .. }) if file == names[1]));
 
-    let headless = disk.image();
-    let mut bytes = headless.get(&names[1]);
-    bytes[..DATA_OFFSET].fill(0);
-    headless.put(&names[1], bytes);
-    assert!(
-        matches!(refusal(&headless), Some(LogError::Unusable { file, offset: 0, .. }) if file == names[1])
-    );
-
-    let headless = disk.image();
-    let last = names.last().unwrap();
-    let mut bytes = headless.get(last);
-    bytes[..DATA_OFFSET].fill(0);
-    headless.put(last, bytes);
-    assert!(matches!(refusal(&headless), Some(LogError::Unusable { file, offset: 0, .. }) if file == *last));
+    for name in [&names[1], names.last().unwrap()] {
+        let headless = refusal(&changed(&disk, name, |bytes| bytes[..DATA_OFFSET].fill(0)));
+        assert!(matches!(headless, Some(LogError::Unusable { file, offset: 0, .. }) if file == *name));
+    }
 }
 
 #[test]
 fn remnants_behind_a_cut_never_come_back() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    log.append(&[payload(1, 488)]).unwrap();
-    log.sync().unwrap();
-    log.append(&[payload(2, 488), payload(3, 488), payload(4, 488)]).unwrap();
-    log.sync().unwrap();
+    let (disk, mut log) = create();
+    write(&mut log, &[payload(1, 488)]);
+    write(&mut log, &[payload(2, 488), payload(3, 488), payload(4, 488)]);
     // Record 2 is lost, and 3 and 4 are complete, as if the sync had not returned.
-    let damaged = changed(&disk, |bytes| {
+    let damaged = changed(&disk, SEGMENT, |bytes| {
         let second = DATA_OFFSET + frame_bytes(488) + MARK_FRAME_BYTES;
         bytes[second..second + frame_bytes(488)].fill(0);
     });
@@ -276,11 +244,9 @@ fn remnants_behind_a_cut_never_come_back() {
 
 #[test]
 fn recycled_segments_show_nothing_of_their_former_life() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     for number in 0..400 {
-        log.append(&[payload(number, 1000)]).unwrap();
-        let durable_to = log.sync().unwrap();
+        let durable_to = write(&mut log, &[payload(number, 1000)]);
         log.forget(durable_to).unwrap();
         if number % 7 == 0 {
             let (_, records) = reopen(&disk.image()).unwrap();
@@ -295,15 +261,14 @@ fn recycled_segments_show_nothing_of_their_former_life() {
 
 #[test]
 fn another_log_in_a_record_is_only_bytes() {
-    let (inner, payloads) = written(3, true);
+    let (inner, payloads) = written(3, RECORD_BYTES, true);
     let image = inner.get(SEGMENT)[..DATA_OFFSET + 600].to_vec();
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     log.append(&[payloads[0].clone(), image.clone()]).unwrap();
     log.append(std::slice::from_ref(&image)).unwrap();
     // Tear the first record. The images of frames behind it must not count as frames or marks.
     log.sync().unwrap();
-    let damaged = changed(&disk, |bytes| bytes[DATA_OFFSET..DATA_OFFSET + 64].fill(0));
+    let damaged = changed(&disk, SEGMENT, |bytes| bytes[DATA_OFFSET..DATA_OFFSET + 64].fill(0));
     let (_, recovered) = open(&damaged).unwrap();
     assert!(recovered.torn().is_some());
     assert!(read(recovered).unwrap().is_empty());

@@ -169,20 +169,12 @@ impl FileState {
     fn crash(&mut self, survives: &mut impl FnMut() -> bool) {
         for change in std::mem::take(&mut self.unsynced) {
             match change {
-                Change::Size(bytes) => {
-                    if survives() {
-                        self.durable.resize(bytes, 0);
-                    }
-                }
+                Change::Size(bytes) if survives() => self.durable.resize(bytes, 0),
+                Change::Size(_) => {}
                 Change::Write { offset, bytes } => {
-                    let mut done = 0;
-                    while done < bytes.len() {
-                        let at = offset + done;
-                        let page = (SECTOR_BYTES - at % SECTOR_BYTES).min(bytes.len() - done);
-                        if survives() {
-                            overwrite(&mut self.durable, at, &bytes[done..done + page]);
-                        }
-                        done += page;
+                    // Writes begin at whole blocks, so each chunk is in one sector.
+                    for (index, sector) in bytes.chunks(SECTOR_BYTES).enumerate().filter(|_| survives()) {
+                        overwrite(&mut self.durable, offset + index * SECTOR_BYTES, sector);
                     }
                 }
             }

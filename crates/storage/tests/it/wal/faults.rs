@@ -1,17 +1,15 @@
 //! Failing writes, failing syncs, short writes and full disks.
 
 use super::disk::{Faults, MemoryDirectory};
-use super::{open, options, payload, reopen};
+use super::{create, fill, open, options, payload, reopen, write};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 
 #[test]
 fn a_failed_sync_ends_the_log_for_ever() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    log.append(&[payload(0, 50)]).unwrap();
-    assert_eq!(log.sync().unwrap(), RecordNumber(2));
+    let (disk, mut log) = create();
+    assert_eq!(write(&mut log, &[payload(0, 50)]), RecordNumber(2));
     log.append(&[payload(1, 50)]).unwrap();
     disk.set_faults(Faults { sync_fails: true, ..Faults::default() });
     assert!(matches!(log.sync(), Err(LogError::Fatal { .. })));
@@ -29,8 +27,7 @@ fn a_failed_sync_ends_the_log_for_ever() {
 
 #[test]
 fn a_failed_write_ends_the_log_for_ever() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     log.append(&[payload(0, 50)]).unwrap();
     disk.set_faults(Faults { write_fails: true, ..Faults::default() });
     assert!(matches!(log.sync(), Err(LogError::Fatal { .. })));
@@ -41,10 +38,8 @@ fn a_failed_write_ends_the_log_for_ever() {
 
 #[test]
 fn a_write_that_finds_no_room_ends_the_log_says_so_and_costs_nothing_that_was_synced() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    log.append(&[payload(0, 50)]).unwrap();
-    log.sync().unwrap();
+    let (disk, mut log) = create();
+    write(&mut log, &[payload(0, 50)]);
     disk.set_faults(Faults { full_on_write: true, ..Faults::default() });
     log.append(&[payload(1, 50)]).unwrap();
     let error = log.sync().unwrap_err();
@@ -62,16 +57,14 @@ fn short_writes_are_completed() {
     disk.set_faults(Faults { write_bytes_max: Some(6000), ..Faults::default() });
     let (mut log, _) = open(&disk).unwrap();
     let batch: Vec<Vec<u8>> = (0..20).map(|number| payload(number, 700)).collect();
-    log.append(&batch).unwrap();
-    log.sync().unwrap();
+    write(&mut log, &batch);
     disk.crash(|| false);
     assert_eq!(reopen(&disk).unwrap().1, batch);
 }
 
 #[test]
 fn a_full_disk_refuses_the_append_and_nothing_else() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     disk.set_faults(Faults { capacity_bytes: Some(70 << 10), ..Faults::default() });
     let mut records = Vec::new();
     let refused = loop {
@@ -103,8 +96,7 @@ fn a_full_disk_refuses_the_append_and_nothing_else() {
 
 #[test]
 fn room_that_was_missing_for_a_while_does_no_harm_later() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     disk.set_faults(Faults { capacity_bytes: Some(70 << 10), ..Faults::default() });
     // The second segment is there. The third is prepared when that begins, and finds no room.
     while log.segments() < 2 {
@@ -130,9 +122,8 @@ fn a_segment_that_is_not_ready_yet_is_seen_and_holds_nobody_up() {
     }
     wait_until(|| preparation.steps().is_some());
     let steps = preparation.steps();
-    log.append(&[payload(2, 5000)]).unwrap();
-    log.sync().unwrap();
-    assert_eq!(preparation.steps(), steps, "it has work, and stands still");
+    write(&mut log, &[payload(2, 5000)]);
+    assert_eq!(preparation.steps(), steps, "the thread has work, and makes no progress");
     drop(closed);
     wait_until(|| preparation.steps().is_none());
 }
@@ -140,15 +131,14 @@ fn a_segment_that_is_not_ready_yet_is_seen_and_holds_nobody_up() {
 fn wait_until(condition: impl Fn() -> bool) {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(10), "it never came");
+        assert!(began.elapsed() < Duration::from_secs(10), "the condition does not hold after 10 s");
         std::thread::yield_now();
     }
 }
 
 #[test]
 fn limits_are_answers_and_change_nothing() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
+    let (disk, mut log) = create();
     let record_max = options().record_bytes_max();
     assert!(matches!(log.append(&[vec![0; record_max + 1]]), Err(LogError::TooLarge { .. })));
     assert!(matches!(log.append(&vec![vec![0; 9000]; 4]), Err(LogError::TooLarge { .. })));
@@ -167,12 +157,8 @@ fn limits_are_answers_and_change_nothing() {
 
 #[test]
 fn segments_go_oldest_first_even_when_names_cannot_be_synced() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    for number in 0..150 {
-        log.append(&[payload(number, 1000)]).unwrap();
-    }
-    let durable_to = log.sync().unwrap();
+    let (disk, mut log) = create();
+    let durable_to = fill(&mut log, 0..150);
     disk.set_faults(Faults { directory_sync_fails: true, ..Faults::default() });
     log.forget(durable_to).unwrap();
     disk.set_faults(Faults::default());
@@ -184,32 +170,22 @@ fn segments_go_oldest_first_even_when_names_cannot_be_synced() {
 
 #[test]
 fn a_segment_that_cannot_go_keeps_the_later_ones() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    for number in 0..150 {
-        log.append(&[payload(number, 1000)]).unwrap();
-    }
-    let durable_to = log.sync().unwrap();
+    let (disk, mut log) = create();
+    let durable_to = fill(&mut log, 0..150);
     let stuck: Vec<String> = disk.names().into_iter().filter(|name| name.ends_with(".wal")).take(1).collect();
     disk.set_faults(Faults { stuck_name: Some(stuck[0].clone()), ..Faults::default() });
     log.forget(durable_to).unwrap();
     assert_eq!(reopen(&disk.image()).unwrap().1.len(), 150, "a gap would be refused");
     disk.set_faults(Faults::default());
-    for number in 150..300 {
-        log.append(&[payload(number, 1000)]).unwrap();
-    }
-    log.sync().unwrap();
+    fill(&mut log, 150..300);
     assert!(!disk.names().contains(&stuck[0]), "it goes with the next occasion");
     assert!(reopen(&disk.image()).unwrap().1.len() < 300);
 }
 
 #[test]
 fn nothing_is_removed_while_it_is_being_read() {
-    let disk = MemoryDirectory::new();
-    let (mut log, _) = open(&disk).unwrap();
-    for number in 0..100 {
-        log.append(&[payload(number, 1000)]).unwrap();
-    }
+    let (disk, mut log) = create();
+    fill(&mut log, 0..100);
     log.close().unwrap();
     let (mut log, recovered) = open(&disk).unwrap();
     assert!(recovered.clean());

@@ -8,7 +8,7 @@ mod real;
 
 use disk::MemoryDirectory;
 use std::sync::Arc;
-use synod_storage::wal::{Log, LogError, LogId, LogOptions, Recovered};
+use synod_storage::wal::{Log, LogError, LogId, LogOptions, RecordNumber, Recovered};
 
 /// Small segments, and no background thread, so that a run is reproducible.
 fn options() -> LogOptions {
@@ -17,6 +17,25 @@ fn options() -> LogOptions {
 
 fn open(disk: &Arc<MemoryDirectory>) -> Result<(Log, Recovered), LogError> {
     Log::open_in(disk.clone(), options())
+}
+
+/// A new log on a new disk.
+fn create() -> (Arc<MemoryDirectory>, Log) {
+    let disk = MemoryDirectory::new();
+    let (log, _) = open(&disk).unwrap();
+    (disk, log)
+}
+
+/// Appends a batch and syncs it. Returns the number of the next record.
+fn write(log: &mut Log, batch: &[Vec<u8>]) -> RecordNumber {
+    log.append(batch).unwrap();
+    log.sync().unwrap()
+}
+
+/// Appends these records of 1,000 bytes one by one, and syncs them.
+fn fill(log: &mut Log, numbers: std::ops::Range<usize>) -> RecordNumber {
+    numbers.for_each(|number| drop(log.append(&[payload(number, 1000)]).unwrap()));
+    log.sync().unwrap()
 }
 
 /// All records in the log. Checks that their numbers have no gaps.

@@ -1,6 +1,6 @@
 //! The log on a real file system, with its background thread.
 
-use super::{payload, read};
+use super::{payload, read, write};
 use std::path::Path;
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 
@@ -23,8 +23,7 @@ fn a_life_on_a_real_disk() {
         assert_eq!(read(recovered).unwrap(), written);
         for number in 0..40 {
             let batch: Vec<Vec<u8>> = (0..10).map(|index| payload(number + index, 1 + 97 * number)).collect();
-            log.append(&batch).unwrap();
-            assert_eq!(log.sync().unwrap(), log.next_number());
+            assert_eq!(write(&mut log, &batch), log.next_number());
             written.extend(batch);
         }
         assert!(log.segments() > 3);
@@ -33,17 +32,14 @@ fn a_life_on_a_real_disk() {
         }
     }
     let (mut log, recovered) = Log::open(&path, options()).unwrap();
-    assert_eq!(recovered.next_number(), RecordNumber(1 + written.len() as u64));
+    let next = RecordNumber(1 + written.len() as u64);
+    assert_eq!(recovered.next_number(), next);
     drop(recovered);
     log.forget(log.next_number()).unwrap();
     drop(log);
     assert!(files(&path) <= 5, "{} files are left of a log that was forgotten", files(&path));
     let (_, recovered) = Log::open(&path, options()).unwrap();
-    assert_eq!(
-        recovered.next_number(),
-        RecordNumber(1 + written.len() as u64),
-        "numbers are never used again"
-    );
+    assert_eq!(recovered.next_number(), next, "numbers are never used again");
 }
 
 #[test]
@@ -58,8 +54,8 @@ fn a_new_log_is_closed_to_other_users() {
     }
 }
 
-/// btrfs writes elsewhere what is overwritten, unless it is asked not to, and a full one has no room
-/// for that. `TMPDIR` says on which file system this is tried; most need not be asked.
+/// Without a flag, btrfs writes overwritten blocks elsewhere, which fails when it is full. `TMPDIR`
+/// selects the file system of this test; most have no such flag.
 #[test]
 #[cfg(target_os = "linux")]
 fn what_is_overwritten_stays_where_it_is() {

@@ -1,0 +1,70 @@
+//! The errors of the engine on disk: each names its file, and gives advice where there is any.
+
+use std::{fmt::Display, io, path::Path};
+
+use super::KvError;
+
+pub fn failure(doing: impl Display, cause: impl Display) -> KvError {
+    KvError::Failed { doing: doing.to_string(), cause: cause.to_string() }
+}
+
+pub fn damage(path: &Path, cause: impl Display) -> KvError {
+    KvError::Damaged { what: path.display().to_string(), cause: cause.to_string() }
+}
+
+/// Describes an I/O error of `doing` something to `path`.
+pub fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError {
+    move |error| failure(format!("{doing} {}", path.display()), error)
+}
+
+/// The error for damage that only another copy of the data repairs.
+pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
+    damage(path, format!("{evidence}; replace this member, or restore the whole cluster from a snapshot"))
+}
+
+pub fn missing(path: &Path) -> KvError {
+    damage(
+        path,
+        "it is missing; put it back, replace this member, or restore the whole cluster from a snapshot",
+    )
+}
+
+pub fn foreign(path: &Path) -> KvError {
+    let cause = "expected only the store's own files here, found this one; move it out of the data directory";
+    failure(format!("checking {}", path.display()), cause)
+}
+
+pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
+    move |error| match error.kind() {
+        io::ErrorKind::NotFound => missing(path),
+        _ => failed("reading", path)(error),
+    }
+}
+
+/// Describes an error of the table in `path`.
+pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
+    move |error| match error {
+        lsm_tree::Error::Io(error) if error.raw_os_error().is_some() => unreadable(path)(error),
+        lsm_tree::Error::ChecksumMismatch { .. } => damaged(path, "a checksum does not match"),
+        error => damaged(path, format!("expected a table, found {error:?}")),
+    }
+}
+
+pub fn database_error(doing: String, error: fjall::Error) -> KvError {
+    match error {
+        fjall::Error::Storage(error) => tree_error(doing, error),
+        fjall::Error::Io(error) => failure(doing, error),
+        fjall::Error::Locked => failure(doing, "another process has it open"),
+        error => failure(doing, format!("{error:?}")),
+    }
+}
+
+pub fn tree_error(doing: String, error: lsm_tree::Error) -> KvError {
+    match error {
+        lsm_tree::Error::ChecksumMismatch { .. } => {
+            KvError::Damaged { what: doing, cause: "a checksum does not match".to_owned() }
+        }
+        lsm_tree::Error::Io(error) => failure(doing, error),
+        error => failure(doing, format!("{error:?}")),
+    }
+}

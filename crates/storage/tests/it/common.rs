@@ -1,0 +1,77 @@
+//! Requests, random numbers, and steps of a store that several tests use.
+
+use bytes::Bytes;
+use synod_storage::{
+    kv::{Kv, Reader},
+    mvcc::*,
+};
+
+/// Numbers that a seed determines (splitmix64).
+#[derive(Clone, Debug)]
+pub struct Random(pub u64);
+
+impl Random {
+    fn draw(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.0;
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    pub fn below(&mut self, end: u64) -> u64 {
+        self.draw() % end
+    }
+
+    pub fn one_in(&mut self, chances: u64) -> bool {
+        self.below(chances) == 0
+    }
+
+    /// So many random bytes, which cannot be compressed.
+    pub fn bytes(&mut self, count: u64) -> Bytes {
+        let words: Vec<_> = (0..count.div_ceil(8)).map(|_| self.draw().to_le_bytes()).collect();
+        Bytes::from(words.into_flattened()).slice(..count as usize)
+    }
+}
+
+/// A directory in memory if there is one: many openings would spend their time in syncs on a disk.
+pub fn quick_directory() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
+}
+
+pub fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> PutRequest {
+    PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() }
+}
+
+pub fn delete_all() -> Operation {
+    Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false })
+}
+
+pub fn reading(range: KeyRange) -> RangeRequest {
+    RangeRequest { range, ..RangeRequest::default() }
+}
+
+/// Applies an operation at the next index, and flushes it.
+pub fn apply<K: Kv>(store: &mut Store<K>, operation: &Operation) -> Applied {
+    let applied = store.apply(store.applied_index() + 1, operation, Events::Collect).unwrap();
+    store.flush().unwrap();
+    applied
+}
+
+/// Removes all compacted versions, in steps of so many changes.
+pub fn sweep<K: Kv>(store: &mut Store<K>, changes: usize) {
+    while store.compact_step(changes).unwrap() == Sweep::Unfinished {}
+}
+
+/// Replaces the content of a store by a view, which is sent in chunks.
+pub fn transfer<K: Kv>(view: &View<impl Reader>, mut to: Store<K>, chunk_bytes_max: usize) -> Store<K> {
+    let mut installer = to.begin_install().unwrap();
+    while !installer.is_complete() {
+        let cursor = SnapshotCursor::decode(installer.cursor().encode()).unwrap();
+        let chunk = view.snapshot_chunk(&cursor, chunk_bytes_max).unwrap();
+        installer.accept(&chunk.bytes).unwrap();
+        assert!(chunk.next.is_none_or(|next| next == *installer.cursor()));
+    }
+    to.install(installer).unwrap();
+    to
+}
