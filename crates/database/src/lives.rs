@@ -18,8 +18,9 @@
 //!   have their numbers and other tags, so restarts do not make up for them.
 //! - A copy of a running member ends its life with fewer records than the peer has seen.
 //!
-//! # Assumptions A peer can only tell what it has seen: a member is admitted by one that has been
-//! away since the copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
+//! # Assumptions
+//! A peer can only tell what it has seen: a member is admitted by one that has been away since the
+//! copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,8 +15,9 @@ use synod_storage::mvcc::{Operation, RequestOp, TxnRequest};
 use self::meter::Meter;
 use super::clients::ClientResponse;
 use super::combiner::QueueWorker;
-use super::core::CoreInput;
-use super::shared::{Engine, Shared};
+use super::inputs::CoreInput;
+use super::shared::Shared;
+use super::timed_kv::Engine;
 use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.

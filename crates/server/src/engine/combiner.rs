@@ -26,12 +26,14 @@
 //!   stops; while there is none, [`Combiner::enqueue`] wakes the thread.
 //! - When a combiner panics, the worker is dropped, and no more items are accepted.
 //!
-//! # Benefit A client that puts one key after the other at a single member gets its answer a sixth
-//! earlier, and the member takes a fifth less CPU time, than with plain queues behind the core.
-//! With 64 clients that each have a connection, three members take a quarter less CPU time.
+//! # Benefit
+//! A client that puts one key after the other at a single member gets its answer a sixth earlier,
+//! and the member takes a fifth less CPU time, than with plain queues behind the core. With 64
+//! clients that each have a connection, three members take a quarter less CPU time.
 //!
-//! # Cost The caller of [`Combiner::run_or_enqueue`] may do the work of others. So the engine does
-//! not call it under heavy load.
+//! # Cost
+//! The caller of [`Combiner::run_or_enqueue`] may do the work of others. So the engine does not
+//! call it under heavy load.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -56,15 +58,25 @@ pub trait QueueWorker {
 
     /// When [`QueueWorker::run_timers`] is to be called next.
     fn deadline(&self) -> Option<Instant>;
+
+    /// Ends the worker after its last item.
+    ///
+    /// # Errors
+    /// The reason why the worker has failed.
+    fn close(self: Box<Self>) -> Result<(), String> {
+        Ok(())
+    }
 }
 
+type Worker<T> = Box<dyn QueueWorker<Item = T> + Send>;
+
 /// A queue with flat combining.
-pub struct Combiner<W: QueueWorker> {
-    queue: Mutex<Queue<W::Item>>,
+pub struct Combiner<T> {
+    queue: Mutex<Queue<T>>,
     /// Wakes the thread in [`Combiner::run`].
     wake: Condvar,
     /// Locked by the combiner. `None` before [`Combiner::run`] and after its end.
-    active: Mutex<Option<Active<W>>>,
+    active: Mutex<Option<Active<T>>>,
     /// Has work while there are items or a combiner. Changed under the lock of `queue`.
     progress: Progress,
 }
@@ -90,13 +102,13 @@ enum ThreadState {
     Asleep(Option<Instant>),
 }
 
-struct Active<W: QueueWorker> {
-    worker: W,
+struct Active<T> {
+    worker: Worker<T>,
     /// The items that a caller of [`Combiner::run_or_enqueue`] processes. Kept for its allocation.
-    batch: VecDeque<W::Item>,
+    batch: VecDeque<T>,
 }
 
-impl<W: QueueWorker> Default for Combiner<W> {
+impl<T> Default for Combiner<T> {
     fn default() -> Self {
         let queue = Queue {
             items: VecDeque::new(),
@@ -115,7 +127,7 @@ impl<W: QueueWorker> Default for Combiner<W> {
     }
 }
 
-impl<W: QueueWorker> Combiner<W> {
+impl<T> Combiner<T> {
     /// The progress that the watchdog checks. The worker may count steps of its own within a long
     /// batch.
     pub fn progress(&self) -> &Progress {
@@ -124,13 +136,13 @@ impl<W: QueueWorker> Combiner<W> {
 
     /// Adds items to the queue. After [`Combiner::close`] they are dropped, and this returns
     /// `false`.
-    pub fn enqueue(&self, items: impl IntoIterator<Item = W::Item>) -> bool {
+    pub fn enqueue(&self, items: impl IntoIterator<Item = T>) -> bool {
         self.enqueue_locked(self.queue(), items)
     }
 
     /// Adds items without waking a thread. Returns whether the caller must schedule a call of
     /// [`Combiner::run_or_enqueue`] or [`Combiner::enqueue`]; `false` if this thread has done so.
-    pub fn defer(&self, items: impl IntoIterator<Item = W::Item>) -> bool {
+    pub fn defer(&self, items: impl IntoIterator<Item = T>) -> bool {
         let mut queue = self.queue();
         if queue.closed {
             return false;
@@ -144,7 +156,7 @@ impl<W: QueueWorker> Combiner<W> {
 
     /// Processes the items, after deferred ones, on this thread if there is no combiner and the
     /// queue has no others; else enqueues them.
-    pub fn run_or_enqueue(&self, items: impl IntoIterator<Item = W::Item>) -> bool {
+    pub fn run_or_enqueue(&self, items: impl IntoIterator<Item = T>) -> bool {
         let mut queue = self.queue();
         let is_free = queue.deferred_by.take().is_some() || queue.items.is_empty();
         if queue.closed || !queue.idle || !is_free {
@@ -178,9 +190,9 @@ impl<W: QueueWorker> Combiner<W> {
 
     /// Processes what others leave, until the queue is closed and empty. Returns the worker, unless
     /// a combiner panicked.
-    pub fn run(&self, worker: W) -> Option<W> {
+    pub fn run(&self, worker: impl QueueWorker<Item = T> + Send + 'static) -> Option<Worker<T>> {
         let deadline = worker.deadline();
-        *self.active() = Some(Active { worker, batch: VecDeque::new() });
+        *self.active() = Some(Active { worker: Box::new(worker), batch: VecDeque::new() });
         self.stop_combining(deadline);
         while let Some(mut items) = self.wait_for_work() {
             let _guard = CloseOnPanic(self);
@@ -216,8 +228,8 @@ impl<W: QueueWorker> Combiner<W> {
 
     fn enqueue_locked(
         &self,
-        mut queue: MutexGuard<'_, Queue<W::Item>>,
-        items: impl IntoIterator<Item = W::Item>,
+        mut queue: MutexGuard<'_, Queue<T>>,
+        items: impl IntoIterator<Item = T>,
     ) -> bool {
         if queue.closed {
             return false;
@@ -249,7 +261,7 @@ impl<W: QueueWorker> Combiner<W> {
     }
 
     /// A notification is a system call, so a thread that is awake gets none.
-    fn wake_thread(&self, mut queue: MutexGuard<'_, Queue<W::Item>>) {
+    fn wake_thread(&self, mut queue: MutexGuard<'_, Queue<T>>) {
         if std::mem::replace(&mut queue.thread, ThreadState::Awake) != ThreadState::Awake {
             drop(queue);
             self.wake.notify_one();
@@ -258,7 +270,7 @@ impl<W: QueueWorker> Combiner<W> {
 
     /// Sleeps until there is something to do, and makes this thread the combiner. `None` once the
     /// queue is closed and empty.
-    fn wait_for_work(&self) -> Option<VecDeque<W::Item>> {
+    fn wait_for_work(&self) -> Option<VecDeque<T>> {
         let mut queue = self.queue();
         loop {
             let left = queue.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
@@ -284,20 +296,20 @@ impl<W: QueueWorker> Combiner<W> {
         }
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue<W::Item>> {
+    fn queue(&self) -> MutexGuard<'_, Queue<T>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn active(&self) -> MutexGuard<'_, Option<Active<W>>> {
+    fn active(&self) -> MutexGuard<'_, Option<Active<T>>> {
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Drops the worker and closes the queue if this thread panics. Must be created before `active` is
 /// locked, so that it runs after the lock is released.
-struct CloseOnPanic<'c, W: QueueWorker>(&'c Combiner<W>);
+struct CloseOnPanic<'c, T>(&'c Combiner<T>);
 
-impl<W: QueueWorker> Drop for CloseOnPanic<'_, W> {
+impl<T> Drop for CloseOnPanic<'_, T> {
     fn drop(&mut self) {
         if thread::panicking() {
             drop(self.0.active().take());
@@ -359,8 +371,8 @@ mod tests {
     }
 
     /// A combiner whose worker enqueues the next number for each item below `last`.
-    fn counting_to(last: u32) -> (Arc<Combiner<Log>>, Log, Seen) {
-        let combiner: Arc<Combiner<Log>> = Arc::default();
+    fn counting_to(last: u32) -> (Arc<Combiner<u32>>, Log, Seen) {
+        let combiner: Arc<Combiner<u32>> = Arc::default();
         let within = Arc::clone(&combiner);
         let (worker, seen) = log(move |item| _ = within.enqueue((item < last).then_some(item + 1)));
         (combiner, worker, seen)
@@ -400,7 +412,7 @@ mod tests {
 
     #[test]
     fn deferred_items_are_processed_first_by_the_next_caller() {
-        let combiner: Combiner<Log> = Combiner::default();
+        let combiner: Combiner<u32> = Combiner::default();
         let (worker, seen) = log(|_| {});
         thread::scope(|scope| {
             scope.spawn(|| combiner.run(worker));
@@ -419,7 +431,7 @@ mod tests {
 
     #[test]
     fn items_wait_until_the_thread_runs() {
-        let combiner: Combiner<Log> = Combiner::default();
+        let combiner: Combiner<u32> = Combiner::default();
         assert!(combiner.run_or_enqueue([1]) && combiner.enqueue([2]));
         let (worker, seen) = log(|_| {});
         combiner.close();
@@ -444,7 +456,7 @@ mod tests {
                 self.1
             }
         }
-        let combiner: Combiner<Alarm> = Combiner::default();
+        let combiner: Combiner<Instant> = Combiner::default();
         let rang = Arc::new(AtomicBool::new(false));
         thread::scope(|scope| {
             scope.spawn(|| combiner.run(Alarm(Arc::clone(&rang), None)));
@@ -457,7 +469,7 @@ mod tests {
 
     #[test]
     fn a_panic_of_a_caller_closes_the_queue_and_drops_the_worker() {
-        let combiner: Combiner<Log> = Combiner::default();
+        let combiner: Combiner<u32> = Combiner::default();
         let (worker, seen) = log(|item| assert_ne!(item, 13, "planted"));
         thread::scope(|scope| {
             let own = scope.spawn(|| combiner.run(worker));
@@ -474,7 +486,7 @@ mod tests {
     fn many_callers_lose_nothing_and_keep_their_order() {
         const WRITERS: u32 = 4;
         const ITEMS: u32 = 10_000;
-        let combiner: Combiner<Log> = Combiner::default();
+        let combiner: Combiner<u32> = Combiner::default();
         let (worker, seen) = log(|_| {});
         thread::scope(|scope| {
             let own = scope.spawn(|| combiner.run(worker));

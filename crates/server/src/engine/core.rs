@@ -6,50 +6,22 @@ use std::time::{Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use synod_database::raft::EntryId;
-use synod_database::{Command, Done, Event, Job, Message, Node, Timer, wire};
+use synod_database::{Command, Event, Job, Node, Timer, wire};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
-use synod_transport::{Permit, Transport, random, random_fraction};
+use synod_transport::{Transport, random, random_fraction};
 
 use super::apply;
-use super::clients::{ClientResponse, Waiter};
+use super::clients::ClientResponse;
 use super::combiner::{Combiner, QueueWorker};
-use super::disk::{self, Disk, DiskWork};
-
+use super::disk;
+use super::inputs::{ClientCommand, CoreInput, DiskWork};
 use super::outbox::Outbox;
 use super::shared::Shared;
 
 /// Commands in one step.
 const BATCH_COMMANDS_MAX: usize = 1_024;
-
-#[derive(Debug)]
-pub enum CoreInput {
-    Client(ClientCommand),
-    /// A message from a peer.
-    Frame {
-        from: NodeId,
-        message: Message,
-        /// Dropped once the message has been handled. It bounds what waits from that peer.
-        permit: Permit,
-    },
-    /// The link to a peer went up or down.
-    Link {
-        peer: NodeId,
-        up: bool,
-    },
-    /// The log is durable up to this ticket.
-    Durable(Ticket),
-    /// The replicas have finished a job.
-    Done(Done),
-}
-
-#[derive(Debug)]
-pub struct ClientCommand {
-    pub command: Command,
-    /// The client that gets the response, if any.
-    pub waiter: Option<Waiter>,
-}
 
 pub struct Core {
     node: Node,
@@ -235,7 +207,7 @@ impl Core {
         }
     }
 
-    fn flush_writes(&mut self, submit: impl FnOnce(&Combiner<Disk>, [DiskWork; 1]) -> bool) {
+    fn flush_writes(&mut self, submit: impl FnOnce(&Combiner<DiskWork>, [DiskWork; 1]) -> bool) {
         if let Some(first) = self.first_write.take() {
             let writes = std::mem::take(&mut self.writes);
             // The disk refuses work only after a failure, which stops the member.

@@ -18,8 +18,8 @@ use synod_storage::wal::{Log, LogOptions};
 use super::config::{MemberConfig, StartError};
 use super::lives::LivesRecord;
 use super::membership::Membership;
-use super::shared::{Engine, panic_text};
-use super::timed_kv::TimedKv;
+use super::shared::panic_text;
+use super::timed_kv::{Engine, TimedKv};
 use super::{identity, placeholder};
 use crate::metrics::Metrics;
 

@@ -10,7 +10,7 @@ use synod_storage::wal::format::frame_bytes;
 use synod_storage::wal::{Log, LogError, RecordNumber};
 
 use super::combiner::QueueWorker;
-use super::core::CoreInput;
+use super::inputs::{CoreInput, DiskWork};
 use super::shared::Shared;
 use crate::metrics::signed;
 
@@ -20,20 +20,6 @@ const SETTLE_AFTER: Duration = Duration::from_millis(500);
 const QUICK_SYNC: Duration = Duration::from_micros(500);
 /// This many bytes take no longer to write than one byte.
 const QUICK_BYTES_MAX: usize = 4 << 10;
-
-#[derive(Debug)]
-pub enum DiskWork {
-    Append {
-        /// The ticket of the first write; the others follow it.
-        first: Ticket,
-        writes: Vec<Bytes>,
-    },
-    /// Truncate the log's beginning, once all earlier work is durable.
-    Forget {
-        /// The oldest ticket to keep.
-        before: Ticket,
-    },
-}
 
 pub struct Disk {
     log: Log,
@@ -51,15 +37,6 @@ pub fn is_quick(writes: &[Bytes]) -> bool {
 impl Disk {
     pub fn new(log: Log, shared: Arc<Shared>) -> Disk {
         Disk { log, shared, settle_at: None, failure: None }
-    }
-
-    /// # Errors
-    /// When the log fails, or had failed before.
-    pub fn close(self) -> Result<(), LogError> {
-        match self.failure {
-            Some(failure) => Err(failure),
-            None => self.log.close(),
-        }
     }
 
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
@@ -125,6 +102,11 @@ impl QueueWorker for Disk {
 
     fn deadline(&self) -> Option<Instant> {
         self.settle_at
+    }
+
+    fn close(self: Box<Self>) -> Result<(), String> {
+        let Disk { log, failure, .. } = *self;
+        failure.map_or_else(|| log.close(), Err).map_err(|error| error.to_string())
     }
 }
 

@@ -12,11 +12,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::requests::MemberBackend;
-use crate::backend::Consistency;
-
 /// How often the member notes that it is current. A token may die this much early.
-const TICK: Duration = Duration::from_millis(250);
+pub const TICK: Duration = Duration::from_millis(250);
 
 /// The message for an operator while [`Freshness::may_be_behind`].
 pub const BEHIND: &str = "this member's store may be behind its log, and clients have to wait until a leader confirms which \
@@ -59,7 +56,7 @@ impl Freshness {
     }
 
     /// Call this every [`TICK`]. After a longer gap than `pause_max` the member is out of date.
-    fn tick(&self, now: Instant, pause_max: Duration) {
+    pub fn tick(&self, now: Instant, pause_max: Duration) {
         let mut current_at = self.current_at();
         match *current_at {
             _ if !self.is_current() => {}
@@ -89,24 +86,6 @@ impl Freshness {
 
     fn current_at(&self) -> MutexGuard<'_, Option<Instant>> {
         self.current_at.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Confirms the member's state after its start, with each new leader and after a pause, until it
-/// stops.
-pub async fn confirm(backend: MemberBackend) {
-    let (freshness, mut leaders) = (&backend.shared.freshness, backend.shared.leader.subscribe());
-    loop {
-        freshness.tick(Instant::now(), TICK + backend.config.election);
-        let has_leader = leaders.borrow_and_update().is_some();
-        if has_leader && !freshness.is_current() {
-            // It is tried again with the next tick.
-            let _ = backend.wait_for(Consistency::Linearizable).await;
-        }
-        tokio::select! {
-            () = tokio::time::sleep(TICK) => {}
-            _ = leaders.changed() => {}
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_database::{Command, raft};
 use synod_machine::NodeId;
 
-use super::core::{ClientCommand, CoreInput};
+use super::inputs::{ClientCommand, CoreInput};
 use super::requests::MemberBackend;
 
 /// How long a stopping leader waits for its successor.

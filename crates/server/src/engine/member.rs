@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak, mpsc};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -21,17 +21,19 @@ use tokio::runtime::Handle;
 use super::admission::{self, Admission};
 use super::apply::Applier;
 use super::config::{MemberConfig, MemberOptions, StartError};
-use super::core::{Core, CoreInput};
+use super::core::Core;
 use super::data_dir::{self, DataDir};
 use super::disk::Disk;
 use super::freshness::{self, Freshness};
+use super::inputs::CoreInput;
 use super::lives::LivesFile;
 use super::members::Members;
 use super::requests::MemberBackend;
-use super::shared::{Engine, Shared, panic_text};
+use super::shared::{Shared, panic_text};
+use super::timed_kv::Engine;
 use super::watchdog::Watchdog;
-use super::{alarm_task, join, leader_log, members};
-use crate::backend::BackendError;
+use super::{alarm_task, join, leader_log, member_task};
+use crate::backend::{BackendError, Consistency};
 use crate::metrics::Metrics;
 
 /// How long a stopping member waits for its store to be durable. If that takes longer, the next
@@ -193,7 +195,7 @@ impl Member {
         self.spawn("synod-disk", move |shared| {
             // `None` after a panic, which the panicking thread reports.
             let disk = shared.disk.run(Disk::new(log, Arc::clone(shared)));
-            disk.map_or(Ok(()), Disk::close).map_err(|error| error.to_string())
+            disk.map_or(Ok(()), |disk| disk.close())
         })?;
         let replicas = Replicas::new([(GroupId::default(), replica)]);
         self.spawn("synod-apply", move |shared| {
@@ -237,9 +239,9 @@ impl Member {
         self.spawn_task("checking the founder", join::watch_founder(self.backend(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
         self.spawn_task("handling alarms", alarm_task::run(self.backend()), runtime);
-        self.spawn_task("following the members", members::run(self.backend()), runtime);
+        self.spawn_task("following the members", member_task::run(self.backend()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
-        self.spawn_task("confirming the state", freshness::confirm(self.backend()), runtime);
+        self.spawn_task("confirming the state", confirm_state(self.backend()), runtime);
         self.spawn_task("following the leader", leader_log::run(self.backend()), runtime);
     }
 
@@ -382,6 +384,24 @@ fn start_transport(
 /// The ids of the members' data directories, as the members published them.
 fn published_directories(shared: Arc<Shared>) -> Homes {
     Homes::new(move |member| shared.members.with_peers(|peers| peers.directory(NodeId(member))))
+}
+
+/// Confirms the member's state after its start, with each new leader and after a pause, until it
+/// stops.
+async fn confirm_state(backend: MemberBackend) {
+    let (freshness, mut leaders) = (&backend.shared.freshness, backend.shared.leader.subscribe());
+    loop {
+        freshness.tick(Instant::now(), freshness::TICK + backend.config.election);
+        let has_leader = leaders.borrow_and_update().is_some();
+        if has_leader && !freshness.is_current() {
+            // It is tried again with the next tick.
+            let _ = backend.wait_for(Consistency::Linearizable).await;
+        }
+        tokio::select! {
+            () = tokio::time::sleep(freshness::TICK) => {}
+            _ = leaders.changed() => {}
+        }
+    }
 }
 
 /// Publishes this member's name and client URLs to the cluster. Retries until that is committed.

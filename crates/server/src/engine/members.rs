@@ -1,14 +1,8 @@
-//! The cluster's members as this member has applied them, and what follows when they change.
-//!
-//! The apply thread publishes them. A task then passes the peers and their addresses to the
-//! transport, and saves the members in the data directory for the next start. When this member
-//! itself was removed, it ends, and its directory says why.
+//! The cluster's members as this member has applied them. The apply thread publishes them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use synod_database::peers::{Peers, Roster};
 use synod_database::{Attributes, ListedMember, MemberList, Replica, Write, raft};
@@ -17,14 +11,10 @@ use synod_storage::kv::Kv;
 use synod_transport::{Address, PeerAddresses};
 use tokio::sync::watch;
 
-use super::config::{MemberConfig, StartError};
-use super::membership::{self, KnownMember, Membership};
+use super::config::MemberConfig;
+use super::membership::Membership;
 use super::peer_url;
-use super::requests::MemberBackend;
 use crate::backend::Member;
-
-/// A removed member serves this much longer, so that the client that removed it gets an answer.
-const FAREWELL: Duration = Duration::from_secs(1);
 
 /// The published state of the members.
 pub struct Members {
@@ -162,7 +152,7 @@ impl MembersState {
     }
 
     /// Whether consensus still has a member that the list has dropped.
-    fn has_leaving(&self) -> bool {
+    pub fn has_leaving(&self) -> bool {
         let is_leaving =
             |list: &MemberList| self.configuration.members().any(|id| !list.members.contains_key(&id));
         self.list.as_ref().is_some_and(is_leaving)
@@ -174,87 +164,8 @@ impl MembersState {
     }
 
     /// Whether a member is out of the list and of consensus.
-    fn has_left(&self, id: NodeId) -> bool {
+    pub fn has_left(&self, id: NodeId) -> bool {
         let is_removed = self.list.as_ref().is_some_and(|list| list.removed.contains(&id));
         is_removed && !self.configuration.members().any(|member| member == id)
-    }
-}
-
-impl MemberBackend {
-    /// The members as a data directory saves them and as a joining node receives them.
-    pub(super) fn describe_members(&self) -> Membership {
-        let Members { founders, .. } = &self.shared.members;
-        let state = self.shared.members.state();
-        let has_directory = |id| self.shared.members.with_peers(|peers| peers.directory(id).is_some());
-        let known = |Member { id, name, peer_urls, .. }| {
-            let has_started = !name.is_empty() || has_directory(NodeId(id));
-            let name = if name.is_empty() { self.config.name_of(id) } else { name };
-            KnownMember { id, name, peer_urls, has_started }
-        };
-        Membership {
-            index: state.list.as_ref().map_or(0, |list| list.version.0),
-            cluster_id: self.config.cluster_id,
-            member_id: self.config.member_id,
-            members: state.all(&self.config).into_iter().map(known).collect(),
-            founders: founders.clone(),
-        }
-    }
-
-    async fn save(&self, membership: Membership) {
-        let directory: PathBuf = self.config.data_dir.join("member");
-        let saving = tokio::task::spawn_blocking(move || membership::replace(&directory, &membership));
-        if let Ok(Err(error)) = saving.await {
-            tracing::error!(%error, "cannot save the members for the next start");
-        }
-    }
-}
-
-/// Follows the members until the member stops.
-pub async fn run(backend: MemberBackend) {
-    let (members, me) = (&backend.shared.members, NodeId(backend.config.member_id));
-    let (mut changes, mut reported) = (members.state.subscribe(), members.removal_reported.subscribe());
-
-    let (mut saved, mut configuration) = (None, None);
-    // After a crash the store may be behind the directory.
-    let known = Membership::read(&backend.config.data_dir).ok().flatten().map_or(0, |known| known.index);
-    loop {
-        let state = Arc::clone(&changes.borrow_and_update());
-        let is_removed = state.has_left(me) || *reported.borrow_and_update();
-        if let Some(transport) = backend.transport.upgrade() {
-            let removed: Vec<u64> = members.with_peers(|peers| peers.removed().map(|id| id.0).collect());
-            transport.set_removed(removed);
-            transport.set_plain_peers(members.plain_peers());
-            transport.set_peers(members.peers(&backend.config));
-        }
-        if let Some(list) = &state.list {
-            backend.shared.lives.record().lives.forget(|id| list.is_former(id));
-        }
-        let is_changed =
-            configuration.replace(state.configuration.clone()).is_some_and(|old| old != state.configuration);
-        if is_changed && state.is_settled() && backend.leads() {
-            backend.shared.alarms.compare_soon();
-        }
-        let mut membership = backend.describe_members();
-        if is_removed {
-            membership.members.retain(|member| member.id != me.0);
-            membership.index = membership.index.max(1);
-        }
-        // A restart must not forget a removed member, or this one, while a majority may need it.
-        let is_newer = is_removed || (membership.index >= known && !state.has_leaving());
-        if membership.index > 0 && is_newer && saved.as_ref() != Some(&membership) {
-            backend.save(membership.clone()).await;
-            saved = Some(membership);
-        }
-        if is_removed {
-            // Start scripts wait for these words of etcd.
-            tracing::warn!("the member has been permanently removed from the cluster");
-            tokio::time::sleep(FAREWELL).await;
-            let path = backend.config.data_dir.clone();
-            return backend.shared.fail(StartError::Removed { path }.to_string());
-        }
-        tokio::select! {
-            _ = changes.changed() => {}
-            _ = reported.changed() => {}
-        }
     }
 }

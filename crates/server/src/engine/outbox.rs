@@ -17,9 +17,10 @@
 //! The peers see nothing that a slower network could not have caused. Watchers at a follower learn
 //! of a change at most [`DELAY_MAX`] later, and only while changes follow each other.
 //!
-//! # Cost While a notice is delayed, the core's thread has a deadline: one wake-up per
-//! [`DELAY_MAX`], instead of one in two processes for each entry. On three members with a hundred
-//! watchers, a single writer's events per second rise by a quarter.
+//! # Cost
+//! While a notice is delayed, the core's thread has a deadline: one wake-up per [`DELAY_MAX`],
+//! instead of one in two processes for each entry. On three members with a hundred watchers, a
+//! single writer's events per second rise by a quarter.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

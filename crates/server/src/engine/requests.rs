@@ -3,7 +3,6 @@
 //! Changes go to the core. Reads wait for the core only if they must be linearizable, and are done
 //! by the caller, on the view of the store that was published last.
 
-mod hashes;
 mod leases;
 
 use std::sync::{Arc, Weak};
@@ -25,17 +24,16 @@ use super::background;
 use super::backup;
 use super::clients::{ClientResponse, Waiter};
 use super::config::MemberConfig;
-use super::core::{ClientCommand, CoreInput};
 use super::etcd_files::export;
-use super::shared::{Shared, StoreView};
+use super::inputs::{ClientCommand, CoreInput};
+use super::shared::Shared;
+use super::timed_kv::StoreView;
 use super::watches;
 use crate::backend::{
     Alarm, AlarmKind, Applied, Backend, BackendError, Consistency, Credentials, Frozen, HashKv, Identity,
     KEYS_AT_ONCE_MAX, LeaseTimeToLive, Member, Need, Position, Read, SnapshotFormat, Status, WatchStream,
 };
 use crate::metrics::{Metrics, signed};
-
-pub(super) use hashes::AnsweredHashes;
 
 /// The bytes that the quota charges for a put beside its key and value, as in etcd.
 const PUT_COST_BYTES: u64 = 256;

@@ -6,32 +6,26 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use synod_database::raft;
+use synod_database::{Job, raft};
 use synod_machine::{NodeId, RequestId};
-use synod_storage::kv::{CountCache, FjallViews, Kv};
+use synod_storage::kv::{CountCache, FjallViews};
 use synod_storage::mvcc::{Revision, StoreError, View};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
 use super::alarms::Alarms;
-use super::apply::Applier;
 use super::auth::Auth;
+use super::backlogs::Backlogs;
 use super::batcher::Batcher;
 use super::clients::Clients;
 use super::combiner::Combiner;
-use super::core::{Core, CoreInput};
-use super::disk::Disk;
 use super::freshness::Freshness;
+use super::hashes::AnsweredHashes;
+use super::inputs::{CoreInput, DiskWork};
 use super::lives::LivesFile;
 use super::members::Members;
-use super::requests::AnsweredHashes;
-use super::timed_kv::TimedKv;
-use super::watches::Backlogs;
+use super::timed_kv::StoreView;
 use crate::metrics::Metrics;
-
-/// The storage engine of the replicas.
-pub type Engine = TimedKv;
-pub type StoreView = View<<Engine as Kv>::Snapshot>;
 
 /// The load is light up to this many waiting clients: there is nothing to batch.
 const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
@@ -45,13 +39,13 @@ const DROP_VIEW_EVERY: Duration = Duration::from_secs(1);
 
 /// The queues of the threads, the waiting clients, and what is published for readers.
 pub struct Shared {
-    pub core: Combiner<Core>,
+    pub core: Combiner<CoreInput>,
     /// Inputs for the core that arrive together.
     pub batcher: Batcher<CoreInput>,
-    pub disk: Combiner<Disk>,
+    pub disk: Combiner<DiskWork>,
     /// The last sync of the log took hardly longer than waking a thread.
     syncs_quickly: AtomicBool,
-    pub apply: Combiner<Applier>,
+    pub apply: Combiner<Job>,
     /// Applying may take long: the engine is behind with its writes, or a recent batch was slow.
     engine_lags: AtomicBool,
     pub clients: Clients,

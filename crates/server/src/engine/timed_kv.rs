@@ -9,12 +9,17 @@ use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
 use synod_storage::Progress;
 use synod_storage::kv::{Batch, Direction, Entry, FjallKv, Kv, KvError, Reader, Space, Span};
+use synod_storage::mvcc::View;
+
+/// The storage engine of the replicas.
+pub type Engine = TimedKv;
+pub type StoreView = View<<Engine as Kv>::Snapshot>;
 
 /// Measures each commit until it is durable.
 pub struct TimedKv {
     engine: FjallKv,
     commit_seconds: Histogram,
-    /// Commits that are not durable yet: their marks, and when they began.
+    /// Commits that are not durable yet: their sequence numbers, and when they began.
     begun: VecDeque<(u64, Instant)>,
     /// A commit that becomes durable is a step.
     progress: Arc<Progress>,
@@ -82,16 +87,16 @@ impl Kv for TimedKv {
     }
 
     fn begin_persist(&mut self) -> Result<u64, KvError> {
-        let mark = self.engine.begin_persist()?;
-        self.begun.push_back((mark, Instant::now()));
+        let sequence = self.engine.begin_persist()?;
+        self.begun.push_back((sequence, Instant::now()));
         self.progress.set_work(true);
-        Ok(mark)
+        Ok(sequence)
     }
 
     fn persisted(&mut self) -> Result<u64, KvError> {
         let reached = self.engine.persisted()?;
-        while let Some((mark, began)) = self.begun.front()
-            && *mark <= reached
+        while let Some((sequence, began)) = self.begun.front()
+            && *sequence <= reached
         {
             self.commit_seconds.observe(began.elapsed().as_secs_f64());
             self.begun.pop_front();

@@ -5,17 +5,16 @@
 //! client costs a bounded amount. The connection's task wakes once for all outputs that come
 //! together.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl, WatchOutput};
-use synod_database::{Command, Reply};
+use synod_database::Command;
+use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl};
 use synod_machine::RequestId;
 use tokio::sync::mpsc;
 
 use super::clients::Waiter;
-use super::core::{ClientCommand, CoreInput};
+use super::inputs::{ClientCommand, CoreInput};
 use super::shared::Shared;
 use crate::backend::{WatchControls, WatchStream};
 
@@ -31,39 +30,10 @@ pub fn open(shared: &Arc<Shared>) -> WatchStream {
     WatchStream { controls: Box::new(controls), outputs }
 }
 
-/// For each open stream, the number of events that its connection has not taken.
-#[derive(Default)]
-pub struct Backlogs(Mutex<BTreeMap<RequestId, Arc<AtomicU64>>>);
-
-impl Backlogs {
-    /// Adds the events among replies that are about to be delivered, and returns their number.
-    pub fn add(&self, replies: &[(RequestId, Reply)]) -> u64 {
-        let (mut streams, mut total) = (None, 0);
-        for (stream, reply) in replies {
-            if let Reply::Watch(WatchOutput::Events { events, .. }) = reply
-                && let Some(backlog) = streams.get_or_insert_with(|| self.lock()).get(stream)
-            {
-                backlog.fetch_add(events.len() as u64, Ordering::Relaxed);
-                total += events.len() as u64;
-            }
-        }
-        total
-    }
-
-    /// The events of all streams.
-    pub fn total(&self) -> u64 {
-        self.lock().values().map(|backlog| backlog.load(Ordering::Relaxed)).sum()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RequestId, Arc<AtomicU64>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 struct Controls {
     shared: Arc<Shared>,
     stream: RequestId,
-    /// This stream's entry in [`Backlogs`].
+    /// This stream's entry in the backlogs.
     backlog: Arc<AtomicU64>,
     /// Outputs that were taken since the last report to the replica.
     taken: u32,

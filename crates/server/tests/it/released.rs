@@ -30,7 +30,7 @@ use synod_server::proto::etcdserverpb as pb;
 use synod_server::serve::{Running, ServeOptions};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::cluster::support::{Cluster, Kv, put, soon};
+use crate::cluster::support::{Cluster, Kv, ok, put, soon};
 
 /// The ids that follow from the member's flags.
 const CLUSTER: u64 = 13_702_702_186_807_247_128;
@@ -64,17 +64,11 @@ fn unpack(version: &Path, to: &Path) {
     }
 }
 
-fn config(free: &Cluster, data_dir: &Path) -> MemberConfig {
-    let MemberConfig { members, listen_peers, .. } = free.config(0);
-    let itself = members.into_iter().next().expect("a cluster of one");
-    MemberConfig {
-        cluster_id: CLUSTER,
-        member_id: MEMBER,
-        data_dir: data_dir.to_owned(),
-        members: vec![PeerMember { id: MEMBER, name: "keep".to_owned(), ..itself }],
-        listen_peers,
-        ..free.config(0)
-    }
+/// The configuration of the released member, in a new directory of `free`.
+fn config(free: &Cluster) -> MemberConfig {
+    let config = free.config(0);
+    let members = vec![PeerMember { id: MEMBER, name: "keep".to_owned(), ..config.members[0].clone() }];
+    MemberConfig { cluster_id: CLUSTER, member_id: MEMBER, members, ..config }
 }
 
 async fn start(config: &MemberConfig) -> (Running, Channel) {
@@ -95,7 +89,7 @@ async fn all(channel: &Channel, revision: i64) -> BTreeMap<String, Bytes> {
     let everything = Bytes::from_static(&[0]);
     let request =
         pb::RangeRequest { key: everything.clone(), range_end: everything, revision, ..Default::default() };
-    let answer = soon(Kv::new(channel.clone()).range(request)).await.expect("it is answered").into_inner();
+    let answer = ok(Kv::new(channel.clone()).range(request)).await;
     let text = |key: Bytes| String::from_utf8(key.into()).expect("keys are texts");
     answer.kvs.into_iter().map(|kv| (text(kv.key), kv.value)).collect()
 }
@@ -120,10 +114,10 @@ async fn is_whole(channel: &Channel) {
     assert_eq!(all(channel, 0).await, expected(NEWEST));
     assert_eq!(all(channel, 100).await, expected(100), "at an old revision");
     let mut maintenance = MaintenanceClient::new(channel.clone());
-    let hash = soon(maintenance.hash_kv(pb::HashKvRequest { revision: NEWEST })).await.unwrap().into_inner();
+    let hash = ok(maintenance.hash_kv(pb::HashKvRequest { revision: NEWEST })).await;
     assert_eq!((hash.hash, hash.compact_revision), (HASH, COMPACTED));
     let ask = pb::LeaseTimeToLiveRequest { id: LEASE, keys: true };
-    let lease = soon(LeaseClient::new(channel.clone()).lease_time_to_live(ask)).await.unwrap().into_inner();
+    let lease = ok(LeaseClient::new(channel.clone()).lease_time_to_live(ask)).await;
     assert_eq!((lease.granted_ttl, &*lease.keys), (100_000, &[Bytes::from_static(b"/leased")][..]));
 }
 
@@ -131,9 +125,8 @@ async fn is_whole(channel: &Channel) {
 async fn the_data_of_every_released_version_are_read_and_go_on() {
     for version in versions() {
         let free = Cluster::down(1);
-        let directory = tempfile::tempdir().expect("a directory for the member");
-        unpack(&version, directory.path());
-        let config = config(&free, directory.path());
+        let config = config(&free);
+        unpack(&version, &config.data_dir);
         let (running, channel) = start(&config).await;
         is_whole(&channel).await;
         let answer = soon(Kv::new(channel).put(put("/new", "v"))).await.expect("it goes on").into_inner();
@@ -151,8 +144,7 @@ async fn the_data_of_every_released_version_are_read_and_go_on() {
 async fn a_snapshot_of_every_released_version_is_restored() {
     for version in versions() {
         let free = Cluster::down(1);
-        let directory = tempfile::tempdir().expect("a directory for the member");
-        let config = config(&free, directory.path());
+        let config = config(&free);
         let restored = restore(&config, &version.join("snapshot")).expect("it is restored");
         assert_eq!(restored.revision, NEWEST);
         let (running, channel) = start(&config).await;
@@ -166,10 +158,9 @@ async fn a_snapshot_of_every_released_version_is_restored() {
 async fn a_directory_gets_the_file_that_scripts_look_for_unless_its_version_refuses_it() {
     for version in versions() {
         let free = Cluster::down(1);
-        let directory = tempfile::tempdir().expect("a directory for the member");
-        unpack(&version, directory.path());
-        let config = config(&free, directory.path());
-        let file = directory.path().join("member/snap/db");
+        let config = config(&free);
+        unpack(&version, &config.data_dir);
+        let file = config.data_dir.join("member/snap/db");
         for _ in 0..2 {
             start(&config).await.0.stop().await;
             assert_eq!(file.exists(), !version.ends_with("209711f"), "{}", version.display());

@@ -10,8 +10,8 @@ use synod_storage::mvcc::LeaseId;
 use tokio::sync::oneshot;
 
 use super::super::clients::{ClientResponse, Waiter};
-use super::super::core::{ClientCommand, CoreInput};
-use super::super::shared::StoreView;
+use super::super::inputs::{ClientCommand, CoreInput};
+use super::super::timed_kv::StoreView;
 use super::MemberBackend;
 use crate::backend::{BackendError, Consistency};
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use pb::alarm_request::AlarmAction;
-use synod_server::api::errors::{self};
+use synod_server::api::errors;
 use synod_server::backend::{Backend as _, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, Kv, Reader, Space};
@@ -26,7 +26,7 @@ async fn an_alarm_for_space_binds_every_member_until_it_is_lowered() {
     let cluster = Cluster::start(3).await;
     let full = (77, pb::AlarmType::Nospace);
     cluster.put(0, "k", "v").await;
-    let raised = wait_for("all members to have said what they read", async || {
+    let raised = wait_for("the format levels of all members", async || {
         alarm(&cluster, 1, AlarmAction::Activate, full).await.ok()
     });
     assert_eq!(raised.await.len(), 1);
@@ -44,17 +44,16 @@ async fn an_alarm_for_space_binds_every_member_until_it_is_lowered() {
         assert_eq!(listed, [pb::AlarmMember { member_id: 77, alarm: full.1.into() }]);
     }
     let other = alarm(&cluster, 0, AlarmAction::Deactivate, (5, full.1)).await.unwrap();
-    assert_eq!(other, [], "what was not raised");
+    assert_eq!(other, [], "that alarm was not raised");
     assert_eq!(alarm(&cluster, 2, AlarmAction::Deactivate, full).await.unwrap().len(), 1);
     for member in cluster.members() {
-        let mut kv = cluster.kv(member).await;
-        value(&mut kv, "k").await;
-        soon(kv.put(put("k", "w"))).await.expect("there is room");
+        cluster.value(member, "k").await;
+        cluster.put(member, "k", "w").await;
     }
 }
 
-/// Stores of one content differ in size. A member that took what another has no room for would
-/// part from it.
+/// Stores of one content differ in size. If a member applied a put that another has no space for,
+/// they would diverge.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_is_full_binds_all_until_it_has_room() {
     const FULL: usize = 1;
@@ -72,10 +71,8 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
     });
     assert!(is(&refused.await, errors::NO_SPACE));
     for member in cluster.members() {
-        let mut kv = cluster.kv(member).await;
-        value(&mut kv, "k1").await;
-        let refused = soon(kv.put(put("k", "v"))).await.expect_err("there is no room");
-        assert!(is(&refused, errors::NO_SPACE), "member {member}: {refused}");
+        cluster.value(member, "k1").await;
+        assert_refused(soon(cluster.kv(member).await.put(put("k", "v"))).await, errors::NO_SPACE);
     }
 
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
@@ -86,7 +83,7 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
     for member in cluster.members() {
         let mut kv = cluster.kv(member).await;
         let room = wait_for("room", async || {
-            // Only the member that was asked waits for its compaction.
+            // Only the member that got the request waits for its compaction.
             soon(maintenance.defragment(pb::DefragmentRequest {})).await.unwrap();
             soon(kv.put(put("k", "v"))).await.ok()
         });
@@ -97,10 +94,8 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     let mut cluster = Cluster::start(3).await;
-    let mut kv = cluster.kv(0).await;
-    for (key, value) in [("a", "1"), ("b", "2")] {
-        soon(kv.put(put(key, value))).await.unwrap();
-    }
+    cluster.put(0, "a", "1").await;
+    cluster.put(0, "b", "2").await;
     let wrong = cluster.follower().await;
     cluster.value(wrong, "b").await;
     cluster.stop(wrong).await;

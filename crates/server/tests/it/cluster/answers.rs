@@ -28,14 +28,12 @@ async fn the_hash_of_the_store_changes_with_its_data_and_not_with_a_restart() {
     let mut cluster = Cluster::start(1).await;
     let hash = async |cluster: &Cluster| {
         cluster.value(0, "k").await;
-        let mut maintenance = cluster.maintenance(0).await;
-        ok(maintenance.hash(pb::HashRequest {})).await.hash
+        ok(cluster.maintenance(0).await.hash(pb::HashRequest {})).await.hash
     };
     let empty = hash(&cluster).await;
     cluster.put(0, "k", "v").await;
     let with_key = hash(&cluster).await;
-    let grant = pb::LeaseGrantRequest { ttl: 600, id: 7 };
-    soon(cluster.leases(0).await.lease_grant(grant)).await.unwrap();
+    cluster.grant(0, 7, 600).await;
     let with_lease = hash(&cluster).await;
     assert!(empty != with_key && with_key != with_lease);
     cluster.stop(0).await;

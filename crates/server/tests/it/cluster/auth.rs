@@ -214,7 +214,7 @@ async fn each_method_is_for_whom_it_is() {
     });
     let tested: BTreeSet<&str> = rows.iter().map(|(method, ..)| *method).collect();
     let untested: Vec<String> = methods.filter(|method| !tested.contains(&method[..])).collect();
-    assert_eq!(untested, [""; 0], "say here who may call them");
+    assert_eq!(untested, [""; 0], "these methods need a row with their permissions");
 }
 
 fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {
@@ -247,7 +247,8 @@ async fn a_token_of_one_member_is_good_at_all_until_the_password_changes() {
     assert_eq!(error(&post(addresses[1], Some(&root), "auth/user/changepw", &change).await), OK);
     for member in cluster.members() {
         let mut kv = cluster.kv(member).await;
-        // Whether the member had applied the change when the request came or only when it read.
+        // The error depends on whether the member applied the change before the request or before
+        // its read.
         let status = soon(kv.range(with_token(get("a"), &token))).await.unwrap_err();
         let expected = [errors::INVALID_AUTH_TOKEN.text, errors::AUTH_OLD_REVISION.text];
         assert!(expected.contains(&status.message()), "{status}");

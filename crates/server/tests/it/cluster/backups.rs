@@ -103,9 +103,8 @@ async fn a_client_that_leaves_a_copy_leaves_room_for_the_next() {
 async fn defragmentation_changes_nothing_that_is_seen() {
     let one = Cluster::start(1).await;
     fill(&one).await;
-    let mut maintenance = one.maintenance(0).await;
     let hash = one.hash_kv(0, 0).await;
-    let answer = ok(maintenance.defragment(pb::DefragmentRequest {})).await;
+    let answer = ok(one.maintenance(0).await.defragment(pb::DefragmentRequest {})).await;
     assert_eq!(answer.header, None, "as in etcd");
     let after = one.hash_kv(0, 0).await;
     assert_eq!((hash.hash, hash.hash_revision), (after.hash, after.hash_revision));

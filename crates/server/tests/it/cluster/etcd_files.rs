@@ -12,10 +12,8 @@ const COMPACTED: i64 = 20;
 
 /// Keys that were written, overwritten and deleted, with leases, and a compacted history.
 async fn fill(cluster: &Cluster) -> i64 {
-    let mut leases = cluster.leases(0).await;
-    for id in [7, -3] {
-        soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id })).await.unwrap();
-    }
+    cluster.grant(0, 7, 600).await;
+    cluster.grant(0, -3, 600).await;
     let mut kv = cluster.kv(0).await;
     let mut revision = 0;
     for number in 0..60 {
@@ -33,7 +31,7 @@ async fn fill(cluster: &Cluster) -> i64 {
     revision
 }
 
-/// What clients see at a member: keys at each revision, and all events.
+/// The view of clients at a member: keys at each revision, and all events.
 async fn seen(cluster: &Cluster, member: usize, newest: i64) -> (Vec<pb::RangeResponse>, Vec<Event>) {
     let mut kv = cluster.kv(member).await;
     let mut ranges = Vec::new();
@@ -90,7 +88,7 @@ async fn a_stock_clients_snapshot_has_history_revisions_and_leases() {
     assert_eq!(three.put(2, "new", "v").await, newest + 1);
 }
 
-/// Its former versions restore nothing else.
+/// Earlier versions of that client restore only its own format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_programs_own_client_gets_its_own_format_unless_it_wants_etcds() {
     let one = Cluster::start(1).await;

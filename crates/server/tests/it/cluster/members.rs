@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use synod_server::api::errors::{self};
+use synod_server::api::errors;
 use synod_server::backend::Backend as _;
 use synod_server::engine::{JoinError, PeerMember, StartError, check_founder, force_new_cluster, join};
 use synod_server::proto::etcdserverpb as pb;
@@ -96,11 +96,8 @@ async fn a_lost_disk_is_replaced_under_writes_and_all_start_again_afterwards() {
     let (fresh, id) = add(&mut cluster, serving, false).await;
     assert_ne!(id, lost_id);
     cluster.join(fresh).await;
-    wait_for("the new member to say its name", async || {
-        let listed = members(&cluster, serving).await;
-        listed.iter().any(|member| member.id == id && !member.name.is_empty()).then_some(())
-    })
-    .await;
+    let is_named = |member: &pb::Member| member.id == id && !member.name.is_empty();
+    wait_until("the new member's name", async || members(&cluster, serving).await.iter().any(is_named)).await;
     stop.store(true, Ordering::Relaxed);
     let written = writing.await.unwrap();
     assert!(written > 0);
@@ -132,12 +129,13 @@ async fn one_member_becomes_two_and_a_member_that_nobody_expects_is_told() {
     cluster.put(0, "k", "v").await;
     let stranger = cluster.add_slot();
     let (directory, urls) = (cluster.directory(stranger), cluster.config(0).members[0].urls.clone());
-    let unexpected = soon(join(&directory, &urls, None, |_| false)).await.unwrap_err();
-    assert!(matches!(unexpected, JoinError::NotExpected(_)), "{unexpected}");
-    assert!(!directory.exists(), "nothing is left behind");
+    // This attempt waits for members that may lag, so it runs beside the rest.
+    let (own, others) = (directory.clone(), urls.clone());
+    let unexpected = tokio::spawn(async move { join(&own, &others, None, |_| false).await });
+
     let started = soon(join(&directory, &urls, None, |known| known.id == 1)).await.unwrap_err();
     assert!(matches!(started, JoinError::StartedBefore { id: 1, .. }), "{started}");
-    // Member 1 comes back without its data, and knows nobody who leads the cluster by now.
+    // Member 1 comes back without its data, and requests the members from the running cluster.
     let mut lost = cluster.config(0);
     lost.members.push(PeerMember { id: 9, name: "n9".to_owned(), urls, addresses: Vec::new() });
     let known = soon(check_founder(&lost, &TlsOptions::default())).await.unwrap_err();
@@ -154,6 +152,9 @@ async fn one_member_becomes_two_and_a_member_that_nobody_expects_is_told() {
     assert_refused(soon(client.member_add(request)).await, errors::PEER_URL_EXISTS);
     let nonsense = pb::MemberAddRequest { peer_ur_ls: vec!["10.0.0.1:2380".to_owned()], is_learner: false };
     assert_refused(soon(client.member_add(nonsense)).await, errors::BAD_MEMBER_URLS);
+    let unexpected = soon(unexpected).await.unwrap().unwrap_err();
+    assert!(matches!(unexpected, JoinError::NotExpected(_)), "{unexpected}");
+    assert!(!directory.exists(), "nothing is left behind");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -243,7 +244,7 @@ async fn one_member_goes_on_alone_after_the_majority_was_lost_and_others_join_it
     let (second, _) = add(&mut cluster, left, false).await;
     cluster.join(second).await;
     assert_eq!(cluster.value(second, "k").await.unwrap(), "w");
-    // The others were given up, but are not told by one member that they are out.
+    // The others were given up, but a single member does not make them end.
     let other = (left + 1) % 3;
     cluster.restart(other).await;
     assert_eq!(cluster.config(other).members.len(), 3);

@@ -1,4 +1,4 @@
-//! What members count, as `/metrics` shows it.
+//! The counters of members, as `/metrics` shows them.
 
 use pb::request_op::Request;
 use synod_server::backend::{Backend as _, WatchOutput};
@@ -24,7 +24,7 @@ async fn every_member_counts_what_it_applies_also_in_transactions() {
     let cluster = Cluster::start(3).await;
     let mut kv = cluster.kv(0).await;
     let mut leases = cluster.leases(0).await;
-    soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 7 })).await.unwrap();
+    cluster.grant(0, 7, 600).await;
     let leased = |key| op(Request::RequestPut(pb::PutRequest { lease: 7, ..put(key, "v") }));
     let compare = vec![pb::Compare { key: "missing".into(), ..Default::default() }];
     let nested = pb::TxnRequest { success: vec![leased("b")], ..Default::default() };
@@ -53,9 +53,8 @@ async fn events_are_pending_until_they_are_taken_or_their_stream_ends() {
     let cluster = Cluster::start(1).await;
     let pending = async || cluster.figure(0, "etcd_debugging_mvcc_pending_events_total").await;
     let mut stream = cluster.watch_all(0, 0).await;
-    let mut kv = cluster.kv(0).await;
     for key in ["a", "b", "c"] {
-        soon(kv.put(put(key, "v"))).await.unwrap();
+        cluster.put(0, key, "v").await;
     }
     assert_eq!(pending().await, 3.0);
     assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Events { .. })));

@@ -25,9 +25,8 @@ async fn what_a_follower_took_is_read_and_watched_everywhere() {
     let follower = cluster.follower().await;
     let mut watches = Vec::new();
     for member in cluster.members() {
-        watches.push(
-            cluster.watch(member, pb::WatchCreateRequest { key: "k".into(), ..Default::default() }).await,
-        );
+        let create = pb::WatchCreateRequest { key: "k".into(), ..Default::default() };
+        watches.push(cluster.watch(member, create).await);
     }
 
     let mut revisions = Vec::new();
@@ -79,10 +78,8 @@ async fn a_lease_is_kept_alive_through_a_follower_and_its_keys_go_when_it_ends()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_expired_lease_takes_its_keys_along() {
     let cluster = Cluster::start(1).await;
-    let mut leases = cluster.leases(0).await;
+    let ttl = ok(cluster.leases(0).await.lease_grant(pb::LeaseGrantRequest { ttl: 1, id: 9 })).await.ttl;
     let mut kv = cluster.kv(0).await;
-    let granted = soon(leases.lease_grant(pb::LeaseGrantRequest { ttl: 1, id: 9 })).await;
-    let ttl = granted.unwrap().into_inner().ttl;
     let began = std::time::Instant::now();
     soon(kv.put(pb::PutRequest { lease: 9, ..put("leased", "v") })).await.unwrap();
     wait_until("the key to go with its lease", async || cluster.value(0, "leased").await.is_none()).await;
@@ -212,15 +209,13 @@ async fn a_store_that_lost_its_end_is_refused_where_the_log_does_not_reach_back(
     let store = config.data_dir.join("member").join("store");
     let old = config.data_dir.with_extension("old");
     copy_directory(&store, &old);
+    cluster.log_entries = Some(20);
     cluster.restart(0).await;
-    // More entries than the log keeps after they are durable in the store.
-    let kv = cluster.kv(0).await;
-    for _ in 0..60 {
-        let puts = (0..200).map(|_| async { ok(kv.clone().put(put("k", "w"))).await });
-        futures_util::future::join_all(puts).await;
-    }
-    let released = async || cluster.figure(0, "synod_raft_log_released_entries_total").await > 0.0;
-    wait_until("a log that has released its beginning", released).await;
+    wait_until("a log that has released its beginning", async || {
+        cluster.put(0, "k", "w").await;
+        cluster.figure(0, "synod_raft_log_released_entries_total").await > 0.0
+    })
+    .await;
     cluster.stop(0).await;
     fs::remove_dir_all(&store).unwrap();
     copy_directory(&old, &store);
@@ -233,9 +228,8 @@ async fn a_store_that_lost_its_end_is_refused_where_the_log_does_not_reach_back(
 async fn the_engine_figures_are_told_under_etcds_names() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let mut kv = cluster.kv(leader).await;
     for number in 0..20 {
-        soon(kv.put(put(&number.to_string(), "v"))).await.unwrap();
+        cluster.put(leader, &number.to_string(), "v").await;
     }
     cluster.grant(leader, 7, 60).await;
     let scraped = cluster.fetch(leader, "/metrics").await;

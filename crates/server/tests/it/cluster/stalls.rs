@@ -48,8 +48,8 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
         let _ = soon(kv.put(put("large", &large))).await;
         let leader = cluster.running(other).backend().position().leader?;
         // A busy machine may have brought about another leader earlier.
-        let is_told = cluster.fetch(hung, "/livez").await.contains("the disk has not taken");
-        (is_told && leader != hung as u64 + 1).then_some(())
+        let is_reported = cluster.fetch(hung, "/livez").await.contains("the disk has not taken");
+        (is_reported && leader != hung as u64 + 1).then_some(())
     })
     .await;
     for path in ["/livez", "/readyz", "/health"] {
@@ -60,6 +60,6 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
     soon(kv.put(put("k", "v"))).await.expect("the others go on");
     assert_eq!(value(&mut kv, "k").await.unwrap(), "v");
     drop(hang);
-    // What was begun while the disk hung has failed, and is tried again.
+    // The preparation that began while the disk hung has failed, and is tried again.
     wait_until("the member to go on", async || cluster.fetch(hung, "/livez").await.contains("200 OK")).await;
 }

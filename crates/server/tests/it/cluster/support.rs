@@ -15,7 +15,8 @@ use pb::watch_request::RequestUnion;
 use synod_server::api::errors::ApiError;
 use synod_server::backend::{Backend, WatchControl, WatchCreate, WatchOutput, WatchStream};
 use synod_server::engine::{
-    AuthOptions, AutoCompaction, Member, MemberConfig, Membership, PeerMember, StartError, join,
+    AuthOptions, AutoCompaction, Member, MemberConfig, MemberOptions, Membership, PeerMember, StartError,
+    join,
 };
 use synod_server::http::Options;
 use synod_server::metrics::Metrics;
@@ -46,8 +47,10 @@ pub struct Cluster {
     /// The quota of each member from its next start on; 0 for none.
     pub quotas_bytes: Vec<u64>,
     running: Vec<Option<Running>>,
-    /// How clients prove who they are. Counts from the next start on.
+    /// The authentication of clients, from the next start on.
     pub auth: AuthOptions,
+    /// The entries between two snapshots, and those kept behind one, from the next start on.
+    pub log_entries: Option<u16>,
 }
 
 impl Cluster {
@@ -75,7 +78,7 @@ impl Cluster {
         let running = (0..members).map(|_| None).collect();
         // The cheapest hash: tests are not compiled to be quick.
         let auth = AuthOptions { bcrypt_cost: 4, ..AuthOptions::default() };
-        Cluster { directory, peer_ports, quotas_bytes: vec![0; members], running, auth }
+        Cluster { directory, peer_ports, quotas_bytes: vec![0; members], running, auth, log_entries: None }
     }
 
     /// Adds a slot for another member, with a port of its own.
@@ -151,7 +154,7 @@ impl Cluster {
             members: members.collect(),
             heartbeat: Duration::from_millis(20),
             election: Duration::from_millis(200),
-            snapshot_entries: 10_000,
+            snapshot_entries: self.log_entries.map_or(10_000, u64::from),
             quota_bytes: self.quotas_bytes[member],
             cache_bytes: 1 << 20,
         }
@@ -171,7 +174,9 @@ impl Cluster {
                 },
                 auto_compaction: AutoCompaction::Off,
             };
-            match Running::start(options).await {
+            let mut member_options = MemberOptions::default();
+            member_options.retained_entries_max = self.log_entries.map(usize::from);
+            match Running::start_with_options(options, member_options, Vec::new(), Metrics::new()).await {
                 Ok(running) => Some(running),
                 Err(ServeError::Start(StartError::Transport(_))) => None,
                 Err(error) => panic!("member {member} does not start: {error}"),
@@ -356,7 +361,7 @@ pub async fn wait_for<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -
 
 /// Fails the test after the timeout.
 pub async fn soon<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.expect("it should have come long ago")
+    tokio::time::timeout(PATIENCE, future).await.expect("expected a result within the timeout")
 }
 
 pub fn put(key: &str, value: &str) -> pb::PutRequest {
@@ -370,7 +375,7 @@ pub fn get(key: &str) -> pb::RangeRequest {
 
 /// Reads a value.
 pub async fn value(kv: &mut Kv, key: &str) -> Option<Bytes> {
-    let answer = soon(kv.range(get(key))).await.expect("it is answered").into_inner();
+    let answer = ok(kv.range(get(key))).await;
     answer.kvs.into_iter().next().map(|kv| kv.value)
 }
 
