@@ -24,7 +24,7 @@ Exit code: 0 if every weakness was found, 1 if not.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
     #[arg(value_name = "NAME")]

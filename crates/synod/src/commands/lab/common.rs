@@ -10,7 +10,6 @@ use synod_lab::{catalogue, suggest};
 use synod_sim::{Finding, PlanError};
 
 use crate::failure::Failure;
-use crate::note;
 
 /// Options for the settings of a mechanism.
 #[derive(Debug, clap::Args)]
@@ -83,7 +82,7 @@ fn from_finding(finding: &Finding) -> Result<Scenario, Failure> {
     let mut plan = entry.plan(finding.seed, &entry.settings());
     let saved = finding.script.parse().map_err(invalid("the finding's faults"))?;
     if plan.faults != saved {
-        note(format_args!("Note: this build draws other faults for the seed; using the saved ones"));
+        note!("Note: this build draws other faults for the seed; using the saved ones");
         plan.faults = saved;
     }
     let mut scenario = Scenario::new(entry, entry.settings(), plan);

@@ -19,7 +19,7 @@ Exit code: 0 if the runs are identical, 1 if they differ.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The first run: a scenario file, or NAME:SEED
     #[arg(value_name = "RUN")]

@@ -21,7 +21,7 @@ Exit code: 0 if every property holds in every state, 1 if one is violated,
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
     mechanism: String,

@@ -14,7 +14,7 @@ Examples:
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// A mechanism, a family or the number of a figure [default: list the figures]
     which: Option<String>,

@@ -33,7 +33,7 @@ too little to be conclusive.
 const FOLDER: &str = "sim-findings";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
     #[arg(value_name = "NAME")]

@@ -14,7 +14,7 @@ Examples:
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// List only the mechanisms of this family
     #[arg(long, value_name = "F", value_parser = parse_family)]

@@ -26,7 +26,7 @@ Exit code: 0 if every result is as expected, 1 if not, 2 after an interruption.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The experiment to run [default: list the experiments]
     experiment: Option<String>,

@@ -13,7 +13,7 @@ Example:
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The directory to create; the package gets its name
     #[arg(value_name = "DIR")]

@@ -14,7 +14,6 @@ use synod_sim::{Diagram, Found, TextWriter};
 
 use super::common::{invalid, invalid_plan};
 use crate::failure::Failure;
-use crate::note;
 
 /// How text is printed.
 #[derive(Debug, Default, clap::Args)]
@@ -105,7 +104,7 @@ impl RunFiles {
             let format = export::Form::named(format).map_err(invalid("--export"))?;
             let text = export::export(format, replayed.timeline(), &title).map_err(invalid("--export"))?;
             write("--export", file.as_ref(), &text)?;
-            note(format_args!("{} written to {file}", format.name()));
+            note!("{} written to {file}", format.name());
         }
         self.history.as_ref().map_or(Ok(()), |file| write_history(file, scenario, replayed))
     }
@@ -133,6 +132,6 @@ pub fn write_history(file: &Path, scenario: &Scenario, replayed: &Replayed) -> R
         .and_then(|out| history.write(BufWriter::new(out), plan, &source))
         .map_err(unwritable("--history", file))?;
     let (count, object, seed) = (history.len(), history.object(), plan.seed);
-    note(format_args!("history of {count} operations ({object}, seed {seed}) written to {}", file.display()));
+    note!("history of {count} operations ({object}, seed {seed}) written to {}", file.display());
     Ok(())
 }

@@ -10,7 +10,6 @@ use synod_lab::{diff, report};
 use super::common;
 use super::output::{RunFiles, Terminal};
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -25,7 +24,7 @@ deterministic.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The file of a saved run, or a seed
     #[arg(value_name = "SAVED|SEED")]
@@ -106,17 +105,16 @@ fn scenario(arguments: &Arguments) -> Result<Scenario, Failure> {
 fn compare(scenario: &Scenario, replayed: &Replayed) {
     let Some(saved) = &scenario.saved else { return };
     if let Some(parting) = replayed.parting {
-        note(format_args!("Note: {}", report::run::parting(&saved.build, parting)));
+        note!("Note: {}", report::run::parting(&saved.build, parting));
     }
     let found = replayed.run.found.as_ref().map(|found| &found.violation.property);
     match (&saved.property, found) {
         (Some(saved_property), Some(found)) if saved_property != found => {
-            note(format_args!("Note: build {} found a violation of {saved_property}", saved.build));
+            note!("Note: build {} found a violation of {saved_property}", saved.build);
         }
-        (Some(saved_property), None) => note(format_args!(
-            "Note: build {} found a violation of {saved_property}; this build finds none",
-            saved.build
-        )),
+        (Some(saved_property), None) => {
+            note!("Note: build {} found a violation of {saved_property}; this build finds none", saved.build)
+        }
         _ => {}
     }
 }

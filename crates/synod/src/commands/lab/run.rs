@@ -11,7 +11,6 @@ use synod_sim::Fault;
 use super::common;
 use super::output::{self, RunFiles, Terminal};
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,7 +29,7 @@ checked.
 const EVENTS_MAX: usize = 20_000;
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// A mechanism or a scenario file
     #[arg(value_name = "NAME|FILE")]
@@ -156,10 +155,10 @@ fn scenario(arguments: &Arguments) -> Result<Scenario, Failure> {
         }
         let late = plan.faults.faults.iter().find(|fault| fault.at >= plan.safety);
         if let Some(fault) = late {
-            note(format_args!(
+            note!(
                 "Note: faults end at {} in this run, so `{fault}` is too late",
                 synod_sim::Seconds(plan.safety)
-            ));
+            );
         }
     }
     Ok(scenario)

@@ -13,7 +13,6 @@ use super::common;
 use super::output::{self, Terminal};
 use super::progress::{Interrupt, Progress};
 use crate::failure::{Exit, Failure};
-use crate::note;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -24,7 +23,7 @@ Exit code: 0 if the run was shrunk, 2 if it violates no property in this build.
 ";
 
 #[derive(Debug, clap::Args)]
-#[command(help_template = crate::cli::TEMPLATE, before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The file of a saved run
     #[arg(value_name = "SAVED")]
@@ -43,7 +42,7 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let scenario = common::read(&arguments.file)?;
     let interrupt = Interrupt::listen();
     let Some((shrunk, small)) = shrunk(&scenario, &interrupt)? else {
-        note(format_args!("Note: the run violates no property in this build"));
+        note!("Note: the run violates no property in this build");
         return Ok(Exit::Partial);
     };
     let (text, small) = explain(&small, &shrunk, arguments.terminal.diagram(arguments.lines))?;
