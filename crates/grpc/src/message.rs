@@ -30,7 +30,7 @@ pub enum MessageError {
     /// The decompressed message is above the limit.
     #[error("a message of {found} bytes after decompression, more than {bytes_max}")]
     Inflated {
-        /// At least so long.
+        /// The length, or a lower bound of it.
         found: usize,
         /// The limit.
         bytes_max: usize,
@@ -46,10 +46,10 @@ pub enum MessageError {
 /// The encoding of a stream's messages, from `grpc-encoding`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Encoding {
-    /// None is compressed.
+    /// No message is compressed.
     #[default]
     Identity,
-    /// Those with the flag for it are compressed with gzip.
+    /// Messages with the flag are compressed with gzip.
     Gzip,
 }
 

@@ -109,7 +109,7 @@ pub enum Event {
     Reset {
         /// The stream.
         stream: StreamId,
-        /// Why.
+        /// The reason.
         code: Code,
     },
     /// The response to our PING.
@@ -118,7 +118,7 @@ pub enum Event {
     GoAway {
         /// The last stream that it may have handled.
         last_stream: StreamId,
-        /// Why.
+        /// The reason.
         code: Code,
     },
 }
@@ -139,7 +139,7 @@ impl Failure {
     }
 }
 
-/// See the [module](self).
+/// One end of an HTTP/2 connection. The [module](self) describes its use.
 #[derive(Debug)]
 pub struct Connection {
     role: Role,
@@ -288,8 +288,8 @@ impl Connection {
         self.streams.get(&stream).map_or(0, |stream| stream.queued_bytes)
     }
 
-    /// Has [`Connection::next_with_room`] return the stream once, as soon as fewer than `bytes` of
-    /// it are queued.
+    /// Makes [`Connection::next_with_room`] return the stream once, as soon as fewer than `bytes`
+    /// of it are queued.
     pub fn want_room(&mut self, id: StreamId, bytes: usize) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         if stream.queued_bytes < bytes {
@@ -317,7 +317,7 @@ impl Connection {
             && self.streams.len() < self.peer.streams_max as usize
     }
 
-    /// To be called every few seconds. Resets the count of idle frames, see
+    /// The owner calls this every few seconds. It resets the count of idle frames, see
     /// [`IDLE_FRAMES_MAX`](crate::limits::IDLE_FRAMES_MAX).
     pub fn tick(&mut self) {
         self.guard.worked();

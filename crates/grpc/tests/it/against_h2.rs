@@ -14,19 +14,24 @@ async fn soon<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(20), future).await.expect("it should have come long ago")
 }
 
+/// Writes the output, and reads once. Returns the number of bytes that were read.
+async fn exchange(wire: &mut Wire<DuplexStream>, events: &mut VecDeque<Event>) -> usize {
+    let read = std::future::poll_fn(|cx| {
+        let _ = wire.poll_write(cx)?;
+        let read = wire.poll_read(cx, events);
+        let _ = wire.poll_write(cx)?;
+        read
+    });
+    read.await.expect("h2 keeps the rules")
+}
+
 /// Echoes messages until the client closes the connection.
 async fn our_server(stream: DuplexStream) {
     let mut wire = Wire::new(stream, Connection::server(Limits::default()), BytesMut::new());
     let mut events = VecDeque::new();
     let mut calls = std::collections::BTreeMap::<u32, Messages>::new();
     loop {
-        let read = std::future::poll_fn(|cx| {
-            let _ = wire.poll_write(cx)?;
-            let read = wire.poll_read(cx, &mut events);
-            let _ = wire.poll_write(cx)?;
-            read
-        });
-        if read.await.expect("h2 keeps the rules") == 0 {
+        if exchange(&mut wire, &mut events).await == 0 {
             return;
         }
         while let Some(event) = events.pop_front() {
@@ -127,13 +132,7 @@ async fn our_client_calls_h2() {
     }
     let mut events = VecDeque::new();
     while !answers.is_empty() {
-        let read = std::future::poll_fn(|cx| {
-            let _ = wire.poll_write(cx)?;
-            let read = wire.poll_read(cx, &mut events);
-            let _ = wire.poll_write(cx)?;
-            read
-        });
-        assert_ne!(soon(read).await.unwrap(), 0);
+        assert_ne!(soon(exchange(&mut wire, &mut events)).await, 0);
         while let Some(event) = events.pop_front() {
             match event {
                 Event::Data { stream, data, .. } => {

@@ -19,6 +19,12 @@ impl End {
     }
 }
 
+/// A client, a server, and the head of calls.
+fn pair(client: Limits, server: Limits) -> (End, End, CallHead) {
+    let head = CallHead::new("/echo.Echo/Twice", false, "127.0.0.1:2379", "test/1");
+    (End::new(Connection::client(client)), End::new(Connection::server(server)), head)
+}
+
 /// Moves bytes from one end to the other, and returns whether there were any.
 fn carry(from: &mut End, to: &mut End, bytes_max: usize) -> bool {
     from.http.drain();
@@ -68,10 +74,8 @@ fn limits(window: u32) -> Limits {
 }
 
 fn exchange(sizes: &[usize], cuts: &[usize], client_window: u32, server_window: u32) {
-    let mut client = End::new(Connection::client(limits(client_window)));
-    let mut server = End::new(Connection::server(limits(server_window)));
+    let (mut client, mut server, mut head) = pair(limits(client_window), limits(server_window));
     let mut echo = Echo { calls: BTreeMap::new() };
-    let mut head = CallHead::new("/echo.Echo/Twice", false, "test:1", "test/1");
     let mut waiting = BTreeMap::new();
     let mut answers: BTreeMap<StreamId, Messages> = BTreeMap::new();
     for (number, size) in sizes.iter().enumerate() {
@@ -96,7 +100,7 @@ fn exchange(sizes: &[usize], cuts: &[usize], client_window: u32, server_window: 
                 }
                 Event::End { stream, end } => {
                     assert_eq!(end.expect("gRPC's end").code, 0);
-                    let message = waiting.remove(&stream).expect("it was asked");
+                    let message = waiting.remove(&stream).expect("it was called");
                     let answer = answers.get_mut(&stream).unwrap().next(usize::MAX).unwrap().unwrap();
                     assert_eq!(answer, [&message[..], &message].concat());
                 }
@@ -115,19 +119,17 @@ fn large_messages_pass_through_small_windows() {
 
 #[test]
 fn a_small_call_comes_to_a_few_bytes_once_the_tables_know_it() {
-    let mut client = End::new(Connection::client(Limits::default()));
-    let mut server = End::new(Connection::server(Limits::default()));
+    let (mut client, mut server, mut head) = pair(Limits::default(), Limits::default());
     let mut echo = Echo { calls: BTreeMap::new() };
-    let mut head = CallHead::new("/echo.Echo/Twice", false, "127.0.0.1:2379", "test/1");
     let mut sizes = Vec::new();
     for _ in 0..4 {
         client.http.call(&mut head, true, |out| out.extend_from_slice(b"12345678")).unwrap();
-        let asked = client.http.output().len();
+        let sent = client.http.output().len();
         carry(&mut client, &mut server, usize::MAX);
         echo.turn(&mut server);
         let answered = server.http.output().len();
         carry(&mut server, &mut client, usize::MAX);
-        sizes.push((asked, answered));
+        sizes.push((sent, answered));
     }
     // Nine bytes per frame, five per message, and one per field.
     assert_eq!(sizes[3], (9 + 7 + 9 + 5 + 8, 9 + 2 + 9 + 5 + 16 + 9 + 1), "{sizes:?}");
@@ -135,9 +137,7 @@ fn a_small_call_comes_to_a_few_bytes_once_the_tables_know_it() {
 
 #[test]
 fn a_server_that_goes_away_ends_what_is_open_and_takes_no_more() {
-    let mut client = End::new(Connection::client(Limits::default()));
-    let mut server = End::new(Connection::server(Limits::default()));
-    let mut head = CallHead::new("/echo.Echo/Twice", false, "test:1", "test/1");
+    let (mut client, mut server, mut head) = pair(Limits::default(), Limits::default());
     let open = client.http.call(&mut head, true, |out| out.extend_from_slice(b"open")).unwrap();
     carry(&mut client, &mut server, usize::MAX);
     server.http.go_away();
@@ -197,9 +197,7 @@ fn a_window_that_changes_meanwhile_is_kept() {
 
 #[test]
 fn a_stream_that_is_given_up_is_reset() {
-    let mut client = End::new(Connection::client(Limits::default()));
-    let mut server = End::new(Connection::server(Limits::default()));
-    let mut head = CallHead::new("/echo.Echo/Twice", false, "test:1", "test/1");
+    let (mut client, mut server, mut head) = pair(Limits::default(), Limits::default());
     let stream = client.http.call(&mut head, false, |out| out.extend_from_slice(b"open")).unwrap();
     carry(&mut client, &mut server, usize::MAX);
     client.http.reset(stream, Code::CANCEL);
@@ -277,17 +275,17 @@ fn events_of(pieces: &[&[u8]]) -> (Vec<String>, BTreeMap<StreamId, Vec<u8>>) {
         server.receive(&mut input, &mut events).unwrap();
     }
     assert!(input.is_empty());
-    let (mut told, mut data) = (Vec::new(), BTreeMap::<StreamId, Vec<u8>>::new());
+    let (mut described, mut data) = (Vec::new(), BTreeMap::<StreamId, Vec<u8>>::new());
     for event in events {
         match event {
             Event::Data { stream, data: bytes, ended } => {
                 data.entry(stream).or_default().extend_from_slice(&bytes);
                 if ended {
-                    told.push(format!("{stream} ended"));
+                    described.push(format!("{stream} ended"));
                 }
             }
-            other => told.push(format!("{other:?}")),
+            other => described.push(format!("{other:?}")),
         }
     }
-    (told, data)
+    (described, data)
 }

@@ -47,7 +47,7 @@ impl<S> Http2Check<S> {
             Err(error) => Err(explain_tls(error)),
         };
         if let Some(result) = self.result.take() {
-            // Fails if nobody waits any more.
+            // The receiver may be gone.
             let _ = result.send(verdict);
         }
     }
@@ -71,7 +71,7 @@ fn judge(received: &[u8]) -> Result<(), String> {
         [b'H', b'T', b'T', b'P', ..] => "it speaks HTTP/1 and not gRPC: is this a URL for clients?",
         // A TLS alert: the answer to something that is not TLS.
         [21, 3, ..] => {
-            "it speaks TLS: write https:// before the endpoint, or say whom to trust with --cacert"
+            "it speaks TLS: write https:// before the endpoint, or name its authority with --cacert"
         }
         _ if received.len() == HEAD_BYTES && received[SETTINGS.0] == SETTINGS.1 => return Ok(()),
         _ => "it does not speak gRPC: is this a URL for clients?",

@@ -4,8 +4,7 @@
 //! fixed rate would all start late, and that would count as latency. Here one thread sleeps until
 //! the earliest deadline and wakes the task that waits for it.
 
-use std::cmp::Ordering;
-use std::collections::BinaryHeap;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{OnceLock, mpsc};
 use std::task::{Context, Poll, Waker};
@@ -39,42 +38,15 @@ impl Future for PreciseSleep {
         if !self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
             self.waker = Some(cx.waker().clone());
             // Fails only when the process exits, which ends the thread.
-            let _ = timer_thread().send(Entry { deadline: self.deadline, waker: cx.waker().clone() });
+            let _ = timer_thread().send((self.deadline, cx.waker().clone()));
         }
         Poll::Pending
     }
 }
 
-#[derive(Debug)]
-struct Entry {
-    deadline: Instant,
-    waker: Waker,
-}
-
-/// Reversed, so that the earliest deadline is at the top of the heap.
-impl Ord for Entry {
-    fn cmp(&self, other: &Self) -> Ordering {
-        other.deadline.cmp(&self.deadline)
-    }
-}
-
-impl PartialOrd for Entry {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Entry {
-    fn eq(&self, other: &Self) -> bool {
-        self.deadline == other.deadline
-    }
-}
-
-impl Eq for Entry {}
-
 /// The channel to the timer thread, which the first call starts.
-fn timer_thread() -> &'static mpsc::Sender<Entry> {
-    static SENDER: OnceLock<mpsc::Sender<Entry>> = OnceLock::new();
+fn timer_thread() -> &'static mpsc::Sender<(Instant, Waker)> {
+    static SENDER: OnceLock<mpsc::Sender<(Instant, Waker)>> = OnceLock::new();
     SENDER.get_or_init(|| {
         let (sender, receiver) = mpsc::channel();
         thread::spawn(move || run_timers(&receiver));
@@ -82,19 +54,19 @@ fn timer_thread() -> &'static mpsc::Sender<Entry> {
     })
 }
 
-fn run_timers(receiver: &mpsc::Receiver<Entry>) {
-    let mut entries: BinaryHeap<Entry> = BinaryHeap::new();
+fn run_timers(receiver: &mpsc::Receiver<(Instant, Waker)>) {
+    let mut sleepers: BTreeMap<Instant, Vec<Waker>> = BTreeMap::new();
     loop {
         let now = Instant::now();
-        while entries.peek().is_some_and(|first| first.deadline <= now) {
-            entries.pop().into_iter().for_each(|first| first.waker.wake());
+        while let Some(first) = sleepers.first_entry().filter(|first| *first.key() <= now) {
+            first.remove().into_iter().for_each(Waker::wake);
         }
-        let received = match entries.peek() {
-            Some(first) => receiver.recv_timeout(first.deadline - now),
+        let received = match sleepers.keys().next() {
+            Some(deadline) => receiver.recv_timeout(*deadline - now),
             None => receiver.recv().map_err(|_| mpsc::RecvTimeoutError::Disconnected),
         };
         match received {
-            Ok(entry) => entries.push(entry),
+            Ok((deadline, waker)) => sleepers.entry(deadline).or_default().push(waker),
             Err(mpsc::RecvTimeoutError::Timeout) => {}
             Err(mpsc::RecvTimeoutError::Disconnected) => return,
         }
