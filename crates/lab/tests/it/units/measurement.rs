@@ -28,6 +28,6 @@ fn a_figure_says_what_was_expected_or_nothing() {
     assert_eq!(json["params"]["nodes"], 5);
     assert_eq!((&json["figures"][0]["ok"], &json["figures"][1]["expected"]), (&json!(true), &Value::Null));
     let page = measure::markdown(&[measurement]);
-    assert!(page.contains("1 of 1 rows hold."), "{page}");
+    assert!(page.contains("1 of 1 measurements are as expected."), "{page}");
     assert!(page.contains("| ✓ | messages an entry |") && !page.contains("| rate |"), "{page}");
 }
