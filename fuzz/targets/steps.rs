@@ -40,7 +40,9 @@ impl Group {
         let point = SnapshotMeta { configuration, ..SnapshotMeta::default() };
         let member = |id| (Raft::new(id, Config::default(), point.clone()), Runner::new(Ticket(0)));
         let mut group = Group { members: MEMBERS.map(member).into(), now: Mono::ZERO, steps: 0 };
-        MEMBERS.map(|id| group.drive(id, Input::Start { saved: Vec::new() }));
+        for id in MEMBERS {
+            group.drive(id, Input::Start { saved: Vec::new() });
+        }
         group.elect();
         group
     }

@@ -2,8 +2,9 @@
 //!
 //! Numbers are little-endian. A list, a set, a map or a text follows its length, which has 32 bits.
 //! An option or an enum begins with one byte that names its variant. The macros `record!` and
-//! `variants!` list the fields of a type once, in the order of their bytes, and make both directions
-//! from that list. `field as form` gives a field one of the other forms at the end of this file.
+//! `variants!` list the fields of a type once, in the order of their bytes, and make both
+//! directions from that list. `field as form` gives a field one of the other forms at the end of
+//! this file.
 //!
 //! These bytes are in users' logs and stores, so a list never changes: see [`level`](crate::level).
 

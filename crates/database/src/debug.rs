@@ -71,7 +71,7 @@ fn watch(control: &WatchControl) -> impl Display + '_ {
     })
 }
 
-/// What was forwarded or proposed together.
+/// The proposals that were forwarded or proposed together.
 fn proposals(envelopes: &[Bytes]) -> impl Display {
     let count = envelopes.len();
     fmt::from_fn(move |f| write!(f, "{count} proposal{}", if count == 1 { "" } else { "s" }))

@@ -88,7 +88,7 @@ pub enum MembershipAction {
 pub struct Observed {
     /// The members that are in touch with it, itself included.
     pub in_touch: BTreeSet<NodeId>,
-    /// Those of them that have nearly the whole log.
+    /// The members among them that have nearly the whole log.
     pub in_sync: BTreeSet<NodeId>,
 }
 

@@ -20,7 +20,7 @@ pub enum PendingRead {
     Query {
         /// The client's request.
         id: RequestId,
-        /// What to read.
+        /// The query.
         query: Query,
     },
     /// A request about a lease, which this node answers as the leader.

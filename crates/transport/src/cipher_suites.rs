@@ -1,7 +1,7 @@
 //! The TLS versions and cipher suites of this process.
 //!
-//! As in etcd they hold for clients and peers alike, so a program chooses them once, before it reads
-//! certificates. A version is offered if it has a suite.
+//! As in etcd they hold for clients and peers alike, so a program chooses them once, before it
+//! reads certificates. A version is offered if it has a suite.
 
 use std::sync::{Arc, OnceLock};
 

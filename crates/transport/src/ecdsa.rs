@@ -42,7 +42,7 @@ const fn with_sha512(curve: Curve) -> Verification {
 static WITH_SHA512: &[&dyn SignatureVerificationAlgorithm] =
     &[&with_sha512(Curve::P521), &with_sha512(Curve::P384), &with_sha512(Curve::P256)];
 
-/// For the signatures of authorities, and for TLS 1.2.
+/// Verifies signatures of authorities, and those of TLS 1.2.
 static P521_SHA256: Verification =
     Verification { curve: Curve::P521, hash: &digest::SHA256, id: alg_id::ECDSA_SHA256 };
 static P521_SHA384: Verification =

@@ -117,7 +117,7 @@ impl Decoder {
         let missing_bytes = self.missing_bytes();
         let room_bytes = self.buffer.capacity() - self.buffer.len();
         if room_bytes < missing_bytes.min(ROOM_BYTES_MIN) {
-            // For a large frame as much as has arrived, however long the header says that it is.
+            // A large frame gets as much room as has arrived, whatever length its header claims.
             let earned_bytes = self.buffer.len().max(CHUNK_BYTES);
             self.buffer.reserve(missing_bytes.clamp(CHUNK_BYTES, earned_bytes));
         }

@@ -110,7 +110,7 @@ fn decode_frames(decoder: &mut Decoder, frames: &mut Vec<Bytes>) -> Result<Optio
         match frame.kind {
             Kind::Data => frames.push(frame.payload),
             Kind::Ping => ping = Some(frame.payload),
-            // Not expected, but harmless.
+            // A pong is unexpected here, but harmless.
             Kind::Pong => {}
         }
     }

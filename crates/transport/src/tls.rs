@@ -1,9 +1,9 @@
 //! TLS between peers, with the meaning of etcd's peer flags.
 //!
 //! A node uses one certificate and key for dialing and accepting, unless [`TlsOptions`] has another
-//! pair for dialing. The trusted CA must have signed the acceptor's certificate, which must be valid
-//! for the dialed host. With [`TlsFiles::client_cert_auth`] it must have signed the dialer's, too.
-//! In addition all peers can be required to have certain common names or host names.
+//! pair for dialing. The trusted CA must have signed the acceptor's certificate, which must be
+//! valid for the dialed host. With [`TlsFiles::client_cert_auth`] it must have signed the dialer's,
+//! too. In addition all peers can be required to have certain common names or host names.
 //!
 //! Unlike in etcd the trusted CA is required: the system's root certificates must not admit
 //! members. In etcd a CA file implies `client_cert_auth`; here the caller decides.

@@ -22,7 +22,7 @@ use crate::tls::{Tls, TlsError};
 use crate::window::Permit;
 use crate::{Address, Config, Greeter, PeerAddresses};
 
-/// What the transport reports.
+/// An event that the transport reports.
 #[derive(Debug)]
 pub enum Delivery {
     /// A frame arrived.
@@ -174,7 +174,7 @@ impl Transport {
     /// follow.
     ///
     /// # Errors
-    /// Those of [`Transport::send`].
+    /// The errors of [`Transport::send`].
     pub fn queue(&self, peer: u64, payload: impl Into<Payload>) -> Result<(), NotSent> {
         self.enqueue(peer, payload.into()).map(drop)
     }

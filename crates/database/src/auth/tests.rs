@@ -47,7 +47,8 @@ fn state(changes: impl IntoIterator<Item = AuthChange>) -> AuthState {
     state
 }
 
-/// Users count; `reader` and `writer` may do that with `a`, `both` with the keys from `b` up to `d`.
+/// Users count; `reader` and `writer` may do that with `a`, `both` with the keys from `b` up to
+/// `d`.
 fn guarded() -> AuthState {
     let roles = [
         ("reader", range("a", ""), Access::Read),

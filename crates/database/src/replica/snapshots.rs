@@ -43,8 +43,8 @@ impl<K: Kv> Replica<K> {
         if self.cluster.alarms.contains(&own) {
             return raft::Done::Unreadable { peer };
         }
-        // A first chunk that is read again belongs to the same snapshot. If each retry began another
-        // one, a follower behind a slow link would never get beyond the first chunk.
+        // A first chunk that is read again belongs to the same snapshot. If each retry began
+        // another one, a follower behind a slow link would never get beyond the first chunk.
         if point.is_none() {
             if self.config.flaws.snapshot_without_sessions {
                 self.store.set_meta(META_SESSIONS, Some(Sessions::default().encode()));

@@ -20,7 +20,7 @@ use crate::{Level, MembershipAction, Observed};
 
 /// A learner can be promoted when it has this share of the leader's log, as in etcd.
 const IN_SYNC_PERCENT: u64 = 90;
-/// For how many election timeouts a change waits for a member that was in touch until it arrived.
+/// The election timeouts that a change waits for a member that was in touch until it arrived.
 const PATIENCE_ELECTIONS: u32 = 4;
 
 /// A change of the members that waits at the leader for a round of heartbeats.

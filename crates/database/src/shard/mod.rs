@@ -125,8 +125,9 @@ pub struct Shard {
     next_sequence: u64,
     proposals: PendingProposals,
     /// The proposals of other nodes in the uncommitted part of this leader's log. Further copies of
-    /// them are dropped, or a leader that falls behind would get more work the further it is behind.
-    /// This only saves work: the session table lets only the first copy take effect in any case.
+    /// them are dropped, or a leader that falls behind would get more work the further it is
+    /// behind. This only saves work: the session table lets only the first copy take effect in any
+    /// case.
     forwarded: BTreeSet<ChangeName>,
     reads: PendingReads,
     lessor: Lessor,

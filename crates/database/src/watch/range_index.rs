@@ -1,7 +1,7 @@
 //! Finds the watched ranges that contain a key, in logarithmic time for each.
 //!
-//! The ranges lie in an array, ordered by their begins. The middle of each part of it is the root of
-//! a binary tree, and knows the last end in its part, so that parts which end before the key are
+//! The ranges lie in an array, ordered by their begins. The middle of each part of it is the root
+//! of a binary tree, and knows the last end in its part, so that parts which end before the key are
 //! skipped (an augmented interval tree: Cormen, Leiserson, Rivest and Stein, section 14.3). Ranges
 //! seldom change between two events, so the array is built anew when they have.
 
@@ -16,7 +16,7 @@ const INFINITE: &[u8] = b"\0";
 #[derive(Clone, Debug, Default)]
 pub struct RangeIndex {
     ranges: Vec<Range>,
-    /// For each range, the last end in the part of which it is the middle.
+    /// The last end in the subtree of each range.
     last_ends: Vec<Bytes>,
 }
 

@@ -287,7 +287,8 @@ fn a_first_piece_that_is_sent_again_is_of_the_same_snapshot() {
         read_chunk(&mut a, point, Bytes::new())
     };
     let first = read(1, None);
-    // The entry in between must not begin another snapshot: whoever is slow would never see the end.
+    // The entry in between must not begin another snapshot: a slow receiver would never get the
+    // last chunk.
     assert_eq!(read(2, Some(first.0.clone())), first);
     assert_eq!(read(3, None).0.index, raft::Index(3), "a new snapshot has what was applied since");
 }

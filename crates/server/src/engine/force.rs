@@ -1,7 +1,7 @@
 //! Makes a cluster of one member that is left after the majority was lost for good.
 //!
-//! The member keeps its keys, its id and the cluster's. Two entries are added to its log while it is
-//! down ([`Replica::force`](synod_database::Replica::force)), and count as committed. So it has
+//! The member keeps its keys, its id and the cluster's. Two entries are added to its log while it
+//! is down ([`Replica::force`](synod_database::Replica::force)), and count as committed. So it has
 //! given up the other members before it listens to any of them.
 //!
 //! An operator may forget to remove the flag. It must not throw out the members that were added

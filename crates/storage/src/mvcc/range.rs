@@ -81,7 +81,7 @@ impl KeyRange {
     }
 }
 
-/// As an end: no bound. As a key: the lowest key.
+/// The lowest key, which as the end of a range means that it has no end.
 const UNBOUNDED: Bytes = Bytes::from_static(&[0]);
 
 /// Answers a range request.

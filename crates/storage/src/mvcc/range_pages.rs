@@ -7,8 +7,9 @@
 //! [`View::range`]. Between pages only the view is held.
 //!
 //! # Which requests
-//! Those that return keys in ascending order without filters: a sorted or filtered answer must be
-//! computed as a whole. The keys are counted separately (`range_counts.rs`).
+//! Pages exist for requests that return keys in ascending order without filters: a sorted or
+//! filtered answer must be computed as a whole. The keys are counted separately
+//! (`range_counts.rs`).
 
 use bytes::Bytes;
 

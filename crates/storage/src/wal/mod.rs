@@ -22,12 +22,12 @@
 //! with an error that says that space is missing.
 //!
 //! ```text
-//! 0      header            magic, version, log id, sequence, number of the first record, size, checksum
+//! 0      header            magic, version, log id, sequence, first record number, size, checksum
 //! 4096   header again      so that one damaged block does not make a segment unreadable
 //! 8192   frame frame frame ...      each at a multiple of 8
 //!
-//! frame = length and kind (4) · index in segment (4) · payload crc (4) · header crc (4) · payload · padding
-//! kind  = record | mark (all before number n was durable when this was written) | closed (a mark, and the end)
+//! frame = length and kind (4) · index (4) · payload crc (4) · header crc (4) · payload · padding
+//! kind  = record | mark (all before number n was durable by then) | closed (a mark, and the end)
 //! ```
 //!
 //! The header crc of a frame also covers the log id, the segment's sequence and the frame's offset.

@@ -104,7 +104,7 @@ impl Auth {
     }
 
     /// Learns of logins that were made at `since` or later, before their clients are answered.
-    /// Those of an unknown age are dropped: their tokens may have died long ago.
+    /// Logins of an unknown age are dropped: their tokens may have died long ago.
     pub fn learn(&self, applied: &mut Applied, since: Option<Instant>) {
         for login in applied.logins.drain(..) {
             if let Some(since) = since {

@@ -270,7 +270,7 @@ impl TakeOver<'_> {
         let others = || cluster.members.iter().filter(|(id, _)| **id != log.member_id);
         let voters: Vec<&EtcdMember> =
             others().map(|(_, member)| member).filter(|member| !member.is_learner).collect();
-        // Of two voters each has every committed entry. The one that has served first goes on.
+        // With two voters, each has every committed entry. The one that served first continues.
         let has_all = voters.is_empty() || matches!(voters[..], [other] if other.name.is_empty());
         if log.has_served && !has_all {
             let (data_dir, file) = (self.data_dir.to_owned(), placeholder::path(&self.member));

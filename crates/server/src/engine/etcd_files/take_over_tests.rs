@@ -40,7 +40,7 @@ struct Etcd {
 }
 
 impl Etcd {
-    /// As a restore leaves it: with so many members, and without a leader.
+    /// The files after a restore: with so many members, and without a leader.
     fn restored(members: u64) -> Etcd {
         let mut etcd = Etcd {
             directory: tempfile::tempdir().expect("a directory"),
@@ -56,7 +56,7 @@ impl Etcd {
         etcd
     }
 
-    /// After an election and the puts of both keys.
+    /// The files after an election and the puts of both keys.
     fn served(members: u64) -> Etcd {
         let mut etcd = Etcd::restored(members);
         etcd.append(0, Vec::new());

@@ -328,7 +328,7 @@ async fn a_member_that_has_crashed_lets_no_stranger_in_and_knows_no_old_token() 
     add_users_to_all(&cluster).await;
     let token = log_in(cluster.address(0), "ann", "a").await;
     cluster.members().for_each(|member| cluster.kill(member));
-    // As after a power cut.
+    // A power cut may lose this file.
     let _ = fs::remove_file(cluster.directory(0).join("member/lives.recent"));
     cluster.restart(0).await;
     let address = cluster.address(0);

@@ -2,12 +2,14 @@
 
 use std::{
     ops::Range,
+    path::Path,
     thread,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, FjallViews, Job, Kv, KvError, Reader, Space, Span};
+use tempfile::TempDir;
 
 use super::limits::{Limit, is_own_process};
 
@@ -17,6 +19,15 @@ const FULL: Limit = Limit::FileBytes(4 << 10);
 
 fn options() -> FjallOptions {
     FjallOptions { layer_bytes: LAYER_BYTES, ..FjallOptions::default() }
+}
+
+/// An engine in a new directory; `None` if another process has run the test.
+fn create_in_own_process(
+    open: fn(&Path, FjallOptions) -> Result<FjallKv, KvError>,
+) -> Option<(TempDir, FjallKv)> {
+    let directory = is_own_process().then(|| tempfile::tempdir().unwrap())?;
+    let kv = open(directory.path(), options()).unwrap();
+    Some((directory, kv))
 }
 
 fn fill(kv: &mut FjallKv, numbers: Range<u32>) {
@@ -36,11 +47,7 @@ fn count(kv: &FjallKv) -> u64 {
 
 #[test]
 fn a_disk_that_is_full_for_a_moment_ends_nothing() {
-    if !is_own_process("engine::faults::a_disk_that_is_full_for_a_moment_ends_nothing") {
-        return;
-    }
-    let directory = tempfile::tempdir().unwrap();
-    let mut kv = FjallKv::open_without_threads(directory.path(), options()).unwrap();
+    let Some((directory, mut kv)) = create_in_own_process(FjallKv::open_without_threads) else { return };
     for job in [Job::Flush, Job::Compact] {
         let first = count(&kv) as u32;
         for layer in 0..9 {
@@ -65,11 +72,7 @@ fn a_disk_that_is_full_for_a_moment_ends_nothing() {
 
 #[test]
 fn a_writer_waits_for_a_full_disk_only_so_long_and_learns_why() {
-    if !is_own_process("engine::faults::a_writer_waits_for_a_full_disk_only_so_long_and_learns_why") {
-        return;
-    }
-    let directory = tempfile::tempdir().unwrap();
-    let mut kv = FjallKv::open_without_threads(directory.path(), options()).unwrap();
+    let Some((directory, mut kv)) = create_in_own_process(FjallKv::open_without_threads) else { return };
     fill(&mut kv, 0..10);
     kv.persist().unwrap();
     let limited = FULL.set();
@@ -89,11 +92,7 @@ fn a_writer_waits_for_a_full_disk_only_so_long_and_learns_why() {
 
 #[test]
 fn nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close() {
-    if !is_own_process("engine::faults::nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close") {
-        return;
-    }
-    let directory = tempfile::tempdir().unwrap();
-    let mut kv = FjallKv::open(directory.path(), options()).unwrap();
+    let Some((_directory, mut kv)) = create_in_own_process(FjallKv::open) else { return };
     let views = kv.views();
     let limited = FULL.set();
     fill(&mut kv, 0..100);
@@ -110,11 +109,7 @@ fn nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close() {
 /// The same with background threads, when the failure ends in time.
 #[test]
 fn threads_go_on_after_a_failure_and_end_during_one() {
-    if !is_own_process("engine::faults::threads_go_on_after_a_failure_and_end_during_one") {
-        return;
-    }
-    let directory = tempfile::tempdir().unwrap();
-    let mut kv = FjallKv::open(directory.path(), options()).unwrap();
+    let Some((directory, mut kv)) = create_in_own_process(FjallKv::open) else { return };
     let views = kv.views();
     let limited = FULL.set();
     fill(&mut kv, 0..100);

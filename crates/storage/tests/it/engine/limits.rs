@@ -54,10 +54,12 @@ fn lowest_free(skipped: usize) -> u64 {
 
 /// Limits hold for all threads, so the test needs its own process. Returns true in that process;
 /// otherwise runs the test there, and fails if it fails.
-pub fn is_own_process(test: &str) -> bool {
+pub fn is_own_process() -> bool {
     if env::var_os(OWN_PROCESS).is_some() {
         return true;
     }
+    let thread = std::thread::current();
+    let test = thread.name().expect("the thread of a test has its name");
     let itself = env::current_exe().expect("the test knows its program");
     // A write beyond the limit sends a signal, which would end the process. An ignored signal stays
     // ignored.
@@ -68,7 +70,7 @@ pub fn is_own_process(test: &str) -> bool {
         .env(OWN_PROCESS, "1")
         .output();
     let Output { status, stdout, stderr } = run.expect("there is a shell");
-    let said = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    assert!(status.success() && said.contains("1 passed"), "{test} in a process of its own:\n{said}");
+    let output = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
+    assert!(status.success() && output.contains("1 passed"), "{test} in a process of its own:\n{output}");
     false
 }

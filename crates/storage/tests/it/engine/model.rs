@@ -26,7 +26,7 @@ type MemoryView = View<<MemoryKv as Kv>::Snapshot>;
 
 #[test]
 fn the_store_on_disk_is_the_store_in_memory() {
-    if !is_own_process("engine::model::the_store_on_disk_is_the_store_in_memory") {
+    if !is_own_process() {
         return;
     }
     let number = |name| env::var(name).ok().map(|text| text.parse().expect("a number"));

@@ -105,7 +105,7 @@ fn the_room_of_dead_data_comes_back_by_itself() {
 /// A few large objects that change often, among many small ones that do not.
 #[test]
 fn what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing() {
-    if !is_own_process("engine::room::what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing") {
+    if !is_own_process() {
         return;
     }
     let mut on_disk = OnDisk::new();
