@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
@@ -25,6 +26,10 @@ impl Process {
         static HAS_SETPRIV: LazyLock<bool> =
             LazyLock::new(|| command::output(&mut command::words("setpriv --pdeathsig keep true")).is_ok());
         let mut command = command::words(if *HAS_SETPRIV { "setpriv --pdeathsig KILL" } else { "env" });
+        if *HAS_SETPRIV {
+            // Ctrl-C then reaches only the tool, which can finish its checks first.
+            command.process_group(0);
+        }
         let output = OpenOptions::new().create(true).append(true).open(log)?;
         Self::spawn(command.args(words).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output))
     }

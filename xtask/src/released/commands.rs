@@ -43,7 +43,8 @@ fn parse(help: &str) -> (Vec<String>, Vec<String>) {
         } else if let Some(value) = text.strip_prefix("- ") {
             let value = value.split([':', ' ']).next().unwrap_or_default();
             flags.push(format!("{flag} {value}").trim_start().to_owned());
-        } else if text.starts_with('-') {
+        } else if text.starts_with('-') && line.len() - text.len() <= 6 {
+            // A line of a description may begin with a flag too, but it is indented further.
             let words =
                 text.split([' ', ',', '=']).take_while(|word| word.is_empty() || word.starts_with('-'));
             for word in words.filter(|word| !word.is_empty()) {

@@ -12,8 +12,8 @@ use synod_harness::command::{cargo, output, run};
 
 /// The version must support the rustdoc format of the toolchain.
 const TOOL: &str = "cargo-semver-checks@0.51.0";
-/// Packages that no other program uses.
-const LEFT_OUT: [&str; 4] = ["synod", "synod-harness", "synod-torture", "xtask"];
+/// Packages that no other program uses, or that no released version had.
+const LEFT_OUT: [&str; 6] = ["synod", "synod-api", "synod-load", "synod-harness", "synod-torture", "xtask"];
 
 /// The breaking changes since the released version, as `rule: item`.
 pub fn broken(released: &Path) -> anyhow::Result<Vec<String>> {
@@ -26,11 +26,13 @@ pub fn broken(released: &Path) -> anyhow::Result<Vec<String>> {
     command.arg("--baseline-root").arg(released);
     let output = command.output().context("cargo does not run")?;
     let (said, progress) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    let findings = parse(&said);
+    let mut findings = parse(&said);
     ensure!(
         output.status.success() || !findings.is_empty(),
         "the crates cannot be compared:\n{progress}\n{said}"
     );
+    // These are exported from synod-api, and the tool does not follow exports to other crates.
+    findings.retain(|finding| !finding.contains("synod_server::proto::"));
     Ok(findings)
 }
 
