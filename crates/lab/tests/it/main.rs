@@ -10,3 +10,4 @@ mod shrinking;
 mod stories;
 mod template;
 mod units;
+mod variants;

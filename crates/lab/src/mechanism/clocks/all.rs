@@ -9,7 +9,7 @@ use synod_protocols::clocks::{
     HybridClock, HybridTimestamp, LamportClock, LogicalClock, VectorClock, VersionVector,
 };
 
-use super::ensemble::{Claimed, Claims};
+use super::ensemble::{Claimed, Claims, Judgement};
 
 /// The three clocks of one process.
 #[derive(Clone, Debug)]
@@ -91,12 +91,7 @@ impl Claims for AllClocks {
         }
     }
 
-    fn judge(
-        claims: &Claimed,
-        e: &AllReadings,
-        f: &AllReadings,
-        truth: Option<Ordering>,
-    ) -> Result<(), (&'static str, String)> {
+    fn judge(claims: &Claimed, e: &AllReadings, f: &AllReadings, truth: Option<Ordering>) -> Judgement {
         let (e, f) = (&e.stamps, &f.stamps);
         if e.vector.partial_cmp(&f.vector) != truth {
             return Err(("isomorphism", format!("their vectors are {} and {}", e.vector, f.vector)));
@@ -125,7 +120,7 @@ impl Claims for AllClocks {
         (!claims.converse).then_some(("converse", "it is claimed only with converse=true"))
     }
 
-    fn check_reading(claims: &Claimed, reading: &AllReadings) -> Result<(), (&'static str, String)> {
+    fn check_reading(claims: &Claimed, reading: &AllReadings) -> Judgement {
         let logical = reading.stamps.hybrid.logical();
         // Timestamps are rounded down to a unit.
         let behind = reading.wall.saturating_sub(logical) > UNIT;

@@ -21,7 +21,7 @@ pub struct Chatter {
 pub struct Word(pub u64);
 
 impl fmt::Debug for Word {
-    /// What matters of it is the stamp beside it.
+    /// Only the timestamp beside it matters.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("word")
     }

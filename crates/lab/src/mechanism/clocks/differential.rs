@@ -2,19 +2,16 @@
 
 use std::cmp::Ordering;
 use std::fmt;
-use std::time::Duration;
 
-use synod_machine::{Machine as _, NodeId, Wall};
+use synod_machine::{NodeId, Wall};
 use synod_protocols::clocks::differential::SOURCE;
-use synod_protocols::clocks::{DifferentialClock, LogicalClock, Stamped, VectorClock, VersionVector};
+use synod_protocols::clocks::{DifferentialClock, LogicalClock, VectorClock, VersionVector};
 use synod_sim::{Delay, Plan, Swarm};
 
-use super::chatter::Chatter;
-use super::ensemble::{Claimed, Claims, Processes};
-use super::{PACE, UTTERANCES, traffic};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use super::ensemble::{Claimed, Claims, Judgement, Processes};
+use super::{ISOMORPHISM, MUST_EXERCISE, NODES, PACE, UTTERANCES, space};
+use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 /// A differential clock, and the full vector clock that it must equal.
 #[derive(Clone, Debug)]
@@ -23,7 +20,7 @@ pub struct Both {
     full: VectorClock,
 }
 
-/// What a message carries.
+/// The timestamps of a message.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Stamps {
     changed: VersionVector,
@@ -65,12 +62,7 @@ impl Claims for Both {
         Both { differential: DifferentialClock::new(me), full: VectorClock::new(me) }
     }
 
-    fn judge(
-        _: &Claimed,
-        e: &Self::Reading,
-        f: &Self::Reading,
-        truth: Option<Ordering>,
-    ) -> Result<(), (&'static str, String)> {
+    fn judge(_: &Claimed, e: &Self::Reading, f: &Self::Reading, truth: Option<Ordering>) -> Judgement {
         let found = e.0.partial_cmp(&f.0);
         if found == truth {
             return Ok(());
@@ -78,7 +70,7 @@ impl Claims for Both {
         Err(("isomorphism", format!("their vectors are {} and {}", e.0, f.0)))
     }
 
-    fn check_reading(_: &Claimed, (decoded, full): &Self::Reading) -> Result<(), (&'static str, String)> {
+    fn check_reading(_: &Claimed, (decoded, full): &Self::Reading) -> Judgement {
         if decoded == full {
             return Ok(());
         }
@@ -93,25 +85,18 @@ impl Mechanism for Differential {
     type Subject = EnsembleSubject<Processes<Both>>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["word"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed { nodes: plan.nodes, ..Claimed::default() };
-        EnsembleSubject::new(Processes::new(claims, traffic(settings)))
+        EnsembleSubject::new(Processes::new(claims, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
-        Swarm {
-            needs: Stamped::<Chatter, Both>::NEEDS,
-            nodes: settings.sizes(&[2, 3, 5, 8]),
-            safety: (Duration::from_millis(500), Duration::from_secs(2)),
-            without: Swarm::CRASHES.to_vec(),
-            ..Swarm::default()
-        }
+        space::<Both>(settings)
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        plan.safety = Duration::from_millis(60);
+        plan.safety = ms(60);
     }
 }
 
@@ -119,60 +104,34 @@ static ABOUT: About = About {
     name: "differential-clock",
     family: Family::Clocks,
     chapter: "2.2",
-    question: "How little of a vector clock need a message carry?",
+    question: "How much of a vector clock must a message carry?",
     source: SOURCE,
     survives: &["any delay and any pause", "clocks of any rate"],
-    parameters: &[
-        Parameter::integer("nodes", 3, 2..=64, "Processes; a hunt draws 2 to 8 if it is not set."),
-        PACE,
-        UTTERANCES,
+    parameters: &[NODES, PACE, UTTERANCES],
+    properties: properties![
+        /// After every event the vector equals that of a full vector clock.
+        new("decoding", "Singhal and Kshemkalyani 1992, section 3"),
+        ISOMORPHISM,
     ],
-    properties: &[
-        Property::new(
-            "decoding",
-            "After every event the vector is what full vectors would have made it.",
-            "Singhal and Kshemkalyani 1992, section 3",
-        ),
-        Property::new(
-            "isomorphism",
-            "e happened before f if and only if V(e) < V(f).",
-            "Mattern 1989; Fidge 1988",
-        ),
-    ],
-    costs: &[Cost {
-        name: "entries a message, at most",
-        formula: "N",
-        value: |settings| settings.integer("nodes") as f64,
-        unit: "entries",
-    }],
+    costs: &[Cost::new("entries a message, at most", "N", "entries", |settings| {
+        settings.integer("nodes") as f64
+    })],
     papers: &[
         "Singhal, Kshemkalyani: An Efficient Implementation of Vector Clocks. Information Processing Letters 43(1), 1992",
     ],
-    weaknesses: &[
-        Weakness {
-            name: "no-fifo",
-            sentence: "A message overtakes the one that carried an entry, and its receiver does not know the entry yet.",
-            origin: Origin::Need("fifo"),
-            violates: &["decoding", "isomorphism"],
-            plan: |plan| {
-                plan.network.fifo = false;
-                plan.network.delay = Delay::micros(100, 20_000);
-                plan.network.delay_bound = Some(plan.network.delay.most());
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "lost-message",
-            sentence: "A message with entries is lost, and they do not come again.",
-            origin: Origin::Need("reliable"),
-            violates: &["decoding", "isomorphism"],
-            plan: |plan| {
-                plan.faults = "at 0.03s drop * n1 -> n2 x3".parse().expect("a fault line");
-            },
-            ..Weakness::EMPTY
-        },
+    weaknesses: explained![
+        /// A message overtakes the one that carried an entry, and its receiver does not know the
+        /// entry yet.
+        Weakness::need("no-fifo", "fifo", &["decoding", "isomorphism"]).plan(|plan| {
+            plan.network.fifo = false;
+            set_delay(plan, Delay::micros(100, 20_000));
+        }),
+        /// A message with entries is lost, and they are not sent again.
+        Weakness::need("lost-message", "reliable", &["decoding", "isomorphism"]).plan(|plan| {
+            set_faults(plan, "at 0.03s drop * n1 -> n2 x3");
+        }),
     ],
     experiments: &[super::measure::DIFFERENTIAL],
-    must_exercise: &["clocks.events", "clocks.pairs ordered", "clocks.pairs concurrent"],
+    must_exercise: MUST_EXERCISE,
     ..About::EMPTY
 };

@@ -9,7 +9,10 @@ use synod_protocols::clocks::{EventId, Execution, LogicalClock, Stamped, Stamped
 use synod_sim::{Boot, Step, Violation};
 
 use super::chatter::{Chatter, Word};
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
+
+/// The result of a check: the violated property and a sentence, if there is one.
+pub type Judgement = Result<(), (&'static str, String)>;
 
 /// A clock with the properties that it claims.
 pub trait Claims: LogicalClock + Sized + std::fmt::Debug + 'static {
@@ -18,21 +21,10 @@ pub trait Claims: LogicalClock + Sized + std::fmt::Debug + 'static {
 
     /// Checks the readings of two events `e` and `f`, given their real order: `Less` if `e`
     /// happened before `f`, `None` if they are concurrent.
-    ///
-    /// # Errors
-    /// The violated property, and what was found.
-    fn judge(
-        claims: &Claimed,
-        e: &Self::Reading,
-        f: &Self::Reading,
-        truth: Option<Ordering>,
-    ) -> Result<(), (&'static str, String)>;
+    fn judge(claims: &Claimed, e: &Self::Reading, f: &Self::Reading, truth: Option<Ordering>) -> Judgement;
 
     /// Checks the reading of one event.
-    ///
-    /// # Errors
-    /// The violated property, and what was found.
-    fn check_reading(_: &Claimed, _: &Self::Reading) -> Result<(), (&'static str, String)> {
+    fn check_reading(_: &Claimed, _: &Self::Reading) -> Judgement {
         Ok(())
     }
 
@@ -42,10 +34,7 @@ pub trait Claims: LogicalClock + Sized + std::fmt::Debug + 'static {
     }
 
     /// Checks the clocks of all processes together.
-    ///
-    /// # Errors
-    /// The violated property, and what was found.
-    fn check_all(_: &BTreeMap<NodeId, &Self>) -> Result<(), (&'static str, String)> {
+    fn check_all(_: &BTreeMap<NodeId, &Self>) -> Judgement {
         Ok(())
     }
 }
@@ -61,24 +50,18 @@ pub struct Claimed {
     pub nodes: u64,
     /// The most records of a log; 0 if there is no claim.
     pub records_max: u64,
-    /// So many processes may lack a record that is discarded, which is a bug.
+    /// The number of processes that may lack a discarded record. More than 0 is a bug.
     pub forgotten: u64,
-}
-
-/// The traffic between the processes.
-#[derive(Clone, Debug)]
-pub struct Traffic {
-    /// The longest time between two sends of a process.
-    pub pace: Duration,
-    /// The number of sends of each process.
-    pub utterances: u64,
 }
 
 /// All processes of a run.
 #[derive(Debug)]
 pub struct Processes<C: Claims> {
     claims: Claimed,
-    traffic: Traffic,
+    /// The longest time between two sends of a process.
+    pace: Duration,
+    /// The number of sends of each process.
+    utterances: u64,
     execution: Execution,
     readings: Vec<(C::Reading, u64)>,
     /// The event that sent each message.
@@ -89,11 +72,12 @@ pub struct Processes<C: Claims> {
 }
 
 impl<C: Claims> Processes<C> {
-    /// Processes with this traffic and these claims.
-    pub fn new(claims: Claimed, traffic: Traffic) -> Self {
+    /// Processes with these claims, and the traffic of these settings.
+    pub fn new(claims: Claimed, settings: &Settings) -> Self {
         Processes {
             claims,
-            traffic,
+            pace: settings.duration("pace"),
+            utterances: settings.integer("utterances"),
             execution: Execution::default(),
             readings: Vec::new(),
             sends: BTreeMap::new(),
@@ -118,11 +102,11 @@ impl<C: Claims> Processes<C> {
         };
         C::check_reading(&self.claims, &reading)
             .map_err(|(property, sentence)| violation((property, format!("{sentence} (e{record})")), None))?;
-        for (place, (earlier, at)) in self.readings.iter().enumerate() {
-            let before = past.contains(EventId(place));
+        for (index, (earlier, at)) in self.readings.iter().enumerate() {
+            let before = past.contains(EventId(index));
             let truth = before.then_some(Ordering::Less);
             C::judge(&self.claims, earlier, &reading, truth).map_err(|(property, sentence)| {
-                let other = self.execution.node(EventId(place));
+                let other = self.execution.node(EventId(index));
                 let related = if before { "happened before" } else { "is concurrent with" };
                 let sentence =
                     format!("an event of e{at} at {other} {related} one of e{record} at {node}: {sentence}");
@@ -145,14 +129,11 @@ where
 {
     type Machine = Stamped<Chatter, C>;
 
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
+    const MESSAGE_KINDS: &'static [&'static str] = &["word"];
 
     fn boot(&mut self, boot: &Boot<()>) -> Stamped<Chatter, C> {
         let peers = (1..=self.claims.nodes).map(NodeId).filter(|peer| *peer != boot.node).collect();
-        Stamped::new(
-            Chatter::new(peers, self.traffic.pace, self.traffic.utterances),
-            C::of(boot.node, &self.claims),
-        )
+        Stamped::new(Chatter::new(peers, self.pace, self.utterances), C::of(boot.node, &self.claims))
     }
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Self::Machine>) -> Result<(), Violation> {

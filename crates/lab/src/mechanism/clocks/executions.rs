@@ -61,8 +61,8 @@ pub fn random<C: LogicalClock>(
             _ => {
                 let from = *stream.pick(&waiting);
                 let inbox = &mut inboxes[node][from];
-                let place = if shape.fifo { 0 } else { stream.below(inbox.len() as u64) as usize };
-                if let Some((sent, stamp)) = inbox.remove(place) {
+                let index = if shape.fifo { 0 } else { stream.below(inbox.len() as u64) as usize };
+                if let Some((sent, stamp)) = inbox.remove(index) {
                     clocks[node].receive(NodeId(from as u64 + 1), &stamp, wall);
                     recorded.execution.event(id, Some(sent));
                 }

@@ -2,21 +2,17 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use synod_machine::{Machine as _, NodeId, Wall};
+use synod_machine::{NodeId, Wall};
 use synod_protocols::clocks::matrix::invariants::{claims_are_true, nothing_is_kept_in_vain};
 use synod_protocols::clocks::matrix::{SOURCE, Update};
-use synod_protocols::clocks::{Dot, LogicalClock, ReplicatedLog, Stamped, VersionVector};
+use synod_protocols::clocks::{Dot, LogicalClock, ReplicatedLog, VersionVector};
 use synod_sim::{Plan, Swarm};
 
-use super::chatter::Chatter;
-use super::ensemble::{Claimed, Claims, Processes};
-use super::{PACE, UTTERANCES, traffic};
-use crate::entry::{
-    About, Cost, EnsembleSubject, Expected, Experiment, Family, Figure, Measured, Mechanism, Origin,
-    Parameter, Property, Row, Settings, Tolerance, Trial, Weakness,
-};
+use super::ensemble::{Claimed, Claims, Judgement, Processes};
+use super::{ISOMORPHISM, MUST_EXERCISE, NODES, PACE, UTTERANCES, space};
+use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 /// A log of a process's steps, and how many records of each process were ever in it.
 #[derive(Clone, Debug)]
@@ -24,6 +20,8 @@ pub struct Logged {
     me: NodeId,
     log: ReplicatedLog<()>,
     had: VersionVector,
+    /// The latest event of each process whose record has arrived.
+    arrived: VersionVector,
     /// The record of the last event, by its number among those of its process.
     appended: Option<Dot>,
 }
@@ -54,6 +52,8 @@ impl LogicalClock for Logged {
     fn receive(&mut self, from: NodeId, stamp: &Update<()>, _: Wall) {
         self.appended = None;
         for (event, ()) in self.log.receive(from, stamp) {
+            assert!(!self.arrived.contains(&event), "expected that the record of {event} arrives only once");
+            self.arrived.raise(event.replica, event.counter);
             self.had.advance(event.replica);
         }
     }
@@ -68,15 +68,10 @@ impl Claims for Logged {
     fn of(me: NodeId, claims: &Claimed) -> Self {
         let log = ReplicatedLog::new(me, (1..=claims.nodes).map(NodeId));
         let log = log.forgetting(claims.forgotten as usize);
-        Logged { me, log, had: VersionVector::new(), appended: None }
+        Logged { me, log, had: VersionVector::new(), arrived: VersionVector::new(), appended: None }
     }
 
-    fn judge(
-        _: &Claimed,
-        e: &Reading,
-        f: &Reading,
-        truth: Option<Ordering>,
-    ) -> Result<(), (&'static str, String)> {
+    fn judge(_: &Claimed, e: &Reading, f: &Reading, truth: Option<Ordering>) -> Judgement {
         if e.vector.partial_cmp(&f.vector) != truth {
             return Err(("isomorphism", format!("their vectors are {} and {}", e.vector, f.vector)));
         }
@@ -90,7 +85,7 @@ impl Claims for Logged {
         (claims.records_max == 0).then_some(("bounded log", "it is claimed only with records-max"))
     }
 
-    fn check_reading(claims: &Claimed, reading: &Reading) -> Result<(), (&'static str, String)> {
+    fn check_reading(claims: &Claimed, reading: &Reading) -> Judgement {
         if claims.records_max == 0 || reading.kept as u64 <= claims.records_max {
             return Ok(());
         }
@@ -99,7 +94,7 @@ impl Claims for Logged {
         Err(("bounded log", sentence))
     }
 
-    fn check_all(clocks: &BTreeMap<NodeId, &Self>) -> Result<(), (&'static str, String)> {
+    fn check_all(clocks: &BTreeMap<NodeId, &Self>) -> Judgement {
         let logs: BTreeMap<NodeId, &ReplicatedLog<()>> =
             clocks.iter().map(|(node, clock)| (*node, &clock.log)).collect();
         claims_are_true(&logs).map_err(|sentence| ("knowledge", sentence))?;
@@ -116,7 +111,6 @@ impl Mechanism for Matrix {
     type Subject = EnsembleSubject<Processes<Logged>>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["word"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed {
@@ -125,22 +119,15 @@ impl Mechanism for Matrix {
             forgotten: settings.integer("forgotten"),
             ..Claimed::default()
         };
-        EnsembleSubject::new(Processes::new(claims, traffic(settings)))
+        EnsembleSubject::new(Processes::new(claims, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
-        Swarm {
-            needs: Stamped::<Chatter, Logged>::NEEDS,
-            nodes: settings.sizes(&[2, 3, 5, 8]),
-            safety: (Duration::from_millis(500), Duration::from_secs(2)),
-            // A process that loses its clock counts as another process.
-            without: Swarm::CRASHES.to_vec(),
-            ..Swarm::default()
-        }
+        space::<Logged>(settings)
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        plan.safety = Duration::from_millis(60);
+        plan.safety = ms(60);
     }
 }
 
@@ -150,93 +137,66 @@ static ABOUT: About = About {
     name: "matrix-clock",
     family: Family::Clocks,
     chapter: "2.3",
-    question: "When does everybody know, so that a log can let go?",
+    question: "When does every process have a record, so that a log can discard it?",
     source: SOURCE,
     survives: &["lost, late, repeated and reordered messages", "partitions and pauses"],
-    parameters: &[
-        Parameter::integer("nodes", 3, 2..=64, "Processes; a hunt draws 2 to 8 if it is not set."),
+    parameters: parameters![
+        NODES,
         PACE,
         UTTERANCES,
-        Parameter::integer(
-            "records-max",
-            0,
-            0..=1_000_000,
-            "Claim also that a log has at most so many records.",
-        ),
-        Parameter::integer("forgotten", 0, 0..=63, "Discard records that so many processes may lack: a bug."),
+        /// Also claim that a log has at most this many records.
+        integer("records-max", 0, 0..=1_000_000),
+        /// A bug: discard records that this many processes may lack.
+        integer("forgotten", 0, 0..=63),
     ],
-    properties: &[
-        Property::new(
-            "isomorphism",
-            "e happened before f if and only if V(e) < V(f).",
-            "Mattern 1989; Fidge 1988",
-        ),
-        Property::new(
-            "log",
-            "If e happened before f, the record of e has been in the log of f's process.",
-            WB,
-        ),
-        Property::new("knowledge", "If MC[k][j] = t, k has had the records of j up to t.", WB),
-        Property::new("exact log", "A log keeps no record that every row covers.", WB),
-        Property::new(
-            "bounded log",
-            "A log has at most so many records. It does not hold; it is claimed only to see it fail.",
-            WB,
-        ),
+    properties: properties![
+        ISOMORPHISM,
+        /// If e happened before f, the record of e has been in the log of f's process.
+        new("log", WB),
+        /// If MC[k][j] = t, k has had the records of j up to t.
+        new("knowledge", WB),
+        /// A log keeps no record that every row covers.
+        new("exact log", WB),
+        /// A log has a bounded number of records. It does not hold; it is claimed only to see it
+        /// fail.
+        new("bounded log", WB),
     ],
-    costs: &[Cost {
-        name: "numbers a message",
-        formula: "N²",
-        value: |settings| settings.integer("nodes").pow(2) as f64,
-        unit: "numbers",
-    }],
+    costs: &[Cost::new("numbers a message", "N²", "numbers", |settings| {
+        settings.integer("nodes").pow(2) as f64
+    })],
     papers: &["Wuu, Bernstein: Efficient Solutions to the Replicated Log and Dictionary Problems. PODC 1984"],
-    figures: &[Figure {
-        name: "2.3 The last row covers a record",
-        script: include_str!("../../../scripts/clocks/matrix_scripts/discard"),
-    }],
-    weaknesses: &[
-        Weakness {
-            name: "silent-member",
-            sentence: "One process hears everything and says nothing, and all others keep every record for it.",
-            origin: Origin::Known(
-                "Wuu and Bernstein 1984: a record is kept until everybody is known to have it",
-            ),
-            violates: &["bounded log"],
-            settings: &[("nodes", "3"), ("utterances", "60"), ("records-max", "100")],
-            plan: |plan| {
-                plan.network = synod_sim::NetworkShape::default();
-                plan.safety = Duration::from_secs(2);
-                plan.faults = "at 0s block n3 -> n1 n2".parse().expect("a fault line");
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "forgets-early",
-            sentence: "A record goes although one process may lack it, and nobody can send it any more.",
-            origin: Origin::Planted,
-            violates: &["log"],
-            settings: &[("forgotten", "1")],
-            ..Weakness::EMPTY
-        },
+    figures: &[figure!("2.3 The last row covers a record", "clocks/matrix_scripts/discard")],
+    weaknesses: explained![
+        /// One process receives but cannot send, and all others keep every record for it.
+        Weakness::known(
+            "silent-member",
+            "Wuu and Bernstein 1984: a record is kept until every process is known to have it",
+            &["bounded log"]
+        )
+        .settings(&[("nodes", "3"), ("utterances", "60"), ("records-max", "100")])
+        .plan(|plan| {
+            plan.network = synod_sim::NetworkShape::default();
+            plan.safety = secs(2);
+            set_faults(plan, "at 0s block n3 -> n1 n2");
+        }),
+        /// A record is discarded although one process may lack it, and no process can send it any
+        /// more.
+        Weakness::planted("forgets-early", &["log"]).settings(&[("forgotten", "1")]),
     ],
     explorations: &[],
     experiments: &[LOG],
-    must_exercise: &["clocks.events", "clocks.pairs ordered", "clocks.pairs concurrent"],
+    must_exercise: MUST_EXERCISE,
 };
 
-/// What a silent process costs.
+/// The cost of a silent process.
 const LOG: Experiment = Experiment {
     name: "matrix-log",
-    sentence: "Records in a log after exchanges in which everybody adds a record and writes to everybody: while all traffic, while one is silent, and once it has spoken again. Driven by the logs as values.",
-    parameters: &[
-        Parameter::integer("nodes", 5, 2..=64, "Processes (N)."),
-        Parameter::integer(
-            "exchanges",
-            100,
-            2..=10_000,
-            "Exchanges while all traffic, and as many while one is silent.",
-        ),
+    sentence: "Records in a log after exchanges in which each process adds a record and sends to all others: while all send, while one is silent, and after it has sent again. It uses the logs without the simulator.",
+    parameters: parameters![
+        /// Processes (N).
+        integer("nodes", 5, 2..=64),
+        /// Exchanges while all send, and as many while one is silent.
+        integer("exchanges", 100, 2..=10_000),
     ],
     runs: 1,
     rows: &[Row {
@@ -245,7 +205,7 @@ const LOG: Experiment = Experiment {
             Expected::of("records, all traffic", last_exchange, Tolerance::Exact, WB),
             Expected::of(
                 "records, one is silent",
-                // Those since it spoke last, and those that it had not answered then.
+                // The records since its last message, and those that it had not confirmed then.
                 |settings| ((settings.integer("nodes") - 1) * (settings.integer("exchanges") + 1)) as f64,
                 Tolerance::Exact,
                 WB,
@@ -256,8 +216,8 @@ const LOG: Experiment = Experiment {
     run: measure,
 };
 
-/// The records of the last exchange are left: nobody knows yet that the others have them. Of two
-/// processes each knows it of the other's record.
+/// The records of the last exchange are left, because no process knows yet that the others have
+/// them. With two processes, each knows that both have the other's record.
 fn last_exchange(settings: &Settings) -> f64 {
     match settings.integer("nodes") {
         2 => 1.0,

@@ -10,28 +10,31 @@ use synod_sim::Stream;
 
 use super::executions::{Shape, random};
 use super::siblings;
-use crate::entry::{
-    Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial, Value,
-};
+use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
-const fn exact(figure: &'static str, value: f64, source: &'static str) -> Expected {
-    Expected::is(figure, value, Tolerance::Exact, source)
+const fn none(figure: &'static str, source: &'static str) -> Expected {
+    exact(figure, source, |_| 0.0)
 }
 
-const NODES: Parameter = Parameter::integer("nodes", 8, 2..=1_000, "Processes (N).");
-const EVENTS: Parameter = Parameter::integer("events", 500, 2..=20_000, "Events an execution.");
+parameters! {
+    /// Processes (N).
+    const NODES = integer("nodes", 8, 2..=1_000);
+    /// Events per execution.
+    const EVENTS = integer("events", 500, 2..=20_000);
+}
 
 /// Vector and Lamport clocks against the real order of events.
 pub const VECTOR: Experiment = Experiment {
     name: "vector-clock",
-    sentence: "All pairs of events of random executions: do the clocks say what happened before what? Driven by the clocks as values, over channels that reorder.",
+    sentence: "All pairs of events of random executions: do the clocks show their real order? It uses the clocks without the simulator, over channels that reorder.",
     parameters: &[NODES, EVENTS],
     runs: 50,
     rows: &[Row {
         settings: &[("nodes", "*"), ("events", "*")],
         expected: &[
-            exact("mismatches of vectors", 0.0, "Mattern 1989, theorem 10; Fidge 1988"),
-            exact("contradictions of Lamport's clock", 0.0, "Lamport 1978, clock condition"),
+            none("mismatches of vectors", "Mattern 1989, theorem 10; Fidge 1988"),
+            none("contradictions of Lamport's clock", "Lamport 1978, clock condition"),
             Expected::is(
                 "counterexamples to the converse",
                 1.0,
@@ -82,22 +85,18 @@ fn vector(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
 /// The savings of differential vector clocks.
 pub const DIFFERENTIAL: Experiment = Experiment {
     name: "differential-clock",
-    sentence: "Entries a message of the differential vector clock, on random executions over FIFO channels; driven by the clocks as values.",
-    parameters: &[
+    sentence: "Entries per message of the differential vector clock, on random executions over FIFO channels and without the simulator.",
+    parameters: parameters![
         NODES,
         EVENTS,
-        Parameter::integer(
-            "partners",
-            1_000,
-            1..=1_000,
-            "Processes that each sends to, its next ones on a ring; at most all others.",
-        ),
+        /// The number of successors on a ring to which each process sends, at most all others.
+        integer("partners", 1_000, 1..=1_000),
     ],
     runs: 100,
     rows: &[Row {
         settings: &[("nodes", "*"), ("events", "*"), ("partners", "*")],
         expected: &[
-            exact("mismatches with full vectors", 0.0, "Singhal and Kshemkalyani 1992, section 3"),
+            none("mismatches with full vectors", "Singhal and Kshemkalyani 1992, section 3"),
             Expected::of(
                 "entries a message",
                 |settings| settings.integer("nodes") as f64,
@@ -122,28 +121,27 @@ fn differential(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         let full = random(shape, VectorClock::new, &mut Stream::named(seed, "execution"));
         let form = random(shape, DifferentialClock::new, &mut Stream::named(seed, "execution"));
         let mismatches = full.readings.iter().zip(&form.readings).filter(|(full, form)| full != form).count();
-        let mean = |stamps: &[VersionVector]| {
+        let entries = |stamps: &[VersionVector]| {
             stamps.iter().map(VersionVector::len).sum::<usize>() as f64 / stamps.len().max(1) as f64
         };
-        (mismatches as f64, mean(&form.stamps), mean(&full.stamps))
+        (mismatches as f64, entries(&form.stamps), entries(&full.stamps))
     });
-    let sample = |part: fn(&(f64, f64, f64)) -> f64| results.iter().map(part).collect::<Sample>();
     Ok(vec![
         Measured::exact("mismatches with full vectors", results.iter().map(|result| result.0).sum()),
-        sample(|result| result.1).mean_as("entries a message"),
-        sample(|result| result.2).mean_as("entries a message of full vectors"),
+        mean("entries a message", &results, |result| result.1),
+        mean("entries a message of full vectors", &results, |result| result.2),
     ])
 }
 
 const HLC: &str = "Kulkarni et al. 2014";
 
-const AHEAD: Expected = Expected {
-    figure: "l - pt at most, ms",
+const AHEAD: Expected = Expected::of(
+    "l - pt at most, ms",
     // Plus one unit of timestamps, 2^-16 s, for rounding.
-    value: Value::Of(|settings| settings.duration("epsilon").as_secs_f64() * 1e3 + 1e3 / 65_536.0),
-    tolerance: Tolerance::AtMost,
-    source: "Kulkarni et al. 2014, corollary 1",
-};
+    |settings| settings.duration("epsilon").as_secs_f64() * 1e3 + 1e3 / 65_536.0,
+    Tolerance::AtMost,
+    "Kulkarni et al. 2014, corollary 1",
+);
 
 const COUNTER: Expected = Expected::of(
     "c at most",
@@ -155,33 +153,18 @@ const COUNTER: Expected = Expected::of(
 /// The hybrid clock's bounds.
 pub const HYBRID: Experiment = Experiment {
     name: "hybrid-clock",
-    sentence: "How far l runs ahead and how large c grows, when every node has an event in each millisecond; driven by the clocks as values.",
-    parameters: &[
-        Parameter::integer("nodes", 32, 2..=10_000, "Nodes (N)."),
-        Parameter::duration(
-            "epsilon",
-            Duration::from_millis(5),
-            Duration::ZERO..=Duration::from_secs(10),
-            "How far wall clocks are apart at most (ε), in whole milliseconds.",
-        ),
-        Parameter::duration(
-            "delay",
-            Duration::from_millis(1),
-            Duration::ZERO..=Duration::from_secs(10),
-            "How long a message is under way at most.",
-        ),
-        Parameter::number(
-            "sends",
-            0.5,
-            0.0..=1.0,
-            "The probability that an event which receives nothing sends.",
-        ),
-        Parameter::duration(
-            "length",
-            Duration::from_secs(5),
-            Duration::from_millis(10)..=Duration::from_secs(3_600),
-            "How long a run is.",
-        ),
+    sentence: "How far l runs ahead and how large c grows, when every node has an event in each millisecond. It uses the clocks without the simulator.",
+    parameters: parameters![
+        /// Nodes (N).
+        integer("nodes", 32, 2..=10_000),
+        /// The largest difference between wall clocks (ε), in whole milliseconds.
+        duration("epsilon", ms(5), ms(0)..=secs(10)),
+        /// The longest delay of a message.
+        duration("delay", ms(1), ms(0)..=secs(10)),
+        /// The probability that an event which receives nothing sends.
+        number("sends", 0.5, 0.0..=1.0),
+        /// The length of a run.
+        duration("length", secs(5), ms(10)..=secs(3_600)),
     ],
     runs: 10,
     rows: &[
@@ -193,10 +176,7 @@ pub const HYBRID: Experiment = Experiment {
                 Expected::is("share of events with c <= 4", 0.99, Tolerance::AtLeast, HLC),
             ],
         },
-        Row {
-            settings: &[("nodes", "*"), ("delay", "*"), ("sends", "*"), ("length", "*"), ("epsilon", "*")],
-            expected: &[AHEAD, COUNTER],
-        },
+        Row { settings: &[ANY], expected: &[AHEAD, COUNTER] },
     ],
     run: hybrid,
 };
@@ -239,10 +219,10 @@ fn hybrid_run(settings: &Settings, stream: &mut Stream) -> Bounds {
     let mut bounds = Bounds::default();
     for now in 0..settings.duration("length").as_millis() as u64 {
         for node in 0..nodes as usize {
-            let wall = Duration::from_secs(31_536_000) + Duration::from_millis(now + offsets[node]);
+            let wall = secs(31_536_000) + ms(now + offsets[node]);
             let due = inboxes[node].iter().position(|(at, _)| *at <= now);
-            let reading = if let Some(place) = due {
-                let (_, sent) = inboxes[node].swap_remove(place);
+            let reading = if let Some(index) = due {
+                let (_, sent) = inboxes[node].swap_remove(index);
                 clocks[node].receive(sent, wall, Duration::MAX).unwrap_or_default()
             } else {
                 let reading = clocks[node].tick(wall);
@@ -266,18 +246,21 @@ const DVV: &str = "Preguiça et al. 2010; Almeida et al. 2014";
 /// Dotted version vectors compared with plain ones.
 pub const SIBLINGS: Experiment = Experiment {
     name: "siblings",
-    sentence: "False and lost siblings and the length of clocks, by dotted version vectors and by plain ones with a counter a server or a client; driven by the clocks as values, held against full causal histories.",
-    parameters: &[
-        Parameter::integer("replicas", 3, 1..=64, "Replicas that coordinate writes of the key."),
-        Parameter::integer("clients", 50, 1..=10_000, "Clients that read and write it."),
-        Parameter::integer("operations", 400, 1..=20_000, "Reads, writes and exchanges a run."),
+    sentence: "False and lost siblings and the length of clocks, by dotted version vectors and by plain ones with a counter per server or per client. They are compared with full causal histories, without the simulator.",
+    parameters: parameters![
+        /// Replicas that coordinate writes of the key.
+        integer("replicas", 3, 1..=64),
+        /// Clients that read and write it.
+        integer("clients", 50, 1..=10_000),
+        /// Reads, writes and exchanges per run.
+        integer("operations", 400, 1..=20_000),
     ],
     runs: 50,
     rows: &[Row {
         settings: &[],
         expected: &[
-            exact("false siblings, dotted", 0.0, DVV),
-            exact("lost siblings, dotted", 0.0, DVV),
+            none("false siblings, dotted", DVV),
+            none("lost siblings, dotted", DVV),
             Expected::of(
                 "counters at most, dotted",
                 |settings| settings.integer("replicas") as f64,
@@ -285,14 +268,14 @@ pub const SIBLINGS: Experiment = Experiment {
                 DVV,
             ),
             Expected::is("lost siblings, a counter a server", 1.0, Tolerance::AtLeast, DVV),
-            exact("lost siblings, a counter a client", 0.0, DVV),
-            Expected {
-                figure: "counters at most, a counter a client",
+            none("lost siblings, a counter a client", DVV),
+            Expected::of(
+                "counters at most, a counter a client",
                 // Far more than the number of replicas: nearly the number of clients.
-                value: Value::Of(|settings| settings.integer("clients") as f64 * 0.8),
-                tolerance: Tolerance::AtLeast,
-                source: DVV,
-            },
+                |settings| settings.integer("clients") as f64 * 0.8,
+                Tolerance::AtLeast,
+                DVV,
+            ),
         ],
     }],
     run: siblings,

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use synod_machine::Machine as _;
-use synod_protocols::clocks::{Stamped, vector};
+use synod_protocols::clocks::{LogicalClock, Stamped, vector};
 use synod_sim::{Plan, Swarm};
 
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 mod all;
 mod chatter;
@@ -22,7 +21,7 @@ mod siblings;
 use all::AllClocks;
 use chatter::Chatter;
 pub use differential::Differential;
-use ensemble::{Claimed, Processes, Traffic};
+use ensemble::{Claimed, Processes};
 pub use matrix::Matrix;
 
 /// The catalogue entry.
@@ -32,7 +31,6 @@ impl Mechanism for Clocks {
     type Subject = EnsembleSubject<Processes<AllClocks>>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["word"];
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed {
@@ -42,100 +40,85 @@ impl Mechanism for Clocks {
             nodes: plan.nodes,
             ..Claimed::default()
         };
-        EnsembleSubject::new(Processes::new(claims, traffic(settings)))
+        EnsembleSubject::new(Processes::new(claims, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
-        Swarm {
-            needs: Stamped::<Chatter, AllClocks>::NEEDS,
-            nodes: settings.sizes(&[2, 3, 5, 8]),
-            safety: (Duration::from_millis(500), Duration::from_secs(2)),
-            // A process that loses its clock counts as another process, and a jump of a wall clock
-            // can exceed ε.
-            without: [&Swarm::CRASHES[..], &["jump", "drift"]].concat(),
-            ..Swarm::default()
-        }
+        let mut space = space::<AllClocks>(settings);
+        // A wall clock that jumps or drifts can exceed ε.
+        space.without.extend(["jump", "drift"]);
+        space
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        plan.safety = Duration::from_millis(60);
+        plan.safety = ms(60);
     }
 }
 
 /// The most that drift adds to the offsets of wall clocks in a run.
-const DRIFT_SLACK: Duration = Duration::from_millis(5);
+const DRIFT_SLACK: Duration = ms(5);
 
-const PACE: Parameter = Parameter::duration(
-    "pace",
-    Duration::from_millis(20),
-    Duration::from_micros(1)..=Duration::from_secs(10),
-    "Time between two utterances of a process, at most.",
-);
+parameters! {
+    /// The longest time between two steps in which a process may send.
+    const PACE = duration("pace", ms(20), micros(1)..=secs(10));
+    /// The number of steps in which each process may send.
+    const UTTERANCES = integer("utterances", 25, 1..=1_000);
+    /// Processes; a hunt draws 2 to 8 if it is not set.
+    const NODES = integer("nodes", 3, 2..=64);
+}
 
-const UTTERANCES: Parameter = Parameter::integer(
-    "utterances",
-    25,
-    1..=1_000,
-    "How often each process speaks, or is silent when it might.",
-);
+properties! {
+    /// e happened before f if and only if V(e) < V(f).
+    const ISOMORPHISM = new("isomorphism", "Mattern 1989; Fidge 1988");
+}
 
-fn traffic(settings: &Settings) -> Traffic {
-    Traffic { pace: settings.duration("pace"), utterances: settings.integer("utterances") }
+const MUST_EXERCISE: &[&str] = &["clocks.events", "clocks.pairs ordered", "clocks.pairs concurrent"];
+
+/// The plans of hunts. No process crashes, because one that loses its clock is another process.
+fn space<C: LogicalClock>(settings: &Settings) -> Swarm {
+    Swarm {
+        needs: Stamped::<Chatter, C>::NEEDS,
+        nodes: settings.sizes(&[2, 3, 5, 8]),
+        safety: (ms(500), secs(2)),
+        without: Swarm::CRASHES.to_vec(),
+        ..Swarm::default()
+    }
 }
 
 static ABOUT: About = About {
     name: "clocks",
     family: Family::Clocks,
     chapter: "2",
-    question: "What happened before what, if nobody has the right time?",
+    question: "Which event happened before which, if no process has the right time?",
     source: vector::SOURCE,
     survives: &[
         "lost, late, repeated and reordered messages",
         "partitions and pauses",
         "wall clocks that are wrong, for all but the hybrid clock's bound",
     ],
-    parameters: &[
-        Parameter::integer("nodes", 3, 2..=64, "Processes; a hunt draws 2 to 8 if it is not set."),
+    parameters: parameters![
+        NODES,
         PACE,
         UTTERANCES,
-        Parameter::switch("converse", false, "Claim also that a smaller Lamport clock means before."),
+        /// Also claim that an event with a smaller Lamport clock happened before.
+        switch("converse", false),
     ],
-    properties: &[
-        Property::new(
-            "clock condition",
-            "If e happened before f, then C(e) < C(f).",
-            "Lamport 1978, clock condition",
-        ),
-        Property::new(
-            "isomorphism",
-            "e happened before f if and only if V(e) < V(f).",
-            "Mattern 1989; Fidge 1988",
-        ),
-        Property::new(
-            "hybrid order",
-            "If e happened before f, then (l, c)(e) < (l, c)(f).",
-            "Kulkarni et al. 2014, theorem 1",
-        ),
-        Property::new(
-            "hybrid bound",
-            "l is not behind the process's wall clock, and at most ε ahead.",
-            "Kulkarni et al. 2014, corollary 1",
-        ),
-        Property::new(
-            "converse",
-            "If C(e) < C(f), then e happened before f. It does not hold; it is claimed only to see it fail.",
-            "Lamport 1978, after the clock condition",
-        ),
+    properties: properties![
+        /// If e happened before f, then C(e) < C(f).
+        new("clock condition", "Lamport 1978, clock condition"),
+        ISOMORPHISM,
+        /// If e happened before f, then (l, c)(e) < (l, c)(f).
+        new("hybrid order", "Kulkarni et al. 2014, theorem 1"),
+        /// l is not behind the process's wall clock, and at most ε ahead.
+        new("hybrid bound", "Kulkarni et al. 2014, corollary 1"),
+        /// If C(e) < C(f), then e happened before f. It does not hold; it is claimed only to see it
+        /// fail.
+        new("converse", "Lamport 1978, after the clock condition"),
     ],
     costs: &[
-        Cost { name: "Lamport: numbers a message", formula: "1", value: |_| 1.0, unit: "numbers" },
-        Cost {
-            name: "vector: numbers a message",
-            formula: "N",
-            value: |settings| settings.integer("nodes") as f64,
-            unit: "numbers",
-        },
-        Cost { name: "hybrid: bits a message", formula: "48 + 16", value: |_| 64.0, unit: "bits" },
+        Cost::new("Lamport: numbers a message", "1", "numbers", |_| 1.0),
+        Cost::new("vector: numbers a message", "N", "numbers", |settings| settings.integer("nodes") as f64),
+        Cost::new("hybrid: bits a message", "48 + 16", "bits", |_| 64.0),
     ],
     papers: &[
         "Lamport: Time, Clocks, and the Ordering of Events in a Distributed System. CACM 21(7), 1978",
@@ -145,31 +128,19 @@ static ABOUT: About = About {
         "Preguiça, Baquero, Almeida, Fonte, Gonçalves: Dotted Version Vectors. 2010",
     ],
     figures: &[
-        Figure {
-            name: "2.1 Lamport's clock",
-            script: include_str!("../../../scripts/clocks/scripts/lamport"),
-        },
-        Figure { name: "2.2 Vector clocks", script: include_str!("../../../scripts/clocks/scripts/vector") },
+        figure!("2.1 Lamport's clock", "clocks/scripts/lamport"),
+        figure!("2.2 Vector clocks", "clocks/scripts/vector"),
     ],
-    weaknesses: &[
-        Weakness {
-            name: "lamport-converse",
-            sentence: "Of two events that know nothing of each other one has the smaller number.",
-            origin: Origin::Known("Lamport 1978, after the clock condition"),
-            violates: &["converse"],
-            settings: &[("converse", "true")],
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "wall-clock-jump",
-            sentence: "One wall clock jumps ahead, and drags the hybrid clock of everybody who hears of it beyond ε.",
-            origin: Origin::Known("Kulkarni et al. 2014, section 5"),
-            violates: &["hybrid bound"],
-            plan: |plan| plan.faults = "at 0.05s jump n1 +1s".parse().expect("a fault line"),
-            ..Weakness::EMPTY
-        },
+    weaknesses: explained![
+        /// Of two concurrent events, one has the smaller Lamport clock.
+        Weakness::known("lamport-converse", "Lamport 1978, after the clock condition", &["converse"])
+            .settings(&[("converse", "true")]),
+        /// One wall clock jumps ahead, and drags the hybrid clock of every process that receives
+        /// its timestamp beyond ε.
+        Weakness::known("wall-clock-jump", "Kulkarni et al. 2014, section 5", &["hybrid bound"])
+            .plan(|plan| set_faults(plan, "at 0.05s jump n1 +1s")),
     ],
     explorations: &[],
     experiments: &[measure::VECTOR, measure::HYBRID, measure::SIBLINGS],
-    must_exercise: &["clocks.events", "clocks.pairs ordered", "clocks.pairs concurrent"],
+    must_exercise: MUST_EXERCISE,
 };

@@ -78,7 +78,7 @@ struct Replica {
     truth: Histories<u64>,
 }
 
-/// What a client has seen.
+/// The versions that a client has seen.
 #[derive(Clone, Default)]
 struct Seen {
     dotted: VersionVector<u64>,
@@ -95,21 +95,21 @@ pub fn life(replicas: u64, clients: u64, operations: u64, stream: &mut Stream) -
     let mut seen: Vec<Seen> = vec![Seen::default(); clients as usize];
     let (mut lost, mut outcome) = (Lost::default(), Outcome::default());
     for _ in 0..operations {
-        let place = stream.below(replicas) as usize;
+        let index = stream.below(replicas) as usize;
         let client = stream.below(clients) as usize;
         match stream.below(3) {
-            0 => seen[client].read(&all[place]),
+            0 => seen[client].read(&all[index]),
             1 => {
                 // The reply to a write contains the new state, so a client has seen its own writes.
-                all[place].write(place as u64, client as u64, &mut seen[client]);
-                seen[client].read(&all[place]);
+                all[index].write(index as u64, client as u64, &mut seen[client]);
+                seen[client].read(&all[index]);
             }
             _ => {
                 let other = all[stream.below(replicas) as usize].clone();
-                all[place].merge(&other);
+                all[index].merge(&other);
             }
         }
-        outcome.compare(&all[place], &mut lost);
+        outcome.compare(&all[index], &mut lost);
     }
     outcome.dotted_lost = lost.dotted.len() as u64;
     outcome.server_lost = lost.server.len() as u64;
@@ -140,7 +140,7 @@ impl Outcome {
 }
 
 impl Seen {
-    /// Adds to what the client has seen, which its later writes replace.
+    /// Adds to the versions that the client has seen, which its later writes replace.
     fn read(&mut self, replica: &Replica) {
         self.dotted.merge(replica.dotted.context());
         self.server.merge(&replica.server.seen());

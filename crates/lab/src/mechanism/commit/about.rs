@@ -1,42 +1,52 @@
-//! What the descriptions of all protocols have in common.
+//! The parts that the entries of all protocols share.
 
-use std::time::Duration;
+use synod_sim::{Swarm, Tolerance};
 
-use crate::entry::{Origin, Parameter, Property, Weakness};
+use super::bank::Node;
+use crate::entry::*;
 
 /// The source of the conditions.
 pub(super) const BOOK: &str = "Bernstein, Hadzilacos and Goodman 1987, section 7.3";
 
 /// The conditions of the atomic commitment problem.
-pub(super) const PROPERTIES: &[Property] = &[
-    Property::new("AC1", "All nodes that reach a decision reach the same one.", BOOK),
-    Property::new("AC2", "No node reverses its decision.", BOOK),
-    Property::new("AC3", "Commit is decided only if all participants voted Yes.", BOOK),
-    Property::new(
-        "promises kept",
-        "A participant that voted Yes does not vote No.",
-        "Bernstein, Hadzilacos and Goodman 1987, section 7.3, AC2",
-    ),
-    Property::new("liveness", "AC5: once all failures are repaired, every node reaches a decision.", BOOK),
+pub(super) const PROPERTIES: &[Property] = properties![
+    /// All nodes that reach a decision reach the same one.
+    new("AC1", BOOK),
+    /// No node reverses its decision.
+    new("AC2", BOOK),
+    /// Commit is decided only if all participants voted Yes.
+    new("AC3", BOOK),
+    /// A participant that voted Yes does not vote No.
+    new("promises kept", "Bernstein, Hadzilacos and Goodman 1987, section 7.3, AC2"),
+    /// AC5: once all failures are repaired, every node reaches a decision.
+    new("liveness", BOOK),
 ];
 
 /// The properties of which a broken rule violates one.
 pub(super) const ATOMICITY: &[&str] = &["AC1", "AC2", "AC3", "promises kept"];
 
-/// A bug that is put back.
-pub(super) const PLANTED: Weakness =
-    Weakness { origin: Origin::Planted, violates: ATOMICITY, ..Weakness::EMPTY };
+/// The plans of hunts.
+pub(super) fn space<N: Node>(settings: &Settings) -> Swarm {
+    Swarm {
+        needs: N::NEEDS,
+        nodes: settings.sizes(&[2, 3, 4, 5]),
+        safety: (secs(1), secs(10)),
+        tolerance: Tolerance { wipes_max: 0, lost_max: 0 },
+        ..Swarm::default()
+    }
+}
 
-pub(super) const VOTES_WITHIN: Parameter = Parameter::duration(
-    "votes-within",
-    Duration::from_millis(300),
-    Duration::from_millis(1)..=Duration::from_secs(60),
-    "A coordinator that misses a vote for this long does not wait for it any more.",
-);
+/// The weakness of every protocol: a lost disk.
+pub(super) const FORGETFUL: Weakness = Weakness::need("forgetful-node", "stable_storage", ATOMICITY)
+    .sentence("A disk is lost, and with it a vote, a promise or a decision on which other nodes rely.")
+    .space(|space| {
+        space.needs.stable_storage = false;
+        space.tolerance.wipes_max = 1_000;
+    });
 
-pub(super) const THINK: Parameter = Parameter::duration(
-    "think",
-    Duration::from_millis(200),
-    Duration::from_millis(1)..=Duration::from_secs(60),
-    "How long clients pause, at most.",
-);
+parameters! {
+    /// How long a coordinator waits for the votes.
+    pub(super) const VOTES_WITHIN = duration("votes-within", ms(300), ms(1)..=secs(60));
+    /// The longest pause of a client.
+    pub(super) const THINK = duration("think", ms(200), ms(1)..=secs(60));
+}

@@ -1,54 +1,36 @@
 //! Nodes with accounts, clients that transfer money between them, and the properties.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
-use std::sync::Arc;
 use std::time::Duration;
 
-use synod_machine::{Effect, Machine, Never, NodeId, RequestId, Ticket};
-use synod_protocols::BrokenInvariant;
-use synod_protocols::commit::invariants::{CommitNode, History, agreement, as_told, undecided};
+use synod_machine::{Describe, Effect, Group, Never, NodeId, RequestId, Ticket};
+use synod_protocols::commit::invariants::{CommitNode, agreement, as_told, undecided};
 use synod_protocols::commit::{Command, Event, Operation, Outcome, Reply, TransactionId};
-use synod_sim::{ALL_STARTED, Boot, Clients, RoleNames, Step, Violation};
+use synod_sim::{ALL_STARTED, Clients, Step, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// A node of a protocol.
 pub trait Node:
-    Machine<Command = Command<Vec<Operation>>, Reply = Reply, Event = Event, Job = Never>
-    + CommitNode
-    + Debug
-    + 'static
+    Describe<Command = Command<Vec<Operation>>, Reply = Reply, Event = Event, Job = Never> + CommitNode
 {
-    /// Its options.
-    type Config: Debug + 'static;
-
-    /// The node `me`.
-    fn start(me: NodeId, config: Arc<Self::Config>) -> Self;
-
-    /// The kind of a message.
-    fn kind(message: &Self::Message) -> &'static str;
-
     /// Whether no client and no decision waits for the message.
     fn is_acknowledgement(_: &Self::Message) -> bool {
         false
     }
 
-    /// Whether something waits until the record is durable. It need not say so if a message to
-    /// another node does: that is seen.
+    /// Whether the node itself waits until the record is durable. Records for which a message or a
+    /// reply waits are counted anyway.
     fn is_forced(_: &Self::Write) -> bool {
         false
     }
 
     /// The size of a record.
     fn record_bytes(record: &Self::Write) -> usize;
-
-    /// Whether it voted Yes for a transaction and does not know the outcome.
-    fn is_in_doubt(&self) -> bool;
 }
 
 /// The length of the run that `synod lab run` shows: a commit, and an abort.
-pub(super) const STORY: Duration = Duration::from_millis(32);
+pub(super) const STORY: Duration = ms(32);
 
 /// The accounts of each node: few, so that transactions conflict.
 const ACCOUNTS: [char; 3] = ['a', 'b', 'c'];
@@ -59,20 +41,15 @@ pub type Work = BTreeMap<NodeId, Vec<Operation>>;
 /// All nodes of a run, with a client at each.
 #[derive(Debug)]
 pub struct Bank<N: Node> {
-    config: Arc<N::Config>,
-    history: History,
+    group: Group<N>,
     /// The longest pause of a client.
     think: Duration,
     /// If set, only this transaction is made, through `n1`.
     single: Option<Work>,
-    next: u64,
     asked: u64,
     names: BTreeMap<RequestId, TransactionId>,
     /// The outcomes that clients received.
     told: BTreeMap<TransactionId, Outcome>,
-    /// The number of committed transactions that clients know of.
-    committed: u64,
-    aborted: u64,
     in_doubt: u64,
     healed: bool,
     forced: BTreeSet<(NodeId, Ticket)>,
@@ -85,18 +62,14 @@ pub struct Bank<N: Node> {
 
 impl<N: Node> Bank<N> {
     /// Clients at every node that pause for at most `think` between transactions.
-    pub fn new(config: N::Config, think: Duration) -> Self {
+    pub fn new(config: impl Into<N::Config>, think: Duration) -> Self {
         Bank {
-            config: Arc::new(config),
-            history: History::default(),
+            group: Group::new(config.into()),
             think,
             single: None,
-            next: 0,
             asked: 0,
             names: BTreeMap::new(),
             told: BTreeMap::new(),
-            committed: 0,
-            aborted: 0,
             in_doubt: 0,
             healed: false,
             forced: BTreeSet::new(),
@@ -108,12 +81,12 @@ impl<N: Node> Bank<N> {
     }
 
     /// A single transaction.
-    pub fn single(config: N::Config, work: Work) -> Self {
+    pub fn single(config: impl Into<N::Config>, work: Work) -> Self {
         Bank { single: Some(work), ..Bank::new(config, Duration::ZERO) }
     }
 
     /// A transfer from one account to others, or a deposit. Some participants only read.
-    fn draw_work(&mut self, clients: &mut Clients<N>) -> Work {
+    fn draw_work(clients: &mut Clients<N>) -> Work {
         let nodes: Vec<NodeId> = clients.nodes().collect();
         let mut work = Work::new();
         for node in nodes {
@@ -132,63 +105,25 @@ impl<N: Node> Bank<N> {
     }
 
     fn ask(&mut self, node: NodeId, clients: &mut Clients<N>) {
-        let work = match self.single.clone() {
-            Some(work) => work,
-            None => self.draw_work(clients),
-        };
+        let work = self.single.clone().unwrap_or_else(|| Self::draw_work(clients));
         if work.is_empty() {
             return;
         }
         self.asked += 1;
-        self.next += 1;
-        let request = clients.send(node.0, node, Command::Commit { number: self.next, work });
-        self.names.insert(request, TransactionId { coordinator: node, number: self.next });
+        let request = clients.send(node.0, node, Command::Commit { number: self.asked, work });
+        self.names.insert(request, TransactionId { coordinator: node, number: self.asked });
     }
 
-    fn note(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, N>) {
-        for effect in step.effects {
-            match effect {
-                Effect::Emit(Event::Decided(..)) => {
-                    self.decided_at.entry(step.node).or_insert(nodes.now().since_start());
-                }
-                Effect::Emit(Event::InDoubt(_)) => self.in_doubt += 1,
-                Effect::Send { after, message, .. } => {
-                    self.forced.extend(after.map(|ticket| (step.node, ticket)));
-                    match N::is_acknowledgement(message) {
-                        true => self.acknowledgements += 1,
-                        false => self.messages += 1,
-                    }
-                }
-                Effect::Reply { after, .. } => {
-                    self.forced.extend(after.map(|ticket| (step.node, ticket)));
-                }
-                Effect::Write { ticket, write } if N::is_forced(write) => {
-                    self.forced.insert((step.node, *ticket));
-                }
-                _ => {}
-            }
-        }
+    /// The number of transactions that ended with this outcome, as far as clients know.
+    fn count(&self, outcome: Outcome) -> u64 {
+        self.told.values().filter(|told| **told == outcome).count() as u64
     }
 }
-
-fn violation(broken: BrokenInvariant, node: NodeId, number: u64) -> Violation {
-    Violation::new(broken.property, [node], format!("{} (e{number})", broken.sentence))
-}
-
-/// The names of the letters of its roles.
-pub(super) const ROLES: RoleNames = &[('?', "in doubt"), ('C', "coordinating")];
 
 impl<N: Node> Ensemble for Bank<N> {
     type Machine = N;
 
-    const ROLES: RoleNames = ROLES;
-
-    // `observe` checks the node of each step.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> N {
-        N::start(boot.node, self.config.clone())
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<N>) {
         if self.single.is_some() {
@@ -221,22 +156,31 @@ impl<N: Node> Ensemble for Bank<N> {
             self.told.insert(name, outcome);
         }
         self.answered.get_or_insert(clients.now().since_start());
-        match reply {
-            Reply::Decided(Outcome::Commit) => self.committed += 1,
-            Reply::Decided(Outcome::Abort) => self.aborted += 1,
-            Reply::Refused(_) => {}
-        }
         Ok(())
     }
 
-    fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, N>) -> Result<(), Violation> {
-        self.note(nodes, step);
-        let Some(node) = nodes.machine(step.node) else { return Ok(()) };
-        let events = step.effects.iter().filter_map(|effect| match effect {
-            Effect::Emit(event) => Some(event),
-            _ => None,
-        });
-        self.history.observe(node, events).map_err(|broken| violation(broken, step.node, step.number))
+    fn observe(&mut self, _: &Nodes<'_, Self>, step: &Step<'_, N>) -> Result<(), Violation> {
+        for effect in step.effects {
+            match effect {
+                Effect::Emit(Event::Decided(..)) => {
+                    self.decided_at.entry(step.node).or_insert(step.time.since_start());
+                }
+                Effect::Emit(Event::InDoubt(_)) => self.in_doubt += 1,
+                Effect::Send { after, message, .. } => {
+                    self.forced.extend(after.map(|ticket| (step.node, ticket)));
+                    self.acknowledgements += u64::from(N::is_acknowledgement(message));
+                    self.messages += u64::from(!N::is_acknowledgement(message));
+                }
+                Effect::Reply { after, .. } => {
+                    self.forced.extend(after.map(|ticket| (step.node, ticket)));
+                }
+                Effect::Write { ticket, write } if N::is_forced(write) => {
+                    self.forced.insert((step.node, *ticket));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     fn heal(
@@ -248,7 +192,7 @@ impl<N: Node> Ensemble for Bank<N> {
         self.healed = true;
         // Start a new transaction at every node, after the locks of the old ones are released.
         for (number, node) in (1..).zip(survivors) {
-            clients.after(Duration::from_secs(5) * number, node.0);
+            clients.after(secs(5) * number, node.0);
         }
         Ok(())
     }
@@ -273,8 +217,8 @@ impl<N: Node> Ensemble for Bank<N> {
             || self.decided_at.iter().filter(|(node, _)| **node != NodeId(1)).map(|(_, time)| *time);
         vec![
             ("client.asked", self.asked),
-            ("client.committed", self.committed),
-            ("client.aborted", self.aborted),
+            ("client.committed", self.count(Outcome::Commit)),
+            ("client.aborted", self.count(Outcome::Abort)),
             ("commit.was in doubt", self.in_doubt),
             ("commit.messages", self.messages),
             ("commit.acknowledgements", self.acknowledgements),
@@ -289,28 +233,16 @@ impl<N: Node> Ensemble for Bank<N> {
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
         let mut unjudged = Vec::new();
-        if self.committed + self.aborted == 0 {
+        if self.told.is_empty() {
             unjudged.extend(["AC1", "AC2"].map(|name| (name, "no transaction was decided")));
         }
-        if self.committed == 0 {
+        if self.count(Outcome::Commit) == 0 {
             unjudged.push(("AC3", "no transaction was committed"));
         }
         unjudged
     }
 
-    fn message_kind(&self, message: &N::Message) -> &'static str {
-        N::kind(message)
-    }
-
     fn write_bytes(&self, record: &N::Write) -> usize {
         N::record_bytes(record)
-    }
-
-    fn role(&self, node: &N) -> char {
-        match (node.is_in_doubt(), node.undecided().next().is_some()) {
-            (true, _) => '?',
-            (false, true) => 'C',
-            (false, false) => '·',
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod about;
 mod bank;
+mod explore;
 mod measure;
 pub mod paxos_commit;
 pub mod three_phase;

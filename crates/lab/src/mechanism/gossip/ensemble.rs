@@ -3,44 +3,36 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_machine::{Effect, NodeId, RequestId};
-use synod_protocols::gossip::anti_entropy::Message as Exchange;
-use synod_protocols::gossip::epidemic::{Command, Config, Epidemic, Event, Message, Reply};
-use synod_protocols::gossip::replica::{Entry, EntryVersion, Stamp};
-use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
+use synod_machine::{Effect, Group, NodeId, RequestId};
+use synod_protocols::gossip::epidemic::{Command, Epidemic, Event, Reply};
+use synod_protocols::gossip::replica::Stamp;
+use synod_sim::{Clients, Plan, Step, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
 /// A key of the workload.
-pub type Key = u8;
+type Key = u8;
 /// A value, which identifies its write.
-pub type Value = u64;
-type Site = Epidemic<Key, Value>;
+type Value = u64;
+/// The machine at each node.
+pub type Site = Epidemic<Key, Value>;
 
-/// The clients' workload.
-#[derive(Clone, Debug)]
-pub struct Workload {
-    /// The number of keys.
-    pub keys: u8,
-    /// The longest time between two requests.
-    pub think: Duration,
-    /// One in this many requests is a deletion; 0 for none.
-    pub delete_one_in: u64,
-    /// Requests stop at this time, so that the epidemics can end.
-    pub until: Duration,
-}
+/// The number of keys.
+const KEYS: u64 = 8;
 
 /// All sites of a run.
 #[derive(Debug)]
 pub struct Sites {
-    config: Config,
-    nodes: u64,
-    workload: Workload,
+    group: Group<Site>,
+    /// The longest time between two requests.
+    think: Duration,
+    /// One in this many requests is a deletion; 0 for none.
+    delete_one_in: u64,
+    /// Requests stop at this time, so that the epidemics can end.
+    until: Duration,
     /// For each key, the latest version that was acknowledged to a client.
     acknowledged: BTreeMap<Key, (Stamp, NodeId)>,
     asked: BTreeMap<RequestId, Key>,
-    /// For each site and key, the latest version since the site's last start.
-    latest: BTreeMap<(NodeId, Key), EntryVersion>,
     /// The key of each stamp.
     given: BTreeMap<Stamp, Key>,
     counts: Counts,
@@ -55,78 +47,45 @@ struct Counts {
 }
 
 impl Sites {
-    /// Sites with the same configuration.
-    pub fn new(nodes: u64, config: Config, workload: Workload) -> Self {
+    /// The sites and the workload of these settings.
+    pub fn new(plan: &Plan, settings: &Settings) -> Self {
         Sites {
-            config,
-            nodes,
-            workload,
+            group: Group::new(settings.config::<Site>(plan.nodes)),
+            think: settings.duration("think"),
+            delete_one_in: settings.integer("delete-one-in"),
+            until: plan.safety,
             acknowledged: BTreeMap::new(),
             asked: BTreeMap::new(),
-            latest: BTreeMap::new(),
             given: BTreeMap::new(),
             counts: Counts::default(),
         }
-    }
-
-    /// Checks that a site's versions do not go back while it is up.
-    fn check_versions(
-        &mut self,
-        site: NodeId,
-        key: Key,
-        entry: Option<&Entry<Value>>,
-        step: u64,
-    ) -> Result<(), Violation> {
-        let Some(entry) = entry else { return Ok(()) };
-        let found = entry.version();
-        if let Some(latest) = self.latest.insert((site, key), found).filter(|latest| *latest > found) {
-            let what = if latest.activated.is_some() { "the death of" } else { "a later version of" };
-            return Err(Violation::new(
-                "no resurrection",
-                [site],
-                format!(
-                    "{site} had {what} key {key} ({:?}) and has an older one again ({:?}, e{step})",
-                    latest.stamp, found.stamp
-                ),
-            ));
-        }
-        Ok(())
     }
 }
 
 impl Ensemble for Sites {
     type Machine = Site;
 
-    const ROLES: RoleNames = &[('I', "infective")];
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> Site {
-        let peers = (1..=self.nodes).map(NodeId).filter(|peer| *peer != boot.node).collect();
-        Site::new(boot.node, Config { peers, ..self.config.clone() })
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Site>) {
         clients.after(FIRST, 0);
     }
 
     fn on_timer(&mut self, _: u64, clients: &mut Clients<Site>) -> Result<(), Violation> {
-        if clients.now().since_start() >= self.workload.until {
+        if clients.now().since_start() >= self.until {
             return Ok(());
         }
-        let site = NodeId(1 + clients.draw.below(self.nodes));
-        let key = clients.draw.below(u64::from(self.workload.keys)) as Key;
-        let delete = self.workload.delete_one_in > 0 && clients.draw.below(self.workload.delete_one_in) == 0;
+        let site = *clients.draw.pick(&self.group.config.peers);
+        let key = clients.draw.below(KEYS) as Key;
+        let delete = self.delete_one_in > 0 && clients.draw.below(self.delete_one_in) == 0;
         let command =
             if delete { Command::Delete(key) } else { Command::Write(key, clients.draw.bits() % 1_000) };
         let id = clients.send(0, site, command);
         self.asked.insert(id, key);
-        let pause = clients.draw.duration(Duration::ZERO, self.workload.think);
+        let pause = clients.draw.duration(Duration::ZERO, self.think);
         clients.after(pause, 0);
-        if delete {
-            self.counts.deletes += 1;
-        } else {
-            self.counts.writes += 1;
-        }
+        self.counts.deletes += u64::from(delete);
+        self.counts.writes += u64::from(!delete);
         Ok(())
     }
 
@@ -147,27 +106,15 @@ impl Ensemble for Sites {
         Ok(())
     }
 
-    fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Site>) -> Result<(), Violation> {
-        let Some(site) = nodes.machine(step.node) else { return Ok(()) };
+    fn observe(&mut self, _: &Nodes<'_, Self>, step: &Step<'_, Site>) -> Result<(), Violation> {
         for effect in step.effects {
             match effect {
-                Effect::Emit(Event::News(key, _)) => {
-                    self.counts.news += 1;
-                    self.check_versions(step.node, *key, site.replica().entry(key), step.number)?;
-                }
-                Effect::Write { write: (key, _), .. } => {
-                    self.check_versions(step.node, *key, site.replica().entry(key), step.number)?;
-                }
+                Effect::Emit(Event::News(..)) => self.counts.news += 1,
                 Effect::Note { name: "gossip.repaired", value } => self.counts.repaired += value,
                 _ => {}
             }
         }
         Ok(())
-    }
-
-    fn crashed(&mut self, node: NodeId) {
-        // Versions that were not durable may be lost.
-        self.latest.retain(|(site, _), _| *site != node);
     }
 
     /// All survivors have the same data, with everything that was acknowledged.
@@ -199,23 +146,7 @@ impl Ensemble for Sites {
             ("gossip.found by comparison", self.counts.repaired),
         ]
     }
-
-    fn message_kind(&self, message: &Message<Key, Value>) -> &'static str {
-        match message {
-            Message::Rumors { .. } => "rumor",
-            Message::Heard { .. } => "heard",
-            Message::Ask => "ask",
-            Message::Exchange(Exchange::Root { .. } | Exchange::Tree { .. }) => "digests",
-            Message::Exchange(Exchange::Versions { .. }) => "versions",
-            Message::Exchange(Exchange::Want(_)) => "want",
-            Message::Exchange(Exchange::Entries(_) | Exchange::Everything { .. }) => "entries",
-        }
-    }
-
-    fn role(&self, site: &Site) -> char {
-        if site.hot() > 0 { 'I' } else { '·' }
-    }
 }
 
 /// All nodes are up by then.
-const FIRST: Duration = Duration::from_millis(20);
+const FIRST: Duration = ms(20);

@@ -1,10 +1,12 @@
 //! Measures the tables of Demers et al. 1987, and any other row of them.
 
+use synod_machine::FromText;
 use synod_protocols::gossip::anti_entropy::push_cycles;
 use synod_protocols::gossip::rumor::{Direction, Policy, Removal};
 
 use super::rounds;
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
+use crate::mechanism::shorthand::*;
 
 const TABLE_1: &str = "Demers et al. 1987, table 1";
 const TABLE_2: &str = "Demers et al. 1987, table 2";
@@ -29,24 +31,27 @@ const FIFTIETH: Tolerance = Tolerance::Relative(0.02);
 /// The paper rounds 1.74 to 1.7: half a unit of its last digit, plus 2 %.
 const ROUNDED: Tolerance = Tolerance::Absolute(0.084);
 
-const fn row(settings: &'static [(&'static str, &'static str)], expected: &'static [Expected]) -> Row {
-    Row { settings, expected }
+parameters! {
+    /// The direction in which a contact carries rumors.
+    pub(super) const DIRECTION = word("direction", &["push", "pull", "push-pull"]);
+    /// With `feedback`, only contacts that already knew the rumor count.
+    pub(super) const INTEREST = word("interest", &["feedback", "blind"]);
+    /// How a site loses interest in a rumor.
+    pub(super) const REMOVAL = word("removal", &["counter", "coin"]);
 }
 
 /// The residue, traffic and delay of a rumor.
 pub const RUMOR: Experiment = Experiment {
     name: "rumor",
-    sentence: "Residue, messages a site and delays of one rumor in synchronous cycles; driven by the rounds of the paper's model with the mechanism's own rules of interest, not by the full simulator.",
-    parameters: &[
-        Parameter::integer("sites", 1_000, 2..=100_000_000, "Sites (n)."),
-        Parameter::integer("k", 1, 1..=1_000, "The counter's limit, or the coin's sides."),
-        Parameter::word("direction", &["push", "pull", "push-pull"], "Who begins a contact."),
-        Parameter::word(
-            "interest",
-            &["feedback", "blind"],
-            "Whether only contacts that did not need the rumor count.",
-        ),
-        Parameter::word("removal", &["counter", "coin"], "How interest is lost."),
+    sentence: "Residue, messages per site and delays of one rumor. It runs the synchronous cycles of the paper's model with the mechanism's rules of interest, and not the full simulator.",
+    parameters: parameters![
+        /// Sites (n).
+        integer("sites", 1_000, 2..=100_000_000),
+        /// The counter's limit, or the coin's sides.
+        integer("k", 1, 1..=1_000),
+        DIRECTION,
+        INTEREST,
+        REMOVAL,
     ],
     runs: 500,
     rows: &[
@@ -88,10 +93,12 @@ pub const RUMOR: Experiment = Experiment {
 /// The time until anti-entropy has reached all sites.
 pub const ANTI_ENTROPY: Experiment = Experiment {
     name: "anti-entropy",
-    sentence: "Synchronous cycles until an update of one site is at all; driven by rounds, not by the full simulator.",
-    parameters: &[
-        Parameter::integer("sites", 1_000, 2..=10_000_000, "Sites (n)."),
-        Parameter::word("direction", &["push", "pull", "push-pull"], "Which way updates go in an exchange."),
+    sentence: "Synchronous cycles until an update of one site has reached all sites. It runs in rounds, and not in the full simulator.",
+    parameters: parameters![
+        /// Sites (n).
+        integer("sites", 1_000, 2..=10_000_000),
+        /// The direction of updates in an exchange.
+        word("direction", &["push", "pull", "push-pull"]),
     ],
     runs: 200,
     rows: &[Row {
@@ -106,44 +113,27 @@ pub const ANTI_ENTROPY: Experiment = Experiment {
     run: anti_entropy,
 };
 
-/// The direction of the settings.
-pub fn direction(settings: &Settings) -> Direction {
-    match settings.word("direction").as_str() {
-        "pull" => Direction::Pull,
-        "push-pull" => Direction::PushPull,
-        _ => Direction::Push,
-    }
-}
-
-/// The policy of the settings.
-pub fn policy(settings: &Settings) -> Policy {
-    let k = u32::try_from(settings.integer("k")).unwrap_or(u32::MAX);
-    let removal = if settings.word("removal") == "coin" { Removal::Coin(k) } else { Removal::Counter(k) };
-    Policy { direction: direction(settings), feedback: settings.word("interest") == "feedback", removal }
+fn direction(settings: &Settings) -> Direction {
+    Direction::from_text(&settings.word("direction")).expect("the parameter lists the directions")
 }
 
 fn rumor(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let policy = policy(trial.settings);
-    let sites = sites(trial.settings)?;
+    let (settings, k) = (trial.settings, small(trial.settings, "k"));
+    let removal = if settings.word("removal") == "coin" { Removal::Coin(k) } else { Removal::Counter(k) };
+    let policy =
+        Policy { direction: direction(settings), feedback: settings.word("interest") == "feedback", removal };
+    let sites = small(settings, "sites");
     let outcomes = trial.collect(|_, stream| rounds::rumor(sites, policy, stream));
-    let figure = |name: &str, value: fn(&rounds::Outcome) -> f64| {
-        outcomes.iter().map(value).collect::<Sample>().mean_as(name)
-    };
     Ok(vec![
-        figure("residue", |outcome| outcome.residue),
-        figure("traffic", |outcome| outcome.traffic),
-        figure("average delay", |outcome| outcome.average_delay),
-        figure("last delay", |outcome| outcome.last_delay as f64),
+        mean("residue", &outcomes, |outcome| outcome.residue),
+        mean("traffic", &outcomes, |outcome| outcome.traffic),
+        mean("average delay", &outcomes, |outcome| outcome.average_delay),
+        mean("last delay", &outcomes, |outcome| outcome.last_delay as f64),
     ])
 }
 
 fn anti_entropy(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let direction = direction(trial.settings);
-    let sites = sites(trial.settings)?;
-    let cycles = trial.collect(|_, stream| rounds::anti_entropy(sites, direction, stream) as f64);
-    Ok(vec![cycles.into_iter().collect::<Sample>().mean_as("cycles")])
-}
-
-fn sites(settings: &Settings) -> Result<u32, String> {
-    u32::try_from(settings.integer("sites")).map_err(|_| "more sites than 32 bits number".to_owned())
+    let (sites, direction) = (small(trial.settings, "sites"), direction(trial.settings));
+    let cycles = trial.collect(|_, stream| rounds::anti_entropy(sites, direction, stream));
+    Ok(vec![mean("cycles", &cycles, |cycles| *cycles as f64)])
 }

@@ -1,170 +1,123 @@
-//! [`Processes`]: the processes of any mutual exclusion mechanism, with their clients and
-//! properties.
+//! [`Processes`]: the processes of any mutual exclusion mechanism, with their clients.
 
-use std::fmt::Debug;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_machine::{Machine, Mono, Never, NodeId, RequestId};
-use synod_protocols::mutex::{Command, Reply};
-use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
+use synod_machine::{Effect, Group, Kinds, Mono, NodeId, RequestId};
+use synod_protocols::mutex::{Command, Reply, is_inside, waits};
+use synod_sim::{Clients, InputKind, Step, Violation};
 
+use super::Contender;
 use super::workload::Workload;
-use crate::client_history::ClientHistory;
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
-/// A process of a mutual exclusion mechanism.
-pub trait Process: Machine<Command = Command, Reply = Reply, Job = Never> + Debug + 'static {
-    /// The options of a process; `()` if it has none.
-    type Options: Clone + Debug + Send + Sync + 'static;
-
-    /// The first process with a client. All later ones have one too.
-    const FIRST_CLIENT: NodeId = NodeId(1);
-
-    /// The process `me` of `n1` to `n<nodes>`, also after a crash.
-    fn start(me: NodeId, nodes: u64, options: &Self::Options) -> Self;
-
-    /// Whether it is in its critical section.
-    fn is_inside(&self) -> bool;
-
-    /// Whether its client is waiting to enter.
-    fn waits(&self) -> bool;
-
-    /// The kind of a message.
-    fn kind(message: &Self::Message) -> &'static str;
-
-    /// The stamp of the request under which it entered, if entries must be in the order of stamps.
-    fn stamp(&self) -> Option<u64> {
-        None
-    }
-
-    /// Checks what must hold of all processes besides exclusion. The error is a property's name,
-    /// and what was expected and found.
-    fn check_all<'a>(_: impl Iterator<Item = (NodeId, &'a Self)>) -> Result<(), (&'static str, String)> {
-        Ok(())
-    }
-}
+/// The token of the timer that causes a step every second after the heal, so that a deadlock is
+/// noticed. No process has this token.
+const PROBE: u64 = u64::MAX;
+/// A message that was sent over a slow link before the heal can take ten more seconds. After a
+/// longer silence, no message is in flight.
+const SILENCE: Duration = secs(12);
 
 /// All processes of a run.
 #[derive(Debug)]
-pub struct Processes<P: Process> {
-    nodes: u64,
-    options: P::Options,
-    clients: Workload,
-    /// Which processes were inside after the last step.
-    inside: Vec<bool>,
-    /// The step at which each process entered last.
-    entered_at: Vec<u64>,
-    last: (u64, NodeId),
+pub struct Processes<P: Contender> {
+    group: Group<P>,
+    /// The clients.
+    pub clients: Workload,
+    /// A check for circular waits, which applies while no message is in flight.
+    pub no_deadlock: Option<fn(&BTreeMap<NodeId, &P>) -> Result<(), String>>,
+    /// Kinds of messages to count, each with the name of its count.
+    pub counted: &'static [(&'static str, &'static str)],
+    /// The number of messages of each kind between different processes.
+    pub sent: BTreeMap<&'static str, u64>,
+    /// The number of exits, and that of the messages up to the last exit.
+    pub completed: (u64, u64),
+    /// Every exit that was followed by an entry.
+    pub handovers: Vec<Handover>,
+    /// The last exit, if no process has entered since.
+    exit: Option<Handover>,
+    states: BTreeMap<NodeId, State>,
     /// The number of steps at which a process waited while another was inside.
     waited: u64,
-    /// The number of entries of each process when the faults ended, and now.
-    entries: Vec<(u64, u64)>,
-    /// Delays are measured from then on.
-    measured_from: Duration,
-    /// When the last process left, if nobody has entered since.
-    left: Option<Mono>,
-    /// The shortest and the longest time from one process leaving to the next one entering.
-    delays: Option<(Duration, Duration)>,
+    /// After the heal, the last time at which a message was sent or received.
+    active: Option<Mono>,
 }
 
-impl<P: Process> Processes<P> {
-    /// The processes `n1` to `n<nodes>` with these options and clients.
-    pub fn new(nodes: u64, options: P::Options, clients: Workload) -> Self {
-        let count = nodes as usize;
+/// The passing of the critical section from one process to the next.
+#[derive(Debug)]
+pub struct Handover {
+    /// The time of the exit.
+    pub at: Mono,
+    /// The time from the exit to the entry.
+    pub delay: Duration,
+    /// Whether a process was waiting at the exit.
+    pub is_contended: bool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    is_inside: bool,
+    /// Whether it has entered since the heal.
+    has_entered: bool,
+}
+
+impl<P: Contender> Processes<P> {
+    /// Processes with this configuration and these clients.
+    pub fn new(config: P::Config, clients: Workload) -> Self {
         Processes {
-            nodes,
-            options,
+            group: Group::new(config),
             clients,
-            inside: vec![false; count],
-            entered_at: vec![0; count],
-            last: (0, NodeId(0)),
+            no_deadlock: None,
+            counted: &[],
+            sent: BTreeMap::new(),
+            completed: (0, 0),
+            handovers: Vec::new(),
+            exit: None,
+            states: BTreeMap::new(),
             waited: 0,
-            entries: vec![(0, 0); count],
-            measured_from: Duration::ZERO,
-            left: None,
-            delays: None,
+            active: None,
         }
     }
 
-    /// The same, with [`Processes::delays`] of what happens after `from`.
-    #[must_use]
-    pub fn measured_from(self, from: Duration) -> Self {
-        Processes { measured_from: from, ..self }
-    }
-
-    /// The shortest and the longest time from one process leaving to the next one entering.
-    pub fn delays(&self) -> Option<(Duration, Duration)> {
-        self.delays
-    }
-
-    /// The clients' history, in which the critical section is a lock.
-    pub fn client_history(&mut self) -> &mut ClientHistory {
-        &mut self.clients.client_history
-    }
-
-    /// Exclusion: at most one process is in its critical section.
-    fn exclusion(&self, nodes: &Nodes<'_, Self>) -> Result<(), Violation> {
-        let inside: Vec<NodeId> =
-            nodes.machines().filter(|(_, process)| process.is_inside()).map(|(node, _)| node).collect();
-        if inside.len() < 2 {
-            return Ok(());
+    fn count_messages(&mut self, step: &Step<'_, P>) {
+        let mut is_active = matches!(step.given, InputKind::Receive(_));
+        for effect in step.effects {
+            if let Effect::Send { to, message, .. } = effect
+                && *to != step.node
+            {
+                *self.sent.entry(message.kind()).or_default() += 1;
+                is_active = true;
+            }
         }
-        let told: Vec<String> =
-            inside.iter().map(|node| format!("{node} (since e{})", self.entered_at[place(*node)])).collect();
-        let sentence = format!("{} are in the critical section together", told.join(" and "));
-        Err(Violation::new("exclusion", inside, sentence))
+        self.active = self.active.map(|before| if is_active { step.time } else { before });
     }
 
-    /// Order: entries are in the order of (stamp, process).
-    fn order(&mut self, process: &P, step: &Step<'_, P>) -> Result<(), Violation> {
-        let Some(stamp) = process.stamp() else { return Ok(()) };
-        let (last, entered) = (self.last, (stamp, step.node));
-        self.last = entered;
-        if last < entered {
-            return Ok(());
-        }
-        let ((before, first), number) = (last, step.number);
-        let sentence = format!(
-            "{} entered with request {stamp} (e{number}) after {first} with the later request {before} (e{})",
-            step.node,
-            self.entered_at[place(first)]
-        );
-        Err(Violation::new("order", [first, step.node], sentence))
+    /// A process that waits after a long silence is in a deadlock. One whose request has just left
+    /// is not.
+    fn check_deadlock(&self, nodes: &Nodes<'_, Self>, now: Mono) -> Result<(), Violation> {
+        let is_silent = self.active.is_some_and(|active| now.since(active) >= SILENCE);
+        let Some(no_deadlock) = self.no_deadlock.filter(|_| is_silent) else { return Ok(()) };
+        let waiting = nodes.machines().filter(|(_, process)| waits(*process)).map(|(node, _)| node);
+        no_deadlock(&nodes.machines().collect()).map_err(|text| Violation::new("no deadlock", waiting, text))
     }
 }
 
-fn place(node: NodeId) -> usize {
-    node.0 as usize - 1
-}
-
-/// The names of the letters of its roles.
-pub(super) const ROLES: RoleNames = &[('I', "inside"), ('w', "waiting")];
-
-impl<P: Process> Ensemble for Processes<P> {
+impl<P: Contender> Ensemble for Processes<P> {
     type Machine = P;
 
-    const ROLES: RoleNames = ROLES;
-    const INVARIANTS: &'static [Invariant<Self>] = &[
-        Invariant { property: "exclusion", holds: |processes, nodes| processes.exclusion(nodes) },
-        Invariant {
-            property: "the property that the mechanism names",
-            holds: |_, nodes| {
-                P::check_all(nodes.machines())
-                    .map_err(|(property, sentence)| Violation::new(property, [], sentence))
-            },
-        },
-    ];
-
-    fn boot(&mut self, boot: &Boot<()>) -> P {
-        P::start(boot.node, self.nodes, &self.options)
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<P>) {
-        self.clients.begin(P::FIRST_CLIENT, clients);
+        self.clients.begin(clients);
     }
 
     fn on_timer(&mut self, token: u64, clients: &mut Clients<P>) -> Result<(), Violation> {
-        self.clients.on_timer(token, clients);
+        if token == PROBE {
+            clients.send(0, NodeId(1), Command::Enter);
+            clients.after(secs(1), PROBE);
+        } else {
+            self.clients.on_timer(token, clients);
+        }
         Ok(())
     }
 
@@ -175,74 +128,76 @@ impl<P: Process> Ensemble for Processes<P> {
         reply: Reply,
         clients: &mut Clients<P>,
     ) -> Result<(), Violation> {
-        self.entries[place(from)].1 += u64::from(reply == Reply::Entered);
-        self.clients.on_reply(from, reply, clients)
+        self.states.entry(from).or_default().has_entered |= reply == Reply::Entered;
+        self.clients.on_reply(from, reply, clients);
+        Ok(())
     }
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, P>) -> Result<(), Violation> {
         let Some(process) = nodes.machine(step.node) else { return Ok(()) };
-        let was_inside = std::mem::replace(&mut self.inside[place(step.node)], process.is_inside());
-        if was_inside != process.is_inside() {
-            self.clients.passed(step.node, process.is_inside(), step.time.since_start());
-        }
-        if was_inside && !process.is_inside() && step.time.since_start() >= self.measured_from {
-            self.left = Some(step.time);
-        }
-        if process.is_inside() && !was_inside {
-            self.order(process, step)?;
-            self.entered_at[place(step.node)] = step.number;
-            if let Some(left) = self.left.take() {
-                let delay = step.time - left;
-                let (shortest, longest) = self.delays.unwrap_or((delay, delay));
-                self.delays = Some((shortest.min(delay), longest.max(delay)));
+        self.count_messages(step);
+        let inside = is_inside(process);
+        if std::mem::replace(&mut self.states.entry(step.node).or_default().is_inside, inside) != inside {
+            self.clients.passed(step.node, inside, step.time.since_start());
+            if inside {
+                self.handovers
+                    .extend(self.exit.take().map(|exit| Handover { delay: step.time - exit.at, ..exit }));
+            } else {
+                let is_contended = nodes.machines().any(|(_, process)| waits(process));
+                self.exit = Some(Handover { at: step.time, delay: Duration::ZERO, is_contended });
+                self.completed = (self.completed.0 + 1, self.sent.values().sum());
             }
         }
-        self.waited += u64::from(process.waits() && self.inside.contains(&true));
-        Ok(())
+        self.waited += u64::from(waits(process) && self.states.values().any(|state| state.is_inside));
+        self.check_deadlock(nodes, step.time)
     }
 
     fn crashed(&mut self, node: NodeId) {
-        // Its client does not use the resource any more either.
-        if std::mem::take(&mut self.inside[place(node)]) {
+        if std::mem::take(&mut self.states.entry(node).or_default().is_inside) {
             self.clients.crashed_inside(node);
         }
     }
 
-    fn heal(&mut self, _: &Nodes<'_, Self>, _: &[NodeId], _: &mut Clients<P>) -> Result<(), Violation> {
-        self.entries.iter_mut().for_each(|(then, now)| *then = *now);
+    fn heal(
+        &mut self,
+        nodes: &Nodes<'_, Self>,
+        _: &[NodeId],
+        clients: &mut Clients<P>,
+    ) -> Result<(), Violation> {
+        self.active = Some(nodes.now());
+        self.states.values_mut().for_each(|state| state.has_entered = false);
+        if self.no_deadlock.is_some() {
+            clients.after(secs(1), PROBE);
+        }
         Ok(())
     }
 
     fn progressed(&mut self, _: &Nodes<'_, Self>, survivors: &[NodeId]) -> bool {
-        survivors.iter().filter(|node| **node >= P::FIRST_CLIENT).all(|node| {
-            let (then, now) = self.entries[place(*node)];
-            now > then
-        })
+        let mut with_client = survivors.iter().filter(|node| self.clients.nodes.contains(&node.0));
+        with_client.all(|node| self.states.get(node).is_some_and(|state| state.has_entered))
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        vec![
+        let mut counts = vec![
             ("client.asked", self.clients.asked),
             ("client.entered", self.clients.entered),
             ("client.refused", self.clients.refused),
             ("mutex.waited", self.waited),
-        ]
+        ];
+        counts.extend(
+            self.counted.iter().map(|(kind, name)| (*name, self.sent.get(kind).copied().unwrap_or(0))),
+        );
+        counts
     }
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
-        let nobody = self.clients.entered == 0;
-        ["exclusion", "order"].into_iter().filter(|_| nobody).map(|name| (name, "nobody entered")).collect()
-    }
-
-    fn message_kind(&self, message: &P::Message) -> &'static str {
-        P::kind(message)
-    }
-
-    fn role(&self, process: &P) -> char {
-        match (process.is_inside(), process.waits()) {
-            (true, _) => 'I',
-            (false, true) => 'w',
-            (false, false) => '·',
+        let mut unjudged = Vec::new();
+        if self.clients.entered == 0 {
+            unjudged.extend(["exclusion", "order", "fairness"].map(|name| (name, "no process entered")));
         }
+        if self.no_deadlock.is_some() && self.active.is_none() {
+            unjudged.push(("no deadlock", "the run ends while messages are in flight"));
+        }
+        unjudged
     }
 }

@@ -2,65 +2,34 @@
 //! pauses.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use synod_check::format::{Datum, Object};
 use synod_machine::{Machine, NodeId};
 use synod_protocols::mutex::{Command, Reply};
-use synod_sim::{ALL_STARTED, Clients, Plan, Swarm, Violation};
+use synod_sim::{ALL_STARTED, Clients, Plan};
 
 use crate::client_history::{Asked, ClientHistory};
-use crate::entry::{Parameter, Settings};
+use crate::entry::*;
 
-/// How long clients stay inside.
-pub(super) const HOLD: Parameter = Parameter::duration(
-    "hold",
-    Duration::from_millis(2),
-    Duration::ZERO..=Duration::from_secs(10),
-    "How long a client stays in its critical section (E).",
-);
-/// How long they pause.
-pub(super) const THINK: Parameter = Parameter::duration(
-    "think",
-    Duration::from_millis(10),
-    Duration::ZERO..=Duration::from_secs(10),
-    "How long it pauses, at most, before it asks again; 0s is the heaviest load.",
-);
-/// The delay of a message in the formulas of costs.
-pub(super) const DELAY: Parameter = Parameter::duration(
-    "delay",
-    Duration::from_millis(1),
-    Duration::ZERO..=Duration::from_secs(1),
-    "How long a message is under way (T), for the cost formulas.",
-);
-
-/// The plans of hunts. No process crashes, because these mechanisms do not survive it.
-pub(super) fn space<M: Machine>(nodes: Vec<u64>) -> Swarm {
-    Swarm {
-        needs: M::NEEDS,
-        nodes,
-        safety: (Duration::from_secs(1), Duration::from_secs(5)),
-        without: Swarm::CRASHES.to_vec(),
-        ..Swarm::default()
-    }
-}
-
-/// What a client does when its timer fires: the lower part of the timer's token.
+/// The action of a client when its timer fires, in the two lowest bits of the timer's token.
 const ASK: u64 = 0;
 const LEAVE: u64 = 1;
 const ASK_AGAIN: u64 = 2;
 
 /// A client asks again after this time without an answer, if processes may crash.
-const ANSWER_MAX: Duration = Duration::from_millis(200);
+const ANSWER_MAX: Duration = ms(200);
 
 /// The clients.
 #[derive(Clone, Debug)]
 pub struct Workload {
-    nodes: u64,
+    /// The numbers of the processes that have a client.
+    pub nodes: RangeInclusive<u64>,
     hold: Duration,
     think: Duration,
-    /// Whether processes may crash, and forget what their clients want.
-    asks_again: bool,
+    /// Whether clients repeat their commands, because processes may crash and forget them.
+    pub asks_again: bool,
     /// The clients that wait for an answer, and since when.
     waiting: BTreeMap<NodeId, Duration>,
     /// The latest time in the history.
@@ -76,8 +45,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Clients of `nodes` processes that stay inside for `hold` and pause for at most `think`.
-    pub fn new(nodes: u64, hold: Duration, think: Duration) -> Self {
+    /// Clients at these processes, which stay inside for `hold` and pause for at most `think`.
+    pub fn new(nodes: RangeInclusive<u64>, hold: Duration, think: Duration) -> Self {
         Workload {
             nodes,
             hold,
@@ -92,15 +61,14 @@ impl Workload {
         }
     }
 
-    /// The clients of a hunt. They ask again if processes may crash.
-    pub fn drawn(plan: &Plan, settings: &Settings, asks_again: bool) -> Self {
-        let clients = Workload::new(plan.nodes, settings.duration("hold"), settings.duration("think"));
-        Workload { asks_again, ..clients }
+    /// The clients of a hunt.
+    pub fn drawn(plan: &Plan, settings: &Settings) -> Self {
+        Workload::new(1..=plan.nodes, settings.duration("hold"), settings.duration("think"))
     }
 
-    /// Starts the clients of all processes from `first` on. Each pauses before its first command.
-    pub fn begin<M: Machine<Command = Command>>(&mut self, first: NodeId, clients: &mut Clients<M>) {
-        for node in first.0..=self.nodes {
+    /// Starts the clients. Each pauses before its first command.
+    pub fn begin<M: Machine<Command = Command>>(&mut self, clients: &mut Clients<M>) {
+        for node in self.nodes.clone() {
             let pause = ALL_STARTED + clients.draw.duration(Duration::ZERO, self.think);
             clients.after(pause, token(NodeId(node), ASK));
             if self.asks_again {
@@ -162,26 +130,23 @@ impl Workload {
         from: NodeId,
         reply: Reply,
         clients: &mut Clients<M>,
-    ) -> Result<(), Violation> {
+    ) {
         match reply {
-            // An answer to a command that was repeated: the client has been inside already.
+            // This answers a repeated command, and the client has been inside already.
             Reply::Entered if self.asks_again && !self.waiting.contains_key(&from) => {
                 clients.send(from.0, from, Command::Leave);
-                Ok(())
             }
             Reply::Entered => {
                 self.waiting.remove(&from);
                 self.entered += 1;
                 clients.after(self.hold, token(from, LEAVE));
-                Ok(())
             }
             Reply::Refused => {
                 self.refused += 1;
-                // One that asks again is refused while its process waits.
+                // A repeated command is refused while the process still waits for the first.
                 if !self.asks_again {
                     self.client_history.fails(clients.now().since_start(), token(from, ASK));
                 }
-                Ok(())
             }
         }
     }

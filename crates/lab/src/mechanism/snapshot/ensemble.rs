@@ -2,54 +2,45 @@
 //! against all messages.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::marker::PhantomData;
 use std::time::Duration;
 
-use synod_machine::{Effect, Machine, Never, NodeId, RequestId, SendId};
+use synod_machine::{Describe, Effect, Group, Never, NodeId, RequestId, SendId};
 use synod_protocols::snapshot::chandy_lamport::invariants::History;
-use synod_protocols::snapshot::chandy_lamport::{
-    Command, GlobalState, Recordable as _, Reply, SnapshotId, Topology,
-};
-use synod_protocols::snapshot::transfers::{Account, Config, Pay, Transfer, Transfers};
-use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
+use synod_protocols::snapshot::chandy_lamport::{Command, GlobalState, Recordable as _, Reply, SnapshotId};
+use synod_protocols::snapshot::transfers::{Account, Pay, Transfer, Transfers};
+use synod_protocols::snapshot::{Setup, money};
+use synod_sim::{Clients, Step, Violation};
 
-use super::workload::Workload;
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
+use crate::mechanism::shorthand::small;
 
 /// A node with an account, and a mechanism that takes snapshots.
 pub trait Branch:
-    Machine<Command = Command<Pay>, Reply = Reply<u64, Account, Transfer>, Job = Never>
-    + std::fmt::Debug
-    + 'static
+    Describe<Config = Setup, Command = Command<Pay>, Reply = Reply<u64, Account, Transfer>, Job = Never>
 {
-    /// Whether a client can name a snapshot that others join, and whether n1 looks for termination.
+    /// Whether a client can name a snapshot that others join, and whether n1 detects termination.
+    /// Otherwise, initiators that start at the same time may share a snapshot.
     const JOINS_AND_DETECTS: bool;
-
-    /// A node that starts.
-    fn start(me: NodeId, topology: Topology, application: Transfers, workload: &Workload) -> Self;
 
     /// Its account.
     fn application(&self) -> &Transfers;
 
-    /// What a message is.
+    /// Classifies a message.
     fn sent(message: &Self::Message) -> Sent<'_>;
 
-    /// What an event says of snapshots.
-    fn seen(event: &Self::Event) -> Option<Seen<'_>>;
-
-    /// Whether it has recorded its state, and not finished its part.
-    fn is_recording(&self) -> bool;
+    /// Classifies an event.
+    fn seen(event: &Self::Event) -> Seen<'_>;
 }
 
 /// A message.
 pub enum Sent<'a> {
-    /// Of the application.
+    /// A message of the application.
     Money(&'a Transfer),
-    /// Marks the end of a snapshot's messages on a channel.
+    /// The end of a snapshot's messages on a channel.
     Marker(SnapshotId),
-    /// Says that there is a snapshot.
+    /// The announcement of a snapshot.
     Announcement,
-    /// What a node has recorded.
+    /// The state that a node has recorded.
     Part(SnapshotId),
 }
 
@@ -65,12 +56,13 @@ pub enum Seen<'a> {
 
 /// All nodes of a run.
 #[derive(Debug)]
-pub struct Branches<B> {
-    nodes: u64,
-    workload: Workload,
+pub struct Branches<B: Branch> {
+    group: Group<B>,
+    /// The number of snapshots to request, each at a random node.
+    snapshots: u64,
     history: History<Transfer>,
     /// The application's messages in flight: their channel, and their index on it.
-    under_way: BTreeMap<SendId, (NodeId, NodeId, usize)>,
+    in_flight: BTreeMap<SendId, (NodeId, NodeId, usize)>,
     next_send: u64,
     asked: u64,
     answered: u64,
@@ -82,19 +74,26 @@ pub struct Branches<B> {
     parts: u64,
     parts_of: BTreeMap<SnapshotId, u64>,
     announcements: u64,
-    /// The snapshots for which somebody has recorded.
+    /// The snapshots for which some node has recorded.
     begun: BTreeSet<SnapshotId>,
-    branch: PhantomData<B>,
 }
 
 impl<B: Branch> Branches<B> {
-    /// Fully connected nodes.
-    pub fn new(nodes: u64, workload: Workload) -> Self {
+    /// The nodes and the workload of these settings.
+    pub fn new(nodes: u64, settings: &Settings) -> Self {
+        let mut setup = settings.config::<B>(nodes);
+        setup.period = B::JOINS_AND_DETECTS.then(|| settings.duration("period"));
+        let transfers = &mut setup.transfers;
+        transfers.balance = settings.integer("balance");
+        transfers.tasks = vec![small(settings, "handed-on"); settings.integer("transfers") as usize];
+        // No process sends before all are up.
+        transfers.pace = ms(15)..=ms(15) + settings.duration("pace");
+        transfers.logged_one_in = small(settings, "logged-one-in");
         Branches {
-            nodes,
-            workload,
+            group: Group::new(setup),
+            snapshots: settings.integer("snapshots"),
             history: if B::NEEDS.fifo { History::default() } else { History::default().unordered() },
-            under_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             next_send: 0,
             asked: 0,
             answered: 0,
@@ -106,7 +105,6 @@ impl<B: Branch> Branches<B> {
             parts_of: BTreeMap::new(),
             announcements: 0,
             begun: BTreeSet::new(),
-            branch: PhantomData,
         }
     }
 
@@ -115,8 +113,8 @@ impl<B: Branch> Branches<B> {
         self.next_send += 1;
         match B::sent(message) {
             Sent::Money(transfer) => {
-                let place = self.history.sent(from, to, transfer.clone());
-                self.under_way.insert(id, (from, to, place));
+                let index = self.history.sent(from, to, transfer.clone());
+                self.in_flight.insert(id, (from, to, index));
             }
             Sent::Marker(snapshot) => self.history.marker(from, to, snapshot)?,
             Sent::Announcement => self.announcements += 1,
@@ -131,14 +129,13 @@ impl<B: Branch> Branches<B> {
         self.parts += self.parts_of.remove(&state.id).unwrap_or(0);
         self.caught += state.in_transit().count() as u64;
         self.history.completed(state)?;
-        let accounts: u64 = state.states().map(|(_, account)| account.balance).sum();
-        let under_way: u64 = state.in_transit().map(|(_, _, transfer)| transfer.amount).sum();
-        let expected = self.workload.balance * self.nodes;
-        if accounts + under_way == expected {
+        let (accounts, in_flight) = money(state);
+        let expected = self.group.config.transfers.balance * self.group.config.nodes.len() as u64;
+        if accounts + in_flight == expected {
             return Ok(());
         }
         Err(format!(
-            "conservation: snapshot {} shows {accounts} in accounts and {under_way} under way; expected {expected} together",
+            "conservation: snapshot {} shows {accounts} in accounts and {in_flight} in flight; expected {expected} together",
             state.id
         ))
     }
@@ -149,14 +146,14 @@ impl<B: Branch> Branches<B> {
         self.detected = Some(id);
         let tasks = |branch: &B| branch.application().record().tasks;
         let active = nodes.machines().find(|(_, branch)| tasks(branch) > 0);
-        match (active, self.under_way.len()) {
+        match (active, self.in_flight.len()) {
             (None, 0) => Ok(()),
             (Some((node, branch)), _) => Err(format!(
-                "termination: snapshot {id} says that all is over, and {node} has {} transfers to make",
+                "termination: snapshot {id} shows termination, but {node} has {} transfers to make",
                 tasks(branch)
             )),
             (None, count) => Err(format!(
-                "termination: snapshot {id} says that all is over, and {count} transfers are under way"
+                "termination: snapshot {id} shows termination, but {count} transfers are in flight"
             )),
         }
     }
@@ -165,22 +162,22 @@ impl<B: Branch> Branches<B> {
         // A node that records because of a message does so before it processes it.
         for effect in step.effects {
             if let Effect::Emit(event) = effect
-                && let Some(Seen::Recorded(id)) = B::seen(event)
+                && let Seen::Recorded(id) = B::seen(event)
             {
                 self.history.recorded(step.node, id);
                 self.begun.insert(id);
             }
         }
-        if let Some((from, to, place)) = step.cause.and_then(|cause| self.under_way.remove(&cause)) {
-            self.history.received(from, to, place);
+        if let Some((from, to, index)) = step.cause.and_then(|cause| self.in_flight.remove(&cause)) {
+            self.history.received(from, to, index);
         }
         for effect in step.effects {
             match effect {
                 Effect::Send { to, message, .. } => self.sent(step.node, *to, message)?,
                 Effect::Emit(event) => match B::seen(event) {
-                    Some(Seen::Completed(state)) => self.completed(state)?,
-                    Some(Seen::Detected(id)) => self.detected(id, nodes)?,
-                    Some(Seen::Recorded(_)) | None => {}
+                    Seen::Completed(state) => self.completed(state)?,
+                    Seen::Detected(id) => self.detected(id, nodes)?,
+                    Seen::Recorded(_) => {}
                 },
                 _ => {}
             }
@@ -192,37 +189,25 @@ impl<B: Branch> Branches<B> {
 impl<B: Branch> Ensemble for Branches<B> {
     type Machine = B;
 
-    const ROLES: RoleNames = &[('R', "recording")];
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> B {
-        let topology = Topology::complete(boot.node, (1..=self.nodes).map(NodeId));
-        let setting = Config {
-            peers: topology.outgoing.iter().copied().collect(),
-            balance: self.workload.balance,
-            tasks: vec![self.workload.handed_on; self.workload.transfers as usize],
-            pace: self.workload.pace.clone(),
-            logged_one_in: self.workload.logged_one_in,
-        };
-        B::start(boot.node, topology, Transfers::new(setting), &self.workload)
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<B>) {
-        for _ in 0..self.workload.snapshots {
+        for _ in 0..self.snapshots {
             let after = clients.draw.duration(FIRST, FIRST + WITHIN);
             clients.after(after, 0);
         }
     }
 
     fn on_timer(&mut self, _: u64, clients: &mut Clients<B>) -> Result<(), Violation> {
-        let node = NodeId(1 + clients.draw.below(self.nodes));
+        let nodes = self.group.config.nodes.len() as u64;
+        let node = NodeId(1 + clients.draw.below(nodes));
         clients.send(0, node, Command::Snapshot);
         self.asked += 1;
         // Sometimes two nodes start the same snapshot, with an id that no other snapshot has.
         if B::JOINS_AND_DETECTS && clients.draw.below(JOIN_ONE_IN) == 0 {
             let id = SnapshotId { collector: node, sequence: JOINED_SEQUENCE * self.asked };
             for _ in 0..2 {
-                let initiator = NodeId(1 + clients.draw.below(self.nodes));
+                let initiator = NodeId(1 + clients.draw.below(nodes));
                 clients.send(0, initiator, Command::Join(id));
             }
         }
@@ -236,7 +221,7 @@ impl<B: Branch> Ensemble for Branches<B> {
         reply: Reply<u64, Account, Transfer>,
         _: &mut Clients<B>,
     ) -> Result<(), Violation> {
-        // Where nobody is asked to join, this is the answer of a node that is not the collector.
+        // Without commands to join, this is the answer of a node that is not the collector.
         let has_begun = !B::JOINS_AND_DETECTS && matches!(reply, Reply::Joined);
         self.answered += u64::from(has_begun || matches!(reply, Reply::Snapshot(_) | Reply::Busy));
         Ok(())
@@ -270,24 +255,11 @@ impl<B: Branch> Ensemble for Branches<B> {
             ("termination.detected", u64::from(self.detected.is_some())),
         ]
     }
-
-    fn message_kind(&self, message: &B::Message) -> &'static str {
-        match B::sent(message) {
-            Sent::Money(_) => "money",
-            Sent::Marker(_) => "marker",
-            Sent::Announcement => "announcement",
-            Sent::Part(_) => "part",
-        }
-    }
-
-    fn role(&self, branch: &B) -> char {
-        if branch.is_recording() { 'R' } else { '·' }
-    }
 }
 
 /// When clients start, after all nodes are up. All snapshots start soon after.
-const FIRST: Duration = Duration::from_millis(20);
-const WITHIN: Duration = Duration::from_millis(150);
+const FIRST: Duration = ms(20);
+const WITHIN: Duration = ms(150);
 /// One in this many snapshots has several initiators.
 const JOIN_ONE_IN: u64 = 2;
 /// Snapshots of several initiators have multiples of this number, which no node reaches by itself.

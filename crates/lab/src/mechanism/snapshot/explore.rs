@@ -1,14 +1,19 @@
 //! Small worlds of transfers and snapshots, for the model checker.
 
-use std::time::Duration;
-
-use synod_machine::{Machine, Never, NodeId};
-use synod_protocols::snapshot::chandy_lamport::{Command, Event, SnapshotId, Topology};
-use synod_protocols::snapshot::transfers::{Account, Config, Pay, Transfer, Transfers};
+use synod_machine::NodeId;
+use synod_protocols::snapshot::chandy_lamport::{Command, SnapshotId};
+use synod_protocols::snapshot::money;
+use synod_protocols::snapshot::transfers::Pay;
 use synod_sim::explore::{Explorable, Observation, SmallWorld};
 
-/// The balance of each process.
-const BALANCE: u64 = 10;
+use super::ensemble::{Branch, Seen};
+use crate::entry::*;
+
+/// The parameters of [`circle`].
+pub(super) const CIRCLE: &[Parameter] = parameters![
+    /// Processes, all connected.
+    integer("nodes", 3, 2..=4),
+];
 
 /// The results of complete snapshots.
 #[derive(Clone, Debug, Default, Hash)]
@@ -18,28 +23,17 @@ pub(super) struct Shown {
     wrong: Option<(SnapshotId, u64)>,
 }
 
-/// A mechanism around transfers.
-pub(super) trait Snapshots:
-    Explorable + Machine<Command = Command<Pay>, Event = Event<Never, Account, Transfer>>
-{
-    /// Whether two that begin at the same time can begin the same snapshot.
-    const SHARES: bool;
-
-    /// A node that starts.
-    fn start(me: NodeId, topology: Topology, application: Transfers) -> Self;
-}
-
 type World<M> = SmallWorld<M, Shown>;
 
 /// Processes pay each other in a circle while n1 takes a snapshot.
-pub(super) fn circle<M: Snapshots>(nodes: u64) -> World<M> {
+pub(super) fn circle<M: Branch + Explorable>(nodes: u64) -> World<M> {
     let world = world::<M>(nodes, 1).command(NodeId(1), Command::Snapshot);
     (1..=nodes)
         .fold(world, |world, node| world.command(NodeId(node), pay(node % nodes + 1, 1 << node, false)))
 }
 
 /// Two processes each take a snapshot, and one of the payments waits for its sender's disk.
-pub(super) fn two_snapshots<M: Snapshots>() -> World<M> {
+pub(super) fn two_snapshots<M: Branch + Explorable>() -> World<M> {
     world::<M>(2, 2)
         .command(NodeId(1), pay(2, 1, true))
         .command(NodeId(1), Command::Snapshot)
@@ -53,16 +47,10 @@ fn pay(to: u64, amount: u64, logged: bool) -> Command<Pay> {
 }
 
 /// A world of processes that only pay on command.
-fn world<M: Snapshots>(nodes: u64, snapshots: u32) -> World<M> {
-    let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-    let boot = move |me: NodeId| {
-        let topology = Topology::complete(me, members.iter().copied());
-        let peers = topology.outgoing.iter().copied().collect();
-        let pace = Duration::ZERO..=Duration::ZERO;
-        let setting = Config { peers, balance: BALANCE, tasks: Vec::new(), pace, logged_one_in: 0 };
-        M::start(me, topology, Transfers::new(setting))
-    };
-    let all = BALANCE * nodes;
+fn world<M: Branch + Explorable>(nodes: u64, snapshots: u32) -> World<M> {
+    let setup = M::default_config(&(1..=nodes).map(NodeId).collect::<Vec<_>>());
+    let all = setup.transfers.balance * nodes;
+    let boot = move |node| M::boot(&setup, node);
     SmallWorld::with_history(nodes as usize, boot, Shown::default(), move |shown, seen| {
         observe(shown, all, &seen)
     })
@@ -71,20 +59,20 @@ fn world<M: Snapshots>(nodes: u64, snapshots: u32) -> World<M> {
         Some((id, sum)) => Err(format!("snapshot {id} shows {sum}, expected {all}")),
     })
     .eventually("liveness", move |view| match view.history().completed {
-        completed if completed == snapshots || M::SHARES && completed > 0 => Ok(()),
+        completed if completed == snapshots || !M::JOINS_AND_DETECTS && completed > 0 => Ok(()),
         completed => Err(format!("{completed} of {snapshots} snapshots are complete")),
     })
     .sometimes("money is caught in a channel", |view| view.history().caught > 0)
 }
 
 /// Adds up the money of a complete snapshot.
-fn observe<M: Snapshots>(shown: &mut Shown, all: u64, seen: &Observation<'_, M>) {
-    let Observation::Event { event: Event::Completed(state), .. } = seen else { return };
-    let accounts: u64 = state.states().map(|(_, account)| account.balance).sum();
-    let under_way: u64 = state.in_transit().map(|(_, _, transfer)| transfer.amount).sum();
+fn observe<M: Branch + Explorable>(shown: &mut Shown, all: u64, seen: &Observation<'_, M>) {
+    let Observation::Event { event, .. } = seen else { return };
+    let Seen::Completed(state) = M::seen(event) else { return };
+    let (accounts, in_flight) = money(state);
     shown.completed += 1;
-    shown.caught += u32::from(under_way > 0);
-    if accounts + under_way != all {
-        shown.wrong = Some((state.id, accounts + under_way));
+    shown.caught += u32::from(in_flight > 0);
+    if accounts + in_flight != all {
+        shown.wrong = Some((state.id, accounts + in_flight));
     }
 }

@@ -6,79 +6,64 @@ use synod_protocols::commit::paxos_commit::Config;
 use synod_protocols::commit::paxos_commit::cost::{self, Setting};
 
 use super::Node;
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Settings, Tolerance, Trial};
-use crate::mechanism::commit::measure::{AWAY, DELAY, Outage, calm, costs, exact, n, outage, run, work};
+use crate::entry::*;
+use crate::mechanism::commit::measure::*;
+use crate::mechanism::shorthand::*;
 
 const PAPER: &str = "Gray and Lamport 2006, figure 4";
 
-const PARTICIPANTS: Parameter = Parameter::integer("participants", 5, 1..=40, "Participants (N).");
-
-fn f(settings: &Settings) -> f64 {
-    settings.integer("failures") as f64
+parameters! {
+    /// Participants (N).
+    const PARTICIPANTS = integer("participants", 5, 1..=40);
+    /// Failures that the protocol survives (F).
+    const FAILURES = integer("failures", 1, 0..=10);
 }
 
-const FORCED_WRITES: Expected = exact("forced writes", |settings| n(settings) + f(settings) + 1.0, PAPER);
+const FORCED_WRITES: Expected = exact("forced writes", PAPER, |s| {
+    cost::forced_writes(s.integer("participants"), s.integer("failures")) as f64
+});
 
-const fn rounds(count: f64) -> Expected {
-    Expected::is("rounds until participants decide", count, Tolerance::Relative(0.02), PAPER)
+const ROUNDS: Expected = rounds(PAPER, |settings| cost::delays(settings.switch("faster")) as f64);
+
+const fn messages(source: &'static str) -> Expected {
+    exact(MESSAGES, source, |settings| {
+        let (participants, failures) = (settings.integer("participants"), settings.integer("failures"));
+        let (together, faster) = (settings.switch("together"), settings.switch("faster"));
+        cost::messages(Setting { participants, failures, together, faster }) as f64
+    })
 }
-
-const MESSAGES: &str = "messages without acknowledgements";
 
 pub(super) const COST: Experiment = Experiment {
     name: "paxos-commit-cost",
     sentence: "Messages, delays and forced writes of one transaction that commits where nothing fails.",
-    parameters: &[
+    parameters: parameters![
         PARTICIPANTS,
-        Parameter::integer("failures", 1, 0..=10, "Failures that it survives (F)."),
-        Parameter::switch(
-            "together",
-            true,
-            "Whether the acceptors and the leader are on nodes of participants.",
-        ),
-        Parameter::switch("faster", false, "Whether acceptors tell the participants themselves."),
+        FAILURES,
+        /// Whether the acceptors and the leader are on nodes of participants.
+        switch("together", true),
+        /// Whether acceptors report directly to the participants.
+        switch("faster", false),
     ],
     runs: 1,
     rows: &[
-        Row {
-            settings: &[("participants", "*"), ("failures", "*")],
-            expected: &[
-                exact(MESSAGES, |settings| n(settings) * (f(settings) + 3.0) - 3.0, PAPER),
-                rounds(4.0),
-                FORCED_WRITES,
-            ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("failures", "*"), ("faster", "true")],
-            expected: &[
-                exact(MESSAGES, |settings| (n(settings) - 1.0) * (2.0 * f(settings) + 3.0), PAPER),
-                rounds(3.0),
-                FORCED_WRITES,
-            ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("failures", "*"), ("together", "false")],
-            expected: &[
-                exact(
-                    MESSAGES,
-                    |settings| (n(settings) + 1.0) * (f(settings) + 3.0) - 4.0 + 1.0,
+        row(&[("participants", "*"), ("failures", "*")], &[messages(PAPER), ROUNDS, FORCED_WRITES]),
+        row(
+            &[("participants", "*"), ("failures", "*"), ("faster", "true")],
+            &[messages(PAPER), ROUNDS, FORCED_WRITES],
+        ),
+        row(
+            &[("participants", "*"), ("failures", "*"), ("together", "false")],
+            &[
+                messages(
                     "Gray and Lamport 2006, figure 4, and a request to the participant that begins there",
                 ),
                 FORCED_WRITES,
             ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("failures", "*"), ("together", "false"), ("faster", "true")],
-            expected: &[exact(
-                MESSAGES,
-                |settings| {
-                    let (participants, failures) =
-                        (settings.integer("participants"), settings.integer("failures"));
-                    cost::messages(Setting { participants, failures, together: false, faster: true }) as f64
-                },
-                "N (2F + 3), and F acceptors that tell the leader",
-            )],
-        },
+        ),
+        row(
+            &[("participants", "*"), ("failures", "*"), ("together", "false"), ("faster", "true")],
+            &[messages("N (2F + 3), and F acceptors that report to the leader")],
+        ),
     ],
     run: measure_cost,
 };
@@ -94,31 +79,25 @@ fn measure_cost(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
         ));
     }
     let config = Config { faster: settings.switch("faster"), ..Config::new((1..=acceptors).map(NodeId)) };
-    run::<Node>(calm(trial.seed_of(0), last), config, work(first..=last)).map(|run| costs(&run))
+    costs::<Node>(calm(trial.seed_of(0), last), config, work(first..=last))
 }
+
+const DECIDED: &str = "decided while it was away";
 
 pub(super) const CRASH: Experiment = Experiment {
     name: "paxos-commit-crash",
     sentence: "The leader and F acceptors, the leader's among them, lose power when all have voted. The others go on.",
-    parameters: &[
-        PARTICIPANTS,
-        Parameter::integer("failures", 1, 0..=10, "Failures that it survives (F)."),
-        AWAY,
-    ],
+    parameters: &[PARTICIPANTS, FAILURES, AWAY],
     runs: 1,
     rows: &[
-        Row {
-            settings: &[("participants", "*"), ("failures", "0")],
-            expected: &[exact(
-                "decided while it was away",
-                |_| 0.0,
-                "Gray and Lamport 2006, section 5: two-phase commit, which blocks",
-            )],
-        },
-        Row {
-            settings: &[("participants", "*"), ("failures", "*")],
-            expected: &[exact("decided while it was away", n, "Gray and Lamport 2006, section 4.2")],
-        },
+        row(
+            &[("participants", "*"), ("failures", "0")],
+            &[exact(DECIDED, "Gray and Lamport 2006, section 5: two-phase commit, which blocks", |_| 0.0)],
+        ),
+        row(
+            &[("participants", "*"), ("failures", "*")],
+            &[exact(DECIDED, "Gray and Lamport 2006, section 4.2", n)],
+        ),
     ],
     run: measure_crash,
 };
@@ -128,7 +107,7 @@ fn measure_crash(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let failures = settings.integer("failures");
     let acceptors = 2 * failures + 1;
     let last = acceptors + settings.integer("participants");
-    let config = || Config { retry: DELAY * 8, ..Config::new((1..=acceptors).map(NodeId)) };
+    let config = Config { retry: DELAY * 8, ..Config::new((1..=acceptors).map(NodeId)) };
     // Requests arrive after one delay, and votes after another.
     let crashed = (1..=failures.max(1)).collect();
     let crash = Outage { nodes: last, crashed, delays: 1, away: settings.duration("away") };

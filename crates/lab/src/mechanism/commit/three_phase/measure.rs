@@ -1,16 +1,13 @@
 //! Measures the cost of a transaction, and what the participants do without their coordinator.
 
-use std::time::Duration;
-
 use synod_machine::NodeId;
 use synod_protocols::commit::Operation;
 use synod_protocols::commit::three_phase::{Config, cost};
 
 use super::Node;
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Tolerance, Trial};
-use crate::mechanism::commit::measure::{
-    AWAY, DELAY, Outage, PARTICIPANTS, calm, costs, exact, n, outage, run, work,
-};
+use crate::entry::*;
+use crate::mechanism::commit::measure::*;
+use crate::mechanism::shorthand::*;
 
 const SKEEN: &str = "Skeen 1981";
 
@@ -21,43 +18,35 @@ fn config() -> Config {
 
 pub(super) const COST: Experiment = Experiment {
     name: "three-phase-cost",
-    sentence: "Messages, delays and forced writes of one transaction where nothing fails.",
-    parameters: &[
+    sentence: "Messages, delays and forced writes of one transaction without failures.",
+    parameters: parameters![
         PARTICIPANTS,
-        Parameter::word("outcome", &["commit", "abort"], "Abort: the last participant refuses."),
+        /// Abort: the last participant refuses.
+        word("outcome", &["commit", "abort"]),
     ],
     runs: 1,
     rows: &[
-        Row {
-            settings: &[("participants", "*")],
-            expected: &[
-                exact("messages without acknowledgements", |settings| 5.0 * n(settings), SKEEN),
+        row(
+            &[("participants", "*")],
+            &[
+                exact(MESSAGES, SKEEN, |settings| cost::messages(settings.integer("participants")) as f64),
                 Expected::is("rounds until the client knows", 4.0, Tolerance::Relative(0.02), SKEEN),
-                Expected::is("rounds until participants decide", 5.0, Tolerance::Relative(0.02), SKEEN),
+                rounds(SKEEN, |_| cost::ROUNDS as f64),
                 exact(
                     "forced writes",
-                    |settings| n(settings) + 2.0,
                     "a promise each, PRECOMMIT and commit of the coordinator",
+                    |settings| cost::forced_writes(settings.integer("participants")) as f64,
                 ),
             ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("outcome", "abort")],
-            expected: &[
-                exact(
-                    "messages without acknowledgements",
-                    |settings| cost::messages_of_abort(settings.integer("participants")) as f64,
-                    SKEEN,
-                ),
-                Expected::of(
-                    "rounds until participants decide",
-                    // A single participant decides when it is asked.
-                    |settings| if n(settings) > 1.0 { 3.0 } else { 1.0 },
-                    Tolerance::Relative(0.02),
-                    SKEEN,
-                ),
+        ),
+        row(
+            &[("participants", "*"), ("outcome", "abort")],
+            &[
+                exact(MESSAGES, SKEEN, |s| cost::messages_of_abort(s.integer("participants")) as f64),
+                // A single participant decides as soon as it receives the request.
+                rounds(SKEEN, |settings| if n(settings) > 1.0 { cost::ROUNDS_OF_ABORT as f64 } else { 1.0 }),
             ],
-        },
+        ),
     ],
     run: |trial| {
         let last = 1 + trial.settings.integer("participants");
@@ -65,27 +54,24 @@ pub(super) const COST: Experiment = Experiment {
         if trial.settings.word("outcome") == "abort" {
             work.insert(NodeId(last), vec![Operation::Add('a', -1)]);
         }
-        run::<Node>(calm(trial.seed_of(0), last), config(), work).map(|run| costs(&run))
+        costs::<Node>(calm(trial.seed_of(0), last), config(), work)
     },
 };
 
 pub(super) const CRASH: Experiment = Experiment {
     name: "three-phase-crash",
-    sentence: "The coordinator loses power when all have voted Yes, and is away for a while. The others go on.",
-    parameters: &[
+    sentence: "The coordinator loses power when all have voted Yes, and is down for a while. The others go on.",
+    parameters: parameters![
         PARTICIPANTS,
-        Parameter::word(
-            "state",
-            &["wait", "precommit"],
-            "What the participants are in. In WAIT they abort, in PRECOMMIT they commit.",
-        ),
+        /// The state of the participants. In WAIT they abort, in PRECOMMIT they commit.
+        word("state", &["wait", "precommit"]),
         AWAY,
     ],
     runs: 1,
     rows: &[Row {
         settings: &[("participants", "*"), ("state", "*")],
         expected: &[
-            exact("decided while it was away", n, SKEEN),
+            exact("decided while it was away", SKEEN, n),
             Expected::is(
                 "most time in doubt, s",
                 2.0,
@@ -102,7 +88,7 @@ fn measure_crash(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let last = 1 + settings.integer("participants");
     // Requests arrive after one delay, and PRE-COMMIT after three.
     let delays = if settings.word("state") == "wait" { 1 } else { 3 };
-    let away: Duration = settings.duration("away");
+    let away = settings.duration("away");
     let crash = Outage { nodes: last, crashed: vec![1], delays, away };
-    outage::<Node>(trial.seed_of(0), &crash, config, &work(2..=last))
+    outage::<Node>(trial.seed_of(0), &crash, config(), &work(2..=last))
 }

@@ -9,24 +9,26 @@ use synod_protocols::commit::two_phase::{Config, Operation, Presumption};
 use synod_sim::{Fault, FaultKind};
 
 use super::Node;
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Settings, Tolerance, Trial};
-use crate::mechanism::commit::measure::{
-    AWAY, DELAY, Outage, PARTICIPANTS, calm, costs, exact, n, outage, run, work,
-};
+use crate::entry::*;
+use crate::mechanism::commit::measure::*;
+use crate::mechanism::shorthand::*;
 
 const BOOK: &str = "Bernstein, Hadzilacos and Goodman 1987, section 7.4";
 const R_STAR: &str = "Mohan, Lindsay and Obermarck 1986, table of records and messages";
 
-const PARAMETERS: &[Parameter] = &[
-    Parameter::integer(
-        "participants",
-        3,
-        1..=62,
-        "Participants that change something (n), other nodes than the coordinator.",
-    ),
-    Parameter::integer("readers", 0, 0..=62, "Participants that only read."),
-    Parameter::word("presumption", &["nothing", "abort", "commit"], "What is presumed."),
-    Parameter::word("outcome", &["commit", "abort"], "Abort: the last participant refuses."),
+parameters! {
+    /// The presumed outcome.
+    const PRESUMPTION = word("presumption", &["nothing", "abort", "commit"]);
+}
+
+const PARAMETERS: &[Parameter] = parameters![
+    /// Participants that write (n), other than the coordinator.
+    integer("participants", 3, 1..=62),
+    /// Participants that only read.
+    integer("readers", 0, 0..=62),
+    PRESUMPTION,
+    /// Abort: the last participant refuses.
+    word("outcome", &["commit", "abort"]),
 ];
 
 fn expected(settings: &Settings) -> cost::Cost {
@@ -40,57 +42,47 @@ fn expected(settings: &Settings) -> cost::Cost {
 /// First the rows of the literature, then all other combinations by the formulas in code.
 pub(super) const COST: Experiment = Experiment {
     name: "two-phase-cost",
-    sentence: "Messages, with and without acknowledgements, and forced writes of one transaction where nothing fails.",
+    sentence: "Messages, with and without acknowledgements, and forced writes of one transaction without failures.",
     parameters: PARAMETERS,
     runs: 1,
     rows: &[
-        Row {
-            settings: &[("participants", "*")],
-            expected: &[
-                exact("messages without acknowledgements", |settings| 3.0 * n(settings), BOOK),
-                exact("messages with acknowledgements", |settings| 4.0 * n(settings), BOOK),
-                exact("forced writes", |settings| 1.0 + 2.0 * n(settings), R_STAR),
-                Expected::is("rounds until participants decide", 3.0, Tolerance::Relative(0.02), BOOK),
+        row(
+            &[("participants", "*")],
+            &[
+                exact(MESSAGES, BOOK, |settings| 3.0 * n(settings)),
+                exact("messages with acknowledgements", BOOK, |settings| 4.0 * n(settings)),
+                exact("forced writes", R_STAR, |settings| 1.0 + 2.0 * n(settings)),
+                rounds(BOOK, |_| 3.0),
             ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("presumption", "abort"), ("outcome", "abort")],
-            expected: &[
-                exact("forced writes of the coordinator", |_| 0.0, R_STAR),
-                exact("acknowledgements", |_| 0.0, R_STAR),
-                exact("forced writes of the participants", |settings| n(settings) - 1.0, R_STAR),
+        ),
+        row(
+            &[("participants", "*"), ("presumption", "abort"), ("outcome", "abort")],
+            &[
+                exact("forced writes of the coordinator", R_STAR, |_| 0.0),
+                exact("acknowledgements", R_STAR, |_| 0.0),
+                exact("forced writes of the participants", R_STAR, |settings| n(settings) - 1.0),
             ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("presumption", "commit")],
-            expected: &[
-                exact("forced writes of the coordinator", |_| 2.0, R_STAR),
-                exact("forced writes of the participants", n, R_STAR),
-                exact("acknowledgements", |_| 0.0, R_STAR),
-                exact("messages with acknowledgements", |settings| 3.0 * n(settings), R_STAR),
+        ),
+        row(
+            &[("participants", "*"), ("presumption", "commit")],
+            &[
+                exact("forced writes of the coordinator", R_STAR, |_| 2.0),
+                exact("forced writes of the participants", R_STAR, n),
+                exact("acknowledgements", R_STAR, |_| 0.0),
+                exact("messages with acknowledgements", R_STAR, |settings| 3.0 * n(settings)),
             ],
-        },
-        Row {
-            settings: &[("participants", "*"), ("readers", "*"), ("presumption", "*"), ("outcome", "*")],
-            expected: &[
-                exact(
-                    "messages without acknowledgements",
-                    |settings| expected(settings).messages as f64,
-                    R_STAR,
-                ),
-                exact("acknowledgements", |settings| expected(settings).acknowledgements as f64, R_STAR),
-                exact(
-                    "forced writes of the coordinator",
-                    |settings| expected(settings).coordinator_forced as f64,
-                    R_STAR,
-                ),
-                exact(
-                    "forced writes of the participants",
-                    |settings| expected(settings).participants_forced as f64,
-                    R_STAR,
-                ),
+        ),
+        row(
+            &[ANY],
+            &[
+                exact(MESSAGES, R_STAR, |s| expected(s).messages as f64),
+                exact("acknowledgements", R_STAR, |s| expected(s).acknowledgements as f64),
+                exact("forced writes of the coordinator", R_STAR, |s| expected(s).coordinator_forced as f64),
+                exact("forced writes of the participants", R_STAR, |s| {
+                    expected(s).participants_forced as f64
+                }),
             ],
-        },
+        ),
     ],
     run: measure_cost,
 };
@@ -117,39 +109,33 @@ fn measure_cost(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let mut plan = calm(trial.seed_of(0), last);
     if refused {
         // Its vote comes last, when the others have voted.
-        plan.faults.faults.push(Fault {
-            at: Duration::ZERO,
-            what: FaultKind::Slow { from: NodeId(last), to: NodeId(1), factor: 2 },
-            lasts: None,
-        });
+        let what = FaultKind::Slow { from: NodeId(last), to: NodeId(1), factor: 2 };
+        plan.faults.faults.push(Fault { at: Duration::ZERO, what, lasts: None });
     }
     let long = DELAY * 100;
     let config =
         Config { presumption: presumption(settings), votes_within: long, retry: long, ..Config::default() };
-    run::<Node>(plan, config, work).map(|run| costs(&run))
+    costs::<Node>(plan, config, work)
 }
 
 pub(super) const BLOCKING: Experiment = Experiment {
     name: "two-phase-blocking",
-    sentence: "The coordinator loses power when all have voted Yes and none has heard a decision, and is away for a while.",
-    parameters: &[
+    sentence: "The coordinator loses power when all have voted Yes and none has received a decision, and is down for a while.",
+    parameters: parameters![
         PARTICIPANTS,
-        Parameter::word("presumption", &["nothing", "abort", "commit"], "What is presumed."),
-        Parameter::switch("cooperative", true, "Whether participants in doubt ask each other."),
+        PRESUMPTION,
+        /// Whether participants in doubt ask each other.
+        switch("cooperative", true),
         AWAY,
-        Parameter::duration(
-            "retry",
-            Duration::from_millis(500),
-            Duration::from_millis(10)..=Duration::from_secs(1),
-            "How often participants in doubt ask.",
-        ),
+        /// How often participants in doubt ask.
+        duration("retry", ms(500), ms(10)..=secs(1)),
     ],
     runs: 1,
     rows: &[Row {
         settings: &[("participants", "*"), ("presumption", "*"), ("cooperative", "*"), ("away", "*")],
         expected: &[
-            exact("decided while it was away", |_| 0.0, BOOK),
-            exact("decided when it was back", n, BOOK),
+            exact("decided while it was away", BOOK, |_| 0.0),
+            exact("decided when it was back", BOOK, n),
             Expected::of(
                 "least time in doubt, s",
                 |settings| settings.duration("away").as_secs_f64(),
@@ -170,7 +156,7 @@ pub(super) const BLOCKING: Experiment = Experiment {
 fn measure_blocking(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     let settings = trial.settings;
     let last = 1 + settings.integer("participants");
-    let config = || Config {
+    let config = Config {
         presumption: presumption(settings),
         cooperative: settings.switch("cooperative"),
         retry: settings.duration("retry"),

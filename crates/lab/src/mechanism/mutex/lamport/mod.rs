@@ -1,131 +1,104 @@
 //! Lamport's mutual exclusion in the laboratory.
 
-use synod_machine::NodeId;
-use synod_protocols::mutex::lamport::{Message, Process, SOURCE, messages_per_entry, synchronization_delay};
-use synod_sim::{Delay, Plan};
+use synod_protocols::mutex::lamport::{Process, SOURCE, messages_per_entry, synchronization_delay};
 
-use super::ensemble;
-use super::exclusion::{self, Exclusion};
-use super::measure::{self, Load, measure};
-use super::workload;
-use crate::entry::{About, Family, Origin, Parameter, Property, Row, Settings, Weakness};
-
-mod explore;
+use super::ensemble::Processes;
+use super::explore::{PARAMETERS, world};
+use super::measure::{self, Load};
+use super::workload::Workload;
+use super::*;
+use crate::client_history::ClientHistory;
+use crate::mechanism::shorthand::*;
 
 /// The catalogue entry.
 pub struct Lamport;
 
-impl ensemble::Process for Process {
-    type Options = ();
+impl Mechanism for Lamport {
+    type Subject = EnsembleSubject<Processes<Process>>;
 
-    fn start(me: NodeId, nodes: u64, (): &()) -> Self {
-        Process::new(me, (1..=nodes).map(NodeId))
+    const ABOUT: &'static About = &ABOUT;
+
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
+        let config = settings.config::<Process>(plan.nodes);
+        EnsembleSubject::new(Processes::new(config, Workload::drawn(plan, settings)))
     }
 
-    fn is_inside(&self) -> bool {
-        self.inside().is_some()
+    fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
+        Ok(&mut subject.ensemble_mut().clients.client_history)
     }
 
-    fn waits(&self) -> bool {
-        Process::waits(self)
+    fn space(&self, settings: &Settings) -> Swarm {
+        space::<Process>(settings.sizes(&[2, 3, 5, 7]))
     }
 
-    fn kind(message: &Message) -> &'static str {
-        match message {
-            Message::Request(_) => "request",
-            Message::Acknowledge(_) => "acknowledge",
-            Message::Release(_) => "release",
-        }
+    fn stage(&self, plan: &mut Plan, _: &Settings) {
+        plan.safety = ms(25);
     }
-
-    fn stamp(&self) -> Option<u64> {
-        self.inside()
-    }
-}
-
-impl Exclusion for Lamport {
-    type Process = Process;
-
-    const DESCRIPTION: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["request", "acknowledge", "release"];
-    const SIZES: &'static [u64] = &[2, 3, 5, 7];
-
-    fn options(_: &Plan, _: &Settings) {}
 }
 
 static ABOUT: About = About {
     name: "lamport-mutex",
     family: Family::Mutex,
     chapter: "5",
-    question: "How do equals take turns, without anybody to ask?",
+    question: "How do equal processes take turns without a coordinator?",
     source: SOURCE,
-    survives: &["any delay and any pause", "any number of processes asking at once"],
-    parameters: &[
-        Parameter::integer("nodes", 3, 2..=64, "Processes; a hunt draws 2 to 7 if it is not set."),
-        workload::HOLD,
-        workload::THINK,
-        workload::DELAY,
+    survives: &["any delay and any pause", "any number of concurrent requests"],
+    parameters: parameters![
+        /// Processes; a hunt draws 2 to 7 if it is not set.
+        integer("nodes", 3, 2..=64),
+        HOLD,
+        THINK,
+        DELAY,
     ],
     properties: &[
-        exclusion::exclusion("Lamport 1978, condition I"),
+        exclusion("Lamport 1978, condition I"),
         Property::new(
             "order",
             "Requests are granted in the order of their stamps.",
             "Lamport 1978, condition II",
         ),
-        exclusion::liveness("Lamport 1978, condition III"),
+        liveness("Lamport 1978, condition III"),
     ],
     costs: &[
-        exclusion::messages_an_entry("3 (N - 1)", |settings| {
-            messages_per_entry(settings.integer("nodes")) as f64
-        }),
-        exclusion::synchronization_delay("T", |settings| {
-            synchronization_delay(settings.duration("delay")).as_secs_f64() * 1e3
+        Cost::new("messages an entry", "3 (N - 1)", "messages", messages),
+        Cost::new("synchronization delay", "T", "ms", |s| {
+            in_millis(synchronization_delay(s.duration("delay")))
         }),
     ],
     papers: &["Lamport: Time, Clocks, and the Ordering of Events in a Distributed System. CACM 21(7), 1978"],
-    weaknesses: &[
-        Weakness {
-            name: "no-fifo",
-            sentence: "An acknowledgement overtakes the request that was sent before it, and two processes enter.",
-            origin: Origin::Need("fifo"),
-            violates: &["exclusion", "order"],
-            plan: |plan| {
-                plan.network.fifo = false;
-                plan.network.delay = Delay::micros(100, 10_000);
-                plan.network.delay_bound = Some(plan.network.delay.most());
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "lost-message",
-            sentence: "A request is lost: who never heard of it enters as well, or nobody enters any more.",
-            origin: Origin::Need("reliable"),
-            violates: &["exclusion", "order", "liveness"],
-            plan: |plan| {
-                plan.faults = "at 0.2s drop request n1 -> n2 x1".parse().expect("a fault line");
-            },
-            ..Weakness::EMPTY
-        },
+    weaknesses: explained![
+        /// An acknowledgement overtakes the request that was sent before it, and two processes
+        /// enter.
+        Weakness::need("no-fifo", "fifo", &["exclusion", "order"]).plan(reorder),
+        /// A request is lost. Its receiver enters out of turn, or all processes wait for ever.
+        Weakness::need("lost-message", "reliable", &["exclusion", "order", "liveness"])
+            .plan(|plan| set_faults(plan, "at 0.2s drop request n1 -> n2 x1")),
     ],
-    explorations: &explore::EXPLORATIONS,
-    experiments: &[measure::experiment(
-        "lamport-mutex-cost",
-        &[Row {
-            settings: measure::ALL,
-            expected: &[
-                measure::messages(
-                    |settings| messages_per_entry(settings.integer("nodes")) as f64,
-                    "Lamport 1978: 3 (N - 1)",
-                ),
-                measure::entries(
-                    |settings| measure::rate(settings, synchronization_delay(settings.duration("delay"))),
-                    "heavy load: 1 / (SD + E), SD = T",
-                ),
+    explorations: explained![
+        /// Each process enters and leaves.
+        Exploration::new("small", PARAMETERS, explorer!(|settings| world::<Process>(settings, &[]))),
+        /// An acknowledgement overtakes a request, and two processes enter.
+        Exploration::new("no-fifo", PARAMETERS, explorer!(|s| world::<Process>(s, &[]).unordered()))
+            .violates("exclusion"),
+    ],
+    experiments: &[Experiment {
+        name: "lamport-mutex-cost",
+        rows: &[row(
+            &[ANY],
+            &[
+                measure::messages("Lamport 1978: 3 (N - 1)", messages),
+                measure::entries("heavy load: 1 / (SD + E), SD = T", |settings| {
+                    measure::rate(settings, synchronization_delay(settings.duration("delay")))
+                }),
             ],
-        }],
-        |trial| Ok(measure(trial, &Load::<Process>::saturated(trial.settings, (), 1))?.usual()),
-    )],
+        )],
+        run: |trial| measure::cost::<Process>(trial, &Load::saturated(trial.settings, 1)),
+        ..measure::COST
+    }],
     must_exercise: &["note.mutex.entered", "mutex.waited"],
     ..About::EMPTY
 };
+
+fn messages(settings: &Settings) -> f64 {
+    messages_per_entry(settings.integer("nodes")) as f64
+}

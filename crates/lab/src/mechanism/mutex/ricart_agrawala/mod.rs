@@ -2,76 +2,48 @@
 
 use std::time::Duration;
 
-use synod_machine::{Needs, NodeId};
+use synod_machine::Needs;
 use synod_protocols::mutex::ricart_agrawala::{
-    Detector, Message, Options, Process, SOURCE, messages_per_entry, synchronization_delay,
+    Detector, Process, SOURCE, Setup, messages_per_entry, synchronization_delay,
 };
-use synod_sim::{Plan, Swarm};
+use synod_sim::explore::Budgets;
 
-use super::ensemble;
-use super::exclusion::{self, Exclusion};
-use super::workload;
-use crate::entry::{About, Cost, Family, Figure, Origin, Parameter, Property, Settings, Weakness};
+use super::ensemble::Processes;
+use super::explore::{PARAMETERS, world};
+use super::workload::Workload;
+use super::*;
+use crate::client_history::ClientHistory;
+use crate::mechanism::shorthand::*;
 
-mod explore;
 mod measure;
 
 /// The catalogue entry.
 pub struct RicartAgrawala;
 
-impl ensemble::Process for Process {
-    type Options = Options;
+impl Mechanism for RicartAgrawala {
+    type Subject = EnsembleSubject<Processes<Process>>;
 
-    fn start(me: NodeId, nodes: u64, options: &Options) -> Self {
-        Process::new(me, (1..=nodes).map(NodeId), *options)
-    }
+    const ABOUT: &'static About = &ABOUT;
 
-    fn is_inside(&self) -> bool {
-        self.inside().is_some()
-    }
-
-    fn waits(&self) -> bool {
-        self.waiting().is_some()
-    }
-
-    fn kind(message: &Message) -> &'static str {
-        match message {
-            Message::Request(_) => "request",
-            Message::Reply(_) => "reply",
-            Message::Alive => "alive",
-            Message::Join => "join",
-        }
-    }
-
-    fn stamp(&self) -> Option<u64> {
-        self.inside().filter(|_| self.grants_in_order())
-    }
-}
-
-impl Exclusion for RicartAgrawala {
-    type Process = Process;
-
-    const DESCRIPTION: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["request", "reply", "alive", "join"];
-    const SIZES: &'static [u64] = &[2, 3, 5, 7];
-
-    fn options(plan: &Plan, settings: &Settings) -> Options {
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let delay_max = plan.network.delay_bound.unwrap_or(plan.network.delay.most());
-        Options {
-            keeps_permissions: settings.word("permissions") == "kept",
-            detector: has_detector(settings).then(|| Detector::for_delay(delay_max)),
-            later_defers: settings.word("defers") == "later",
-        }
+        let mut clients = Workload::drawn(plan, settings);
+        clients.asks_again = has_detector(settings);
+        EnsembleSubject::new(Processes::new(config(settings, plan.nodes, delay_max), clients))
     }
 
-    fn survives_crashes(settings: &Settings) -> bool {
-        has_detector(settings)
+    fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
+        Ok(&mut subject.ensemble_mut().clients.client_history)
     }
 
-    fn adapt(space: &mut Swarm, settings: &Settings) {
-        if has_detector(settings) {
-            space.needs = Needs { bounded_delay: true, bounded_drift: true, ..space.needs };
-        }
+    fn space(&self, settings: &Settings) -> Swarm {
+        let space = space::<Process>(settings.sizes(&[2, 3, 5, 7]));
+        let needs = Needs { bounded_delay: true, bounded_drift: true, ..space.needs };
+        if has_detector(settings) { Swarm { needs, without: Vec::new(), ..space } } else { space }
+    }
+
+    fn stage(&self, plan: &mut Plan, _: &Settings) {
+        plan.safety = ms(25);
     }
 }
 
@@ -79,110 +51,115 @@ fn has_detector(settings: &Settings) -> bool {
     settings.word("detector") == "heartbeats"
 }
 
-/// Which permissions a process needs anew for each entry.
-const PERMISSIONS: Parameter = Parameter::word(
-    "permissions",
-    &["returned", "kept"],
-    "A permission is for one entry, as in 1981, or kept until the other process asks, as Carvalho and Roucairol propose.",
-);
+/// The timeouts of the detector follow from the longest delay of a message.
+fn config(settings: &Settings, nodes: u64, delay_max: Duration) -> Setup {
+    let mut setup = settings.config::<Process>(nodes);
+    setup.options.detector = has_detector(settings).then(|| Detector::for_delay(delay_max));
+    setup
+}
+
+fn messages(settings: &Settings) -> f64 {
+    messages_per_entry(settings.integer("nodes")) as f64
+}
+
+parameters! {
+    /// Whether a permission is for one entry (1981), or is kept until its owner requests it
+    /// (Carvalho and Roucairol).
+    const PERMISSIONS = word("permissions", &["returned", "kept"]);
+    /// Whether processes wait for a crashed one for ever, or only until they suspect it.
+    const DETECTOR = word("detector", &["none", "heartbeats"]);
+}
+
+const PAPER: &str = "Ricart and Agrawala 1981";
 
 static ABOUT: About = About {
     name: "ricart-agrawala",
     family: Family::Mutex,
     chapter: "5.2",
-    question: "How few messages take turns, if everybody has to agree?",
+    question: "How few messages does an entry take if all processes must agree?",
     source: SOURCE,
     survives: &[
         "any delay, any order of messages and any pause",
-        "any number of processes asking at once",
+        "any number of concurrent requests",
         "crashes, with detector=heartbeats and bounds on delays and drift",
     ],
-    parameters: &[
-        Parameter::integer("nodes", 3, 2..=64, "Processes (N); a hunt draws 2 to 7 if it is not set."),
+    parameters: parameters![
+        /// Processes (N); a hunt draws 2 to 7 if it is not set.
+        integer("nodes", 3, 2..=64),
         PERMISSIONS,
-        Parameter::word(
-            "detector",
-            &["none", "heartbeats"],
-            "Whether processes wait for a crashed one for ever, or only until they suspect it.",
-        ),
-        Parameter::word(
-            "defers",
-            &["earlier", "later"],
-            "Of two that wait, the process with the earlier request defers its reply; with the later one it is the survey's slip.",
-        ),
-        workload::HOLD,
-        workload::THINK,
-        workload::DELAY,
+        DETECTOR,
+        /// Which of two waiting processes defers its reply: that with the earlier request, or, as a
+        /// widespread mistake has it, that with the later one.
+        word("defers", &["earlier", "later"]),
+        HOLD,
+        THINK,
+        DELAY,
     ],
     properties: &[
-        exclusion::exclusion("Ricart and Agrawala 1981"),
+        exclusion(PAPER),
         Property::new(
             "order",
             "Requests are granted in the order of their stamps, unless permissions are kept or processes may crash.",
-            "Ricart and Agrawala 1981",
+            PAPER,
         ),
-        exclusion::liveness("Ricart and Agrawala 1981"),
+        Property::new(
+            "one permission a pair",
+            "Of any two processes, at most one has the permission of the other.",
+            "Carvalho and Roucairol 1983",
+        ),
+        liveness(PAPER),
     ],
-    costs: COSTS,
+    costs: &[
+        Cost::new("messages an entry", "2 (N - 1)", "messages", messages),
+        Cost::new("synchronization delay", "T", "ms", |s| {
+            in_millis(synchronization_delay(s.duration("delay")))
+        }),
+    ],
     papers: &[
         "Ricart, Agrawala: An Optimal Algorithm for Mutual Exclusion in Computer Networks. CACM 24(1), 1981",
         "Carvalho, Roucairol: On Mutual Exclusion in Computer Networks. CACM 26(2), 1983",
         "Chandra, Toueg: Unreliable Failure Detectors for Reliable Distributed Systems. JACM 43(2), 1996",
     ],
-    figures: &[Figure {
-        name: "5.2 P1 and P3 ask at once",
-        script: include_str!("../../../../scripts/ricart_agrawala/scripts/figure_5_2"),
-    }],
-    weaknesses: WEAKNESSES,
-    explorations: &explore::EXPLORATIONS,
+    figures: &[figure!("5.2 P1 and P3 ask at once", "ricart_agrawala/scripts/figure_5_2")],
+    weaknesses: explained![
+        /// A request is lost. Its process waits for ever, and soon all others wait for that
+        /// process.
+        Weakness::need("lost-message", "reliable", &["liveness"])
+            .plan(|plan| set_faults(plan, "at 0.2s drop request n1 -> n2 x1")),
+        /// A process crashes, and all others wait for its reply for ever.
+        Weakness::known("crash", "Ricart and Agrawala 1981: a failed node must be detected", &["liveness"])
+            .plan(|plan| set_faults(plan, "at 0.2s crash n2")),
+        /// A process that is inside is only slow. The others suspect it, and one of them enters.
+        Weakness::known("wrong-suspicion", "Chandra and Toueg 1996: strong accuracy", &["exclusion"])
+            .settings(&[("detector", "heartbeats"), ("hold", "100ms"), ("think", "0s")])
+            .plan(|plan| {
+                set_faults(plan, "at 0.9s pause n1 for 1s");
+                plan.safety = secs(3);
+            }),
+        /// The process with the later request defers its reply, and two processes can enter
+        /// together.
+        Weakness::known("later-defers", "a widespread misreading of the rule", &["exclusion", "order"])
+            .settings(&[("defers", "later")]),
+    ],
+    explorations: explained![
+        /// Each process enters and leaves, while messages overtake each other.
+        Exploration::new("small", PARAMETERS, explorer!(|settings| world::<Process>(settings, &[]))),
+        /// Processes keep their permissions. Of any two, at most one has that of the other.
+        Exploration::new("kept-permissions", PARAMETERS, explorer!(|s| world::<Process>(s, KEPT))),
+        /// One process may crash, and then the others wait for its reply.
+        Exploration::new("crash", PARAMETERS, explorer!(|s| world::<Process>(s, &[]).budgets(CRASH)))
+            .violates("liveness"),
+        /// The process with the later request defers its reply, and two processes enter.
+        Exploration::new(
+            "later-defers",
+            PARAMETERS,
+            explorer!(|s| world::<Process>(s, &[("defers", "later")])),
+        )
+        .violates("exclusion"),
+    ],
     experiments: &[measure::COST, measure::CRASH],
     must_exercise: &["note.mutex.entered", "mutex.waited"],
 };
 
-const COSTS: &[Cost] = &[
-    exclusion::messages_an_entry("2 (N - 1)", |settings| {
-        messages_per_entry(settings.integer("nodes")) as f64
-    }),
-    exclusion::synchronization_delay("T", |settings| {
-        synchronization_delay(settings.duration("delay")).as_secs_f64() * 1e3
-    }),
-];
-
-const WEAKNESSES: &[Weakness] = &[
-    Weakness {
-        name: "lost-message",
-        sentence: "A request is lost: its process waits for the reply for ever, and soon all others wait for that process.",
-        origin: Origin::Need("reliable"),
-        violates: &["liveness"],
-        plan: |plan| plan.faults = "at 0.2s drop request n1 -> n2 x1".parse().expect("a fault line"),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "crash",
-        sentence: "A process crashes, and everybody waits for its reply for ever.",
-        origin: Origin::Known("Ricart and Agrawala 1981: a node that fails must be noticed and left out"),
-        violates: &["liveness"],
-        plan: |plan| plan.faults = "at 0.2s crash n2".parse().expect("a fault line"),
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "wrong-suspicion",
-        sentence: "A process that is inside is only slow. The others take it for crashed, and one of them enters.",
-        origin: Origin::Known("Chandra and Toueg 1996: accuracy of a perfect failure detector"),
-        violates: &["exclusion"],
-        settings: &[("detector", "heartbeats"), ("hold", "100ms"), ("think", "0s")],
-        plan: |plan| {
-            plan.faults = "at 0.9s pause n1 for 1s".parse().expect("a fault line");
-            plan.safety = Duration::from_secs(3);
-        },
-        ..Weakness::EMPTY
-    },
-    Weakness {
-        name: "later-defers",
-        sentence: "Of two that wait, the one with the later request defers its reply, as the survey says; a third that asks still later enters with it.",
-        origin: Origin::Known("the survey's figure 5.2: ts=7 > ts=5, so P3 defers"),
-        violates: &["exclusion", "order"],
-        settings: &[("defers", "later")],
-        ..Weakness::EMPTY
-    },
-];
+const KEPT: &[(&str, &str)] = &[("permissions", "kept")];
+const CRASH: Budgets = Budgets { crashes: 1, ..Budgets::NONE };

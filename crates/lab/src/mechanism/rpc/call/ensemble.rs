@@ -3,33 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_machine::{Effect, NodeId, RequestId};
-use synod_protocols::retry::RetryPolicy;
+use synod_machine::{Effect, Group, NodeId, RequestId};
+use synod_protocols::rpc::call::invariants::{Executions, exactly_once};
 use synod_protocols::rpc::call::ledger::{COUNT, Ledger, POST};
-use synod_protocols::rpc::call::{
-    Binder, Client, ClientConfig, Command, Event, Interface, Message, Party, Reply, Semantics, Server,
-    ServerConfig, Value, invariants,
-};
-use synod_sim::{Boot, Clients, RoleNames, Step, Violation};
+use synod_protocols::rpc::call::{Command, Message, Party, Reply, Semantics, Setup, Value};
+use synod_sim::{Clients, Odds, Plan, Step, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes};
+use crate::entry::*;
 
-/// The binder, which knows the server of the interface.
-pub(super) const BINDER: NodeId = NodeId(1);
-/// The server.
-pub(super) const SERVER: NodeId = NodeId(2);
 /// The first of the clients.
 const FIRST_CLIENT: u64 = 3;
-
-/// The interface.
-pub(super) const INTERFACE: Interface = Interface(7);
 
 /// The most postings of a run, because the size of the ledger is limited.
 const POSTINGS_MAX: i64 = 400;
 
 /// How often clients without an answer call again after the heal, because commands to nodes that
 /// are not up yet are lost.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const ASK_AGAIN: Duration = secs(1);
 /// The token of that timer, which is not the number of a node.
 const ALL: u64 = 0;
 
@@ -51,10 +41,8 @@ pub struct Workload {
 #[derive(Debug)]
 pub struct Parties {
     nodes: u64,
-    server: ServerConfig,
-    retry: RetryPolicy,
+    group: Group<Party<Ledger>>,
     workload: Workload,
-    executions: invariants::Executions,
     next: i64,
     /// The posting and the semantics of each command.
     asked: BTreeMap<RequestId, (i64, Semantics)>,
@@ -74,20 +62,12 @@ struct Counts {
 }
 
 impl Parties {
-    /// The parties with a server like this, on a network that duplicates messages or not.
-    pub fn new(
-        nodes: u64,
-        server: ServerConfig,
-        retry: RetryPolicy,
-        workload: Workload,
-        repeats: bool,
-    ) -> Self {
-        let holds_maybe = !repeats || workload.at_most_once;
+    /// The parties of a plan.
+    pub fn new(plan: &Plan, config: Setup, workload: Workload) -> Self {
+        let holds_maybe = plan.network.duplication == Odds::NEVER;
         Parties {
-            nodes,
-            server,
-            retry,
-            executions: invariants::Executions::new(holds_maybe, workload.at_most_once),
+            nodes: plan.nodes,
+            group: Group { config, history: Executions::new(holds_maybe, workload.at_most_once) },
             workload,
             next: 0,
             asked: BTreeMap::new(),
@@ -97,12 +77,7 @@ impl Parties {
         }
     }
 
-    fn call(
-        &mut self,
-        node: NodeId,
-        semantics: Semantics,
-        clients: &mut Clients<Party<Ledger>>,
-    ) -> RequestId {
+    fn call(&mut self, node: NodeId, semantics: Semantics, clients: &mut Clients<Party<Ledger>>) {
         let (procedure, arguments) = if self.workload.measured.is_some() {
             (COUNT, Vec::new())
         } else {
@@ -116,7 +91,6 @@ impl Parties {
                 self.recorded.insert(self.next, false);
             }
         }
-        id
     }
 
     fn any_call(&mut self, node: NodeId, clients: &mut Clients<Party<Ledger>>) {
@@ -127,38 +101,16 @@ impl Parties {
     fn clients(&self) -> impl Iterator<Item = NodeId> + use<> {
         (FIRST_CLIENT..=self.nodes).map(NodeId)
     }
-
-    /// Checks exactly-once semantics in the server's ledger: each posting is there at most once,
-    /// and exactly once if it was answered.
-    fn judge_ledger(&self, server: &Server<Ledger>) -> Result<(), Violation> {
-        let effects = self.recorded.iter().map(|(number, answered)| {
-            (format!("posting {number}"), server.service().posted(*number), *answered)
-        });
-        invariants::exactly_once(effects)
-            .map_err(|sentence| Violation::new("exactly once", [SERVER], sentence))
-    }
 }
 
 impl Ensemble for Parties {
     type Machine = Party<Ledger>;
 
-    const ROLES: RoleNames = &[('B', "binder"), ('S', "server"), ('c', "calling")];
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> Party<Ledger> {
-        match boot.node {
-            BINDER => Party::Binder(Binder::new()),
-            SERVER => Party::Server(Server::new(SERVER, self.server.clone(), Ledger::default())),
-            node => {
-                let config = ClientConfig { interface: INTERFACE, binder: BINDER, retry: self.retry };
-                Party::Client(Client::new(node, config))
-            }
-        }
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<Party<Ledger>>) {
         for node in self.clients() {
-            clients.after(Duration::from_millis(50), node.0);
+            clients.after(ms(50), node.0);
         }
     }
 
@@ -190,11 +142,8 @@ impl Ensemble for Parties {
         clients: &mut Clients<Party<Ledger>>,
     ) -> Result<(), Violation> {
         match reply {
-            Reply::Returned { call, .. } => {
+            Reply::Returned { .. } => {
                 self.counts.returned += 1;
-                self.executions
-                    .answered(call)
-                    .map_err(|sentence| Violation::new("at least once", [from, SERVER], sentence))?;
                 if let Some((number, Semantics::ExactlyOnce)) = self.asked.get(&id) {
                     self.recorded.insert(*number, true);
                 }
@@ -216,26 +165,14 @@ impl Ensemble for Parties {
             match effect {
                 Effect::Send { message: Message::Request(_), .. } => self.counts.requests += 1,
                 Effect::Send { message: Message::Response { .. }, .. } => self.counts.responses += 1,
-                Effect::Emit(event) => {
-                    self.executions.observe(step.node, event).map_err(|(property, sentence)| {
-                        let culprits = match event {
-                            Event::Executed { call, .. } => vec![step.node, call.activity.client],
-                            _ => vec![step.node],
-                        };
-                        Violation::new(property, culprits, format!("{sentence} (e{})", step.number))
-                    })?;
-                }
                 _ => {}
             }
         }
-        match nodes.machine(step.node) {
-            Some(Party::Server(server)) if step.node == SERVER => self.judge_ledger(server),
-            _ => Ok(()),
-        }
-    }
-
-    fn crashed(&mut self, node: NodeId) {
-        self.executions.crashed(node);
+        let Some(Party::Server(server)) = nodes.machine(step.node) else { return Ok(()) };
+        let postings = self.recorded.iter().map(|(number, is_answered)| {
+            (format!("posting {number}"), server.service().posted(*number), *is_answered)
+        });
+        exactly_once(postings).map_err(|sentence| Violation::new("exactly once", [step.node], sentence))
     }
 
     fn heal(
@@ -257,25 +194,12 @@ impl Ensemble for Parties {
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         vec![
-            ("rpc.executions", self.executions.total()),
-            ("rpc.repeated", self.executions.repeated()),
+            ("rpc.executions", self.group.history.total()),
+            ("rpc.repeated", self.group.history.repeated()),
             ("rpc.requests", self.counts.requests),
             ("rpc.responses", self.counts.responses),
             ("client.returned", self.counts.returned),
             ("client.failed", self.counts.failed),
         ]
-    }
-
-    fn message_kind(&self, message: &Message) -> &'static str {
-        message.name()
-    }
-
-    fn role(&self, party: &Party<Ledger>) -> char {
-        match party {
-            Party::Binder(_) => 'B',
-            Party::Server(_) => 'S',
-            Party::Client(client) if client.open_calls().count() > 0 => 'c',
-            Party::Client(_) => '·',
-        }
     }
 }
