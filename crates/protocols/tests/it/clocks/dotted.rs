@@ -1,4 +1,4 @@
-//! Dotted version vectors against full causal histories, in random lives of a key on several
+//! Dotted version vectors against full causal histories, in random operations on a key on several
 //! replicas.
 
 use proptest::prelude::*;
@@ -10,9 +10,9 @@ const CLIENTS: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Act {
-    /// A client reads a replica and remembers what it saw.
+    /// A client reads a replica and remembers the context.
     Read { client: usize, replica: usize },
-    /// A client writes to a replica with what it remembers.
+    /// A client writes to a replica with the context that it remembers.
     Write { client: usize, replica: usize },
     /// A replica sends its state to another.
     Sync { from: usize, to: usize },
@@ -26,8 +26,8 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// The replicas, twice: with dotted vectors and with whole histories; and what each client read
-/// last.
+/// The replicas, twice: with dotted vectors and with whole histories. Also the last read of each
+/// client.
 #[derive(Default)]
 struct Key {
     siblings: [Siblings<u32, usize>; REPLICAS],

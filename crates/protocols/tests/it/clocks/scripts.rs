@@ -1,9 +1,9 @@
-//! Golden scripts: executions event by event, with Lamport's clock, the vector clock and what the
-//! differential form puts on the wire. Run the tests with `UPDATE_GOLDENFILES=1` to write their
-//! output anew, and read what changed.
+//! Golden scripts: executions event by event, with Lamport's clock, the vector clock and the
+//! entries that the differential form sends. Run the tests with `UPDATE_GOLDENFILES=1` to write
+//! their output again, and read the changes.
 //!
 //! `local P1 a` is an event named `a`, `send P1 m1` and `receive P2 m1` are named `m1.sent` and
-//! `m1.got`. `compare a m1.got` says what the happens-before relation says, and what the clocks do.
+//! `m1.got`. `compare a m1.got` prints the real order of two events, and their order by each clock.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -108,7 +108,7 @@ impl Script {
         self.happened(id, format!("{name}.got"), Some(sent), sum)
     }
 
-    /// Tells an event, and checks that the differential form says the same as the full vector.
+    /// Prints an event, and checks that the differential form equals the full vector.
     fn happened(
         &mut self,
         id: NodeId,

@@ -1,5 +1,5 @@
-//! Exchanges between two replicas: whatever differs is settled, at a cost that follows the
-//! difference where it should.
+//! Exchanges between two replicas: they remove all differences, and with Merkle trees the cost
+//! follows the size of the difference.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -28,7 +28,7 @@ struct Traffic {
     entries: usize,
 }
 
-/// An exchange that `sites[0]` begins, to its end.
+/// Runs an exchange that `sites[0]` starts.
 fn exchange(sites: &mut [Site; 2], direction: Direction, comparison: Comparison) -> Traffic {
     let begun = Exchange { replica: &sites[0], wall: WALL }.begin(direction, comparison);
     let mut queue: VecDeque<(usize, Message<u32, u32>)> =

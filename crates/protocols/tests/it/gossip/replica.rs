@@ -1,4 +1,4 @@
-//! Replicas: the later version wins whatever the order, and what is deleted stays deleted.
+//! Replicas: the later version wins in any order, and a deleted key stays deleted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn at(seconds: u64) -> Duration {
     Duration::from_secs(1_000_000 + seconds)
 }
 
-/// Updates made at three sites that hear nothing of each other.
+/// Updates made at three sites that exchange no messages.
 fn updates() -> impl Strategy<Value = Vec<(u8, Entry<u32>)>> {
     let update = (0..3_usize, 0..4_u8, any::<bool>(), 0..3_u64);
     proptest::collection::vec(update, 0..20).prop_map(|updates| {
@@ -71,7 +71,7 @@ fn stamps_of_a_site_rise_though_its_wall_clock_falls() {
     let first = one.write(1, 10, at(50));
     let second = one.write(1, 11, at(10));
     assert!(second.stamp > first.stamp);
-    // Also over what a site with a broken clock has written.
+    // This also holds after a write by a site with a broken clock.
     let mut broken = site(2);
     let far = broken.write(1, 12, at(1_000_000));
     assert_eq!(one.apply(1, far.clone(), at(60)), Applied::News);
@@ -99,7 +99,7 @@ fn a_dormant_certificate_awakes_and_deletes_again() {
     assert_eq!(awake.stamp, death.stamp, "it deletes no more than it did");
     assert_eq!(away.apply(7, awake.clone(), at(501)), Applied::News);
     assert_eq!(away.get(&7), None);
-    // What was written after the deletion lives.
+    // A write after the deletion survives.
     let mut third = site(3);
     third.write(7, 71, at(400));
     assert_eq!(third.apply(7, awake, at(501)), Applied::Obsolete);
@@ -115,7 +115,7 @@ fn certificates_go_in_the_end() {
     assert_eq!(one.expire(at(1_099)), 0);
     assert_eq!(one.expire(at(1_100)), 1);
     assert!(one.is_empty() && one.tree().is_empty());
-    // Who has dropped it takes no expired certificate up again.
+    // A site that has dropped an expired certificate does not accept it again.
     let mut late = site(3);
     let death = late.delete(1, BTreeSet::new(), at(0));
     assert_eq!(one.apply(1, death, at(2_000)), Applied::Expired);
