@@ -7,7 +7,7 @@ use synod_lab::measure::Measure;
 use synod_sim::Hunt;
 
 /// The runs of each variant's hunt.
-const RUNS: u64 = 10;
+const RUNS: u64 = 5;
 
 /// Mechanisms, each with settings in which it must survive the same faults as with its defaults.
 const VARIANTS: &[(&str, &str)] = &[

@@ -23,7 +23,11 @@ const FORCED_WRITES: Expected = exact("forced writes", PAPER, |s| {
     cost::forced_writes(s.integer("participants"), s.integer("failures")) as f64
 });
 
-const ROUNDS: Expected = rounds(PAPER, |settings| cost::delays(settings.switch("faster")) as f64);
+/// With F = 0 the only acceptor is on the leader's node, which saves one delay.
+const ROUNDS: Expected = rounds(PAPER, |settings| match settings.integer("failures") {
+    0 => 3.0,
+    _ => cost::delays(settings.switch("faster")) as f64,
+});
 
 const fn messages(source: &'static str) -> Expected {
     exact(MESSAGES, source, |settings| {
