@@ -14,7 +14,7 @@ mod replicated;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::history::{Client, Event, History, Operation, OperationId, Outcome, Recorder};
+use crate::history::{Client, History, Operation, OperationId, Outcome, Recorder};
 use crate::specification::key_value::{Answer, KeyValueHistory, Request, Span, Store};
 use crate::specification::{CasInput, CasOutput, RegisterInput, RegisterOutput};
 
@@ -84,12 +84,26 @@ enum Step<I, O> {
 pub fn history<T, I: Clone, O>(
     shape: Shape,
     initial: T,
-    mut choose: impl FnMut(&mut Random, &T) -> I,
+    choose: impl FnMut(&mut Random, &T) -> I,
     mut execute: impl FnMut(&T, &I) -> (T, O),
+) -> History<I, O> {
+    run(shape, initial, choose, |state, input| {
+        let output;
+        (*state, output) = execute(state, input);
+        output
+    })
+}
+
+/// The same with an object that changes its state in place.
+fn run<T, I: Clone, O>(
+    shape: Shape,
+    mut state: T,
+    mut choose: impl FnMut(&mut Random, &T) -> I,
+    mut execute: impl FnMut(&mut T, &I) -> O,
 ) -> History<I, O> {
     let mut random = Random::new(shape.seed);
     let mut recorder = Recorder::new();
-    let mut state = initial;
+
     // The steps by number, and when each happens. A number is no type parameter: a map of steps
     // would be compiled for each kind of object.
     let mut steps: Vec<Option<Step<I, O>>> = Vec::new();
@@ -130,8 +144,7 @@ pub fn history<T, I: Clone, O>(
                 schedule(&mut steps, &mut agenda, now + delay, Step::Effect { client, id, input, lost });
             }
             Step::Effect { client, id, input, lost } => {
-                let (after, output) = execute(&state, &input);
-                state = after;
+                let output = execute(&mut state, &input);
                 if !lost {
                     let at = now + within(&mut random, LATENCY_MAX);
                     schedule(&mut steps, &mut agenda, at, Step::Return { client, id, output });
@@ -218,26 +231,14 @@ pub fn plant_stale_read(
     history: &History<RegisterInput<u64>, RegisterOutput<u64>>,
     from: usize,
 ) -> Option<(History<RegisterInput<u64>, RegisterOutput<u64>>, OperationId)> {
-    let mut position_of = vec![(0, usize::MAX); history.len()];
-    for (position, event) in history.events().iter().enumerate() {
-        match *event {
-            Event::Invoked(index) => position_of[index].0 = position,
-            Event::Returned(index) => position_of[index].1 = position,
-        }
-    }
-    let writes: Vec<(usize, u64)> = history
-        .operations()
-        .iter()
-        .enumerate()
-        .filter(|(index, _)| position_of[*index].1 != usize::MAX)
-        .filter_map(|(index, operation)| match operation.input {
-            RegisterInput::Write(value) => Some((index, value)),
-            RegisterInput::Read => None,
-        })
-        .collect();
+    let position_of = history.positions();
+    let written = |(index, operation): (usize, &Operation<_, _>)| match operation.input {
+        RegisterInput::Write(value) if operation.output().is_some() => Some((index, value)),
+        _ => None,
+    };
+    let writes: Vec<(usize, u64)> = history.operations().iter().enumerate().filter_map(written).collect();
     for (read, operation) in history.operations().iter().enumerate().skip(from) {
-        let is_answered = matches!(operation.outcome, Outcome::Returned { .. });
-        if operation.input != RegisterInput::Read || !is_answered {
+        if operation.input != RegisterInput::Read || operation.output().is_none() {
             continue;
         }
         let overwritten = |&&(first, _): &&(usize, u64)| {
@@ -259,5 +260,5 @@ pub fn with_output<I: Clone, O: Clone>(history: &History<I, O>, index: usize, ou
     if let Outcome::Returned { output: old, .. } = &mut operations[index].outcome {
         *old = output;
     }
-    history.with_operations(operations)
+    History::from_parts(operations, history.events().to_vec())
 }

@@ -4,7 +4,11 @@
 //! So the standard library's randomly seeded hash is too slow and not suitable here. Equality
 //! always decides; a collision only costs time.
 
-use std::hash::{Hash, Hasher};
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hash, Hasher};
+
+/// A hash map with the fast hash function.
+pub(crate) type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FastHasher>>;
 
 /// The hash of one value.
 pub(crate) fn hash_of<T: Hash + ?Sized>(value: &T) -> u64 {

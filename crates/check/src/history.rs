@@ -88,6 +88,14 @@ impl<I, O> Operation<I, O> {
             Outcome::Open => None,
         }
     }
+
+    /// When the answer came, if one came.
+    pub fn returned_at(&self) -> Option<Duration> {
+        match self.outcome {
+            Outcome::Returned { at, .. } => Some(at),
+            Outcome::Open => None,
+        }
+    }
 }
 
 /// One end of an operation, in the real-time order of a history. The number is an index into
@@ -98,6 +106,19 @@ pub enum Event {
     Invoked(usize),
     /// The operation returned. An open operation has no such event.
     Returned(usize),
+}
+
+impl Event {
+    /// The index of the operation.
+    pub fn operation(self) -> usize {
+        let (Self::Invoked(index) | Self::Returned(index)) = self;
+        index
+    }
+
+    /// The index of the operation, if this is its return.
+    pub fn returned(self) -> Option<usize> {
+        matches!(self, Self::Returned(_)).then_some(self.operation())
+    }
 }
 
 /// Why something is not a history.
@@ -182,12 +203,11 @@ impl<I, O> History<I, O> {
             latest_of_client.entry(operation.client).or_default().push(index);
         }
         for (client, mut indices) in latest_of_client {
-            indices.sort_by_key(|&index| (operations[index].invoked, end_of(&operations[index])));
+            // An open operation sorts first, since its client may have continued at any time.
+            indices.sort_by_key(|&index| (operations[index].invoked, operations[index].returned_at()));
             for pair in indices.windows(2) {
                 let (first, second) = (&operations[pair[0]], &operations[pair[1]]);
-                if let Outcome::Returned { at, .. } = first.outcome
-                    && at > second.invoked
-                {
+                if first.returned_at() > Some(second.invoked) {
                     return Err(HistoryError::Overlap {
                         client,
                         first: OperationId(pair[0] as u64),
@@ -206,13 +226,6 @@ impl<I, O> History<I, O> {
         Ok(Self { operations, events })
     }
 
-    /// The same order of events with other inputs and outputs. The operations must be the same in
-    /// number and have the same ends.
-    pub(crate) fn with_operations(&self, operations: Vec<Operation<I, O>>) -> Self {
-        assert_eq!(operations.len(), self.operations.len(), "expected as many operations as before");
-        Self { operations, events: self.events.clone() }
-    }
-
     /// A history of operations and the order of their ends, which fit each other.
     pub(crate) fn from_parts(operations: Vec<Operation<I, O>>, events: Vec<Event>) -> Self {
         let ends =
@@ -227,9 +240,9 @@ impl<I, O> History<I, O> {
         I: Clone,
         O: Clone,
     {
-        let operation = |(operation, &is_unanswered): (&Operation<I, O>, &bool)| match is_unanswered {
-            true => Operation::open(operation.client, operation.invoked, operation.input.clone()),
-            false => operation.clone(),
+        let operation = |(operation, &is_unanswered): (&Operation<I, O>, &bool)| {
+            let open = || Operation::open(operation.client, operation.invoked, operation.input.clone());
+            if is_unanswered { open() } else { operation.clone() }
         };
         let is_left = |event: &&Event| !matches!(event, Event::Returned(index) if is_unanswered[*index]);
         Self {
@@ -259,6 +272,24 @@ impl<I, O> History<I, O> {
         &self.operations
     }
 
+    /// The input and the output of an operation, as a specification takes them.
+    pub fn action(&self, index: usize) -> (&I, Option<&O>) {
+        (&self.operations[index].input, self.operations[index].output())
+    }
+
+    /// By operation: the positions of its invocation and of its return among the events. An open
+    /// operation returns at `usize::MAX`.
+    pub(crate) fn positions(&self) -> Vec<(usize, usize)> {
+        let mut positions = vec![(0, usize::MAX); self.len()];
+        for (position, event) in self.events.iter().enumerate() {
+            match *event {
+                Event::Invoked(index) => positions[index].0 = position,
+                Event::Returned(index) => positions[index].1 = position,
+            }
+        }
+        positions
+    }
+
     /// The ends of the operations in real-time order.
     pub fn events(&self) -> &[Event] {
         &self.events
@@ -275,12 +306,49 @@ impl<I, O> History<I, O> {
     }
 }
 
-/// When an operation ends for its client. An open one ends at once, since the client may have
-/// continued at any time.
-fn end_of<I, O>(operation: &Operation<I, O>) -> Duration {
-    match operation.outcome {
-        Outcome::Returned { at, .. } => at,
-        Outcome::Open => operation.invoked,
+/// The clients that wait for an answer, and the latest time: rejects events that cannot have happened.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Waiting {
+    operations: BTreeMap<Client, OperationId>,
+    clients: BTreeMap<OperationId, Client>,
+    invoked_count: u64,
+    latest: Duration,
+}
+
+impl Waiting {
+    /// Numbers a new operation.
+    pub fn invoke(&mut self, client: Client, at: Duration) -> Result<OperationId, HistoryError> {
+        let id = OperationId(self.invoked_count);
+        if let Some(&first) = self.operations.get(&client) {
+            return Err(HistoryError::Overlap { client, first, second: id, at });
+        }
+        self.advance(at)?;
+        self.invoked_count += 1;
+        self.operations.insert(client, id);
+        self.clients.insert(id, client);
+        Ok(id)
+    }
+
+    /// Ends an operation, at a time if it returned.
+    pub fn end(&mut self, id: OperationId, at: Option<Duration>) -> Result<(), HistoryError> {
+        let client = *self.clients.get(&id).ok_or(HistoryError::NotInFlight { operation: id })?;
+        self.advance(at.unwrap_or(self.latest))?;
+        self.operations.remove(&client);
+        self.clients.remove(&id);
+        Ok(())
+    }
+
+    /// The oldest operation in flight.
+    pub fn oldest(&self) -> Option<OperationId> {
+        self.clients.keys().next().copied()
+    }
+
+    fn advance(&mut self, at: Duration) -> Result<(), HistoryError> {
+        if at < self.latest {
+            return Err(HistoryError::TimeWentBack { at, latest: self.latest });
+        }
+        self.latest = at;
+        Ok(())
     }
 }
 
@@ -290,18 +358,12 @@ pub struct Recorder<I, O> {
     /// `None` where an operation is known not to have happened.
     operations: Vec<Option<Operation<I, O>>>,
     events: Vec<Event>,
-    in_flight: BTreeMap<Client, usize>,
-    latest: Duration,
+    waiting: Waiting,
 }
 
 impl<I, O> Default for Recorder<I, O> {
     fn default() -> Self {
-        Self {
-            operations: Vec::new(),
-            events: Vec::new(),
-            in_flight: BTreeMap::new(),
-            latest: Duration::ZERO,
-        }
+        Self { operations: Vec::new(), events: Vec::new(), waiting: Waiting::default() }
     }
 }
 
@@ -316,20 +378,10 @@ impl<I, O> Recorder<I, O> {
     /// # Errors
     /// The client still waits for its last answer, or time went back.
     pub fn invoke(&mut self, client: Client, at: Duration, input: I) -> Result<OperationId, HistoryError> {
-        let index = self.operations.len();
-        if let Some(&first) = self.in_flight.get(&client) {
-            return Err(HistoryError::Overlap {
-                client,
-                first: OperationId(first as u64),
-                second: OperationId(index as u64),
-                at,
-            });
-        }
-        self.advance(at)?;
-        self.in_flight.insert(client, index);
+        let id = self.waiting.invoke(client, at)?;
+        self.events.push(Event::Invoked(self.operations.len()));
         self.operations.push(Some(Operation::open(client, at, input)));
-        self.events.push(Event::Invoked(index));
-        Ok(OperationId(index as u64))
+        Ok(id)
     }
 
     /// An operation returns.
@@ -337,12 +389,10 @@ impl<I, O> Recorder<I, O> {
     /// # Errors
     /// The operation is not in flight, or time went back.
     pub fn complete(&mut self, id: OperationId, at: Duration, output: O) -> Result<(), HistoryError> {
-        let (client, index) = self.in_flight(id)?;
-        self.advance(at)?;
-        let operation = self.operations[index].as_mut().expect("an operation in flight is kept");
+        self.waiting.end(id, Some(at))?;
+        let operation = self.operations[id.0 as usize].as_mut().expect("an operation in flight is kept");
         operation.outcome = Outcome::Returned { at, output };
-        self.in_flight.remove(&client);
-        self.events.push(Event::Returned(index));
+        self.events.push(Event::Returned(id.0 as usize));
         Ok(())
     }
 
@@ -351,9 +401,7 @@ impl<I, O> Recorder<I, O> {
     /// # Errors
     /// The operation is not in flight.
     pub fn abandon(&mut self, id: OperationId) -> Result<(), HistoryError> {
-        let (client, _) = self.in_flight(id)?;
-        self.in_flight.remove(&client);
-        Ok(())
+        self.waiting.end(id, None)
     }
 
     /// The answer is that the operation did *not* and will not take effect: it is no part of the
@@ -362,9 +410,8 @@ impl<I, O> Recorder<I, O> {
     /// # Errors
     /// The operation is not in flight.
     pub fn refuse(&mut self, id: OperationId) -> Result<(), HistoryError> {
-        let (client, index) = self.in_flight(id)?;
-        self.in_flight.remove(&client);
-        self.operations[index] = None;
+        self.waiting.end(id, None)?;
+        self.operations[id.0 as usize] = None;
         Ok(())
     }
 
@@ -377,33 +424,11 @@ impl<I, O> Recorder<I, O> {
             index_after.push(operation.is_some().then_some(operations.len()));
             operations.extend(operation);
         }
-        let events = self
-            .events
-            .into_iter()
-            .filter_map(|event| match event {
-                Event::Invoked(index) => index_after[index].map(Event::Invoked),
-                Event::Returned(index) => index_after[index].map(Event::Returned),
-            })
-            .collect();
-        History { operations, events }
-    }
-
-    /// The client and the index of an operation in flight.
-    fn in_flight(&self, id: OperationId) -> Result<(Client, usize), HistoryError> {
-        let index = usize::try_from(id.0).unwrap_or(usize::MAX);
-        let client = self.operations.get(index).and_then(Option::as_ref).map(|operation| operation.client);
-        client
-            .filter(|client| self.in_flight.get(client) == Some(&index))
-            .map(|client| (client, index))
-            .ok_or(HistoryError::NotInFlight { operation: id })
-    }
-
-    fn advance(&mut self, at: Duration) -> Result<(), HistoryError> {
-        if at < self.latest {
-            return Err(HistoryError::TimeWentBack { at, latest: self.latest });
-        }
-        self.latest = at;
-        Ok(())
+        let renumbered = |event| match event {
+            Event::Invoked(index) => index_after[index].map(Event::Invoked),
+            Event::Returned(index) => index_after[index].map(Event::Returned),
+        };
+        History { operations, events: self.events.into_iter().filter_map(renumbered).collect() }
     }
 }
 
@@ -430,15 +455,8 @@ mod tests {
         let late = Operation::returned(Client(1), ms(3), ms(9), "late", 0);
         let early = Operation::returned(Client(1), ms(1), ms(4), "early", 0);
         let error = History::from_operations(vec![late, early]).unwrap_err();
-        assert_eq!(
-            error,
-            HistoryError::Overlap {
-                client: Client(1),
-                first: OperationId(1),
-                second: OperationId(0),
-                at: ms(3)
-            }
-        );
+        let (first, second) = (OperationId(1), OperationId(0));
+        assert_eq!(error, HistoryError::Overlap { client: Client(1), first, second, at: ms(3) });
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //! The depth is logarithmic as long as the hashes of the keys look random. Keys chosen to collide
 //! would degrade it, but histories are not adversaries.
 
+use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -20,7 +21,6 @@ use crate::hashing::hash_of;
 
 type Link<K, V> = Option<Arc<Node<K, V>>>;
 
-#[derive(Clone)]
 struct Node<K, V> {
     key: K,
     value: V,
@@ -66,7 +66,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> OrderedMap<K, V> {
     /// The value at `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
-        K: std::borrow::Borrow<Q>,
+        K: Borrow<Q>,
     {
         let mut link = &self.root;
         while let Some(node) = link {
@@ -82,16 +82,16 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> OrderedMap<K, V> {
     /// Puts `value` at `key`.
     pub fn insert(&mut self, key: K, value: V) {
         let priority = hash_of(&key);
-        self.root = Some(insert(self.root.as_ref(), key, value, priority));
+        self.root = Node::insert(&self.root, key, value, priority);
     }
 
     /// Takes away what is at `key`, if anything.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q)
     where
-        K: std::borrow::Borrow<Q>,
+        K: Borrow<Q>,
     {
         if self.get(key).is_some() {
-            self.root = remove(self.root.as_ref(), key);
+            self.root = Node::remove(&self.root, key);
         }
     }
 
@@ -103,7 +103,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> OrderedMap<K, V> {
         below: Option<&Q>,
         mut visit: impl FnMut(&'a K, &'a V) -> bool,
     ) where
-        K: std::borrow::Borrow<Q>,
+        K: Borrow<Q>,
     {
         visit_range(&self.root, from, below, &mut visit);
     }
@@ -122,109 +122,83 @@ fn fingerprint_of<K, V>(link: &Link<K, V>) -> u64 {
     link.as_ref().map_or(0, |node| node.fingerprint)
 }
 
-fn node<K: Hash, V: Hash>(
-    key: K,
-    value: V,
-    priority: u64,
-    left: Link<K, V>,
-    right: Link<K, V>,
-) -> Arc<Node<K, V>> {
-    let count = 1 + count_of(&left) + count_of(&right);
-    let fingerprint =
-        hash_of(&(&key, &value)).wrapping_add(fingerprint_of(&left)).wrapping_add(fingerprint_of(&right));
-    Arc::new(Node { key, value, priority, count, fingerprint, left, right })
-}
-
-fn with_children<K: Clone + Hash, V: Clone + Hash>(
-    of: &Node<K, V>,
-    left: Link<K, V>,
-    right: Link<K, V>,
-) -> Arc<Node<K, V>> {
-    node(of.key.clone(), of.value.clone(), of.priority, left, right)
-}
-
-/// Whether the first belongs above the second. Keys break ties, so that the shape is a function of
-/// the content.
-fn above<K: Ord>(first: (u64, &K), second: (u64, &K)) -> bool {
-    first > second
-}
-
-fn insert<K: Clone + Ord + Hash, V: Clone + Hash>(
-    link: Option<&Arc<Node<K, V>>>,
-    key: K,
-    value: V,
-    priority: u64,
-) -> Arc<Node<K, V>> {
-    let Some(old) = link else { return node(key, value, priority, None, None) };
-    if key == old.key {
-        return node(key, value, priority, old.left.clone(), old.right.clone());
+impl<K: Clone + Ord + Hash, V: Clone + Hash> Node<K, V> {
+    fn link(key: K, value: V, priority: u64, left: Link<K, V>, right: Link<K, V>) -> Link<K, V> {
+        let count = 1 + count_of(&left) + count_of(&right);
+        let fingerprint =
+            hash_of(&(&key, &value)).wrapping_add(fingerprint_of(&left)).wrapping_add(fingerprint_of(&right));
+        Some(Arc::new(Self { key, value, priority, count, fingerprint, left, right }))
     }
-    if above((priority, &key), (old.priority, &old.key)) {
-        // The key cannot occur below, since it would be under itself.
-        let (left, right) = split(link, &key);
-        return node(key, value, priority, left, right);
-    }
-    if key < old.key {
-        let left = insert(old.left.as_ref(), key, value, priority);
-        with_children(old, Some(left), old.right.clone())
-    } else {
-        let right = insert(old.right.as_ref(), key, value, priority);
-        with_children(old, old.left.clone(), Some(right))
-    }
-}
 
-/// The entries below `key` and those above it.
-fn split<K: Clone + Ord + Hash, V: Clone + Hash>(
-    link: Option<&Arc<Node<K, V>>>,
-    key: &K,
-) -> (Link<K, V>, Link<K, V>) {
-    let Some(old) = link else { return (None, None) };
-    if *key < old.key {
-        let (left, rest) = split(old.left.as_ref(), key);
-        (left, Some(with_children(old, rest, old.right.clone())))
-    } else {
-        let (rest, right) = split(old.right.as_ref(), key);
-        (Some(with_children(old, old.left.clone(), rest)), right)
+    fn with_left(&self, left: Link<K, V>) -> Link<K, V> {
+        Self::link(self.key.clone(), self.value.clone(), self.priority, left, self.right.clone())
     }
-}
 
-fn remove<K, V, Q>(link: Option<&Arc<Node<K, V>>>, key: &Q) -> Link<K, V>
-where
-    K: Clone + Ord + Hash + std::borrow::Borrow<Q>,
-    V: Clone + Hash,
-    Q: Ord + ?Sized,
-{
-    let old = link?;
-    match key.cmp(old.key.borrow()) {
-        Ordering::Less => Some(with_children(old, remove(old.left.as_ref(), key), old.right.clone())),
-        Ordering::Greater => Some(with_children(old, old.left.clone(), remove(old.right.as_ref(), key))),
-        Ordering::Equal => join(old.left.as_ref(), old.right.as_ref()),
+    fn with_right(&self, right: Link<K, V>) -> Link<K, V> {
+        Self::link(self.key.clone(), self.value.clone(), self.priority, self.left.clone(), right)
+    }
+
+    /// The higher node is above the other. Keys break ties, so that the shape is a function of the
+    /// content.
+    fn height(&self) -> (u64, &K) {
+        (self.priority, &self.key)
+    }
+
+    fn insert(link: &Link<K, V>, key: K, value: V, priority: u64) -> Link<K, V> {
+        let Some(old) = link.as_ref().filter(|old| old.height() >= (priority, &key)) else {
+            // The key cannot occur below, since it would be under itself.
+            let (left, right) = Self::split(link, &key);
+            return Self::link(key, value, priority, left, right);
+        };
+        match key.cmp(&old.key) {
+            Ordering::Less => old.with_left(Self::insert(&old.left, key, value, priority)),
+            Ordering::Greater => old.with_right(Self::insert(&old.right, key, value, priority)),
+            Ordering::Equal => Self::link(key, value, priority, old.left.clone(), old.right.clone()),
+        }
+    }
+
+    /// The entries below `key` and those above it.
+    fn split(link: &Link<K, V>, key: &K) -> (Link<K, V>, Link<K, V>) {
+        let Some(old) = link else { return (None, None) };
+        if *key < old.key {
+            let (left, rest) = Self::split(&old.left, key);
+            (left, old.with_left(rest))
+        } else {
+            let (rest, right) = Self::split(&old.right, key);
+            (old.with_right(rest), right)
+        }
+    }
+
+    fn remove<Q: Ord + ?Sized>(link: &Link<K, V>, key: &Q) -> Link<K, V>
+    where
+        K: Borrow<Q>,
+    {
+        let old = link.as_ref()?;
+        match key.cmp(old.key.borrow()) {
+            Ordering::Less => old.with_left(Self::remove(&old.left, key)),
+            Ordering::Greater => old.with_right(Self::remove(&old.right, key)),
+            Ordering::Equal => Self::join(&old.left, &old.right),
+        }
+    }
+
+    /// Joins two trees; all keys of the first are below all keys of the second.
+    fn join(left: &Link<K, V>, right: &Link<K, V>) -> Link<K, V> {
+        match (left, right) {
+            (Some(one), Some(other)) if one.height() > other.height() => {
+                one.with_right(Self::join(&one.right, right))
+            }
+            (Some(_), Some(other)) => other.with_left(Self::join(left, &other.left)),
+            (only, None) | (None, only) => only.clone(),
+        }
     }
 }
 
-/// Joins two trees; all keys of the first are below all keys of the second.
-fn join<K: Clone + Ord + Hash, V: Clone + Hash>(
-    left: Option<&Arc<Node<K, V>>>,
-    right: Option<&Arc<Node<K, V>>>,
-) -> Link<K, V> {
-    let (Some(a), Some(b)) = (left, right) else { return left.or(right).cloned() };
-    if above((a.priority, &a.key), (b.priority, &b.key)) {
-        Some(with_children(a, a.left.clone(), join(a.right.as_ref(), right)))
-    } else {
-        Some(with_children(b, join(left, b.left.as_ref()), b.right.clone()))
-    }
-}
-
-fn visit_range<'a, K, V, Q>(
+fn visit_range<'a, K: Borrow<Q>, V, Q: Ord + ?Sized>(
     link: &'a Link<K, V>,
     from: &Q,
     below: Option<&Q>,
     visit: &mut impl FnMut(&'a K, &'a V) -> bool,
-) -> bool
-where
-    K: std::borrow::Borrow<Q>,
-    Q: Ord + ?Sized,
-{
+) -> bool {
     let Some(node) = link else { return true };
     let key = node.key.borrow();
     let reaches_from = key >= from;
@@ -309,15 +283,12 @@ mod tests {
             let mut copies = Vec::new();
             for (key, value) in changes {
                 copies.push((map.clone(), model.clone()));
-                match value {
-                    Some(value) => {
-                        map.insert(key, value);
-                        model.insert(key, value);
-                    }
-                    None => {
-                        map.remove(&key);
-                        model.remove(&key);
-                    }
+                if let Some(value) = value {
+                    map.insert(key, value);
+                    model.insert(key, value);
+                } else {
+                    map.remove(&key);
+                    model.remove(&key);
                 }
                 prop_assert_eq!(map.get(&key), model.get(&key));
                 prop_assert_eq!(map.len(), model.len());

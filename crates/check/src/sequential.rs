@@ -15,17 +15,12 @@
 //!
 //! Left out: several threads, and a smaller set of operations that is already impossible.
 
-use crate::history::History;
 use crate::linearizability::Effort;
 use crate::model::{Judgement, Model};
-use crate::specification::Specification;
+use crate::specification::{HistoryOf, Specification};
 use crate::views;
 
 /// Decides whether a history is sequentially consistent.
-pub fn check<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    effort: Effort<'_>,
-) -> Judgement {
+pub fn check<S: Specification>(spec: &S, history: &HistoryOf<S>, effort: Effort<'_>) -> Judgement {
     Judgement { model: Model::Sequential, finding: views::sequential(spec, history, effort) }
 }

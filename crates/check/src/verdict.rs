@@ -1,6 +1,9 @@
 //! Verdicts of the linearizability checker, as types for programs and as sentences for people.
 
 use std::fmt;
+use std::time::Duration;
+
+use crate::history::{Client, OperationId};
 
 /// What a checker found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +38,12 @@ impl Verdict {
             Self::Violation(violation) => Some(violation),
             Self::Linearizable | Self::Unknown(_) => None,
         }
+    }
+}
+
+impl From<Unknown> for Verdict {
+    fn from(unknown: Unknown) -> Self {
+        Self::Unknown(unknown)
     }
 }
 
@@ -73,7 +82,7 @@ pub enum Unknown {
     )]
     Time {
         /// The limit that was set.
-        time_max: std::time::Duration,
+        time_max: Duration,
         /// Operations whose return had been explained.
         operations_returned: u64,
         /// Operations in flight or never answered at that time.
@@ -133,9 +142,23 @@ pub const CONCURRENT_SHOWN_MAX: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperationSummary {
     /// Its id in the history.
-    pub id: crate::history::OperationId,
+    pub id: OperationId,
     /// Its input and output, its client and its times.
     pub text: String,
+}
+
+impl OperationSummary {
+    /// Describes an operation with its client and its times.
+    pub(crate) fn new(
+        id: OperationId,
+        what: &str,
+        client: Client,
+        invoked: Duration,
+        returned: Option<Duration>,
+    ) -> Self {
+        let until = returned.map_or_else(|| "never answered".to_owned(), |at| format!("to {at:?}"));
+        Self { id, text: format!("{id} {what} of {client} (from {invoked:?}, {until})") }
+    }
 }
 
 /// A state in which the impossible operation was tried.
@@ -144,7 +167,7 @@ pub struct Possibility {
     /// The state before.
     pub state: String,
     /// Which operations in flight had already taken effect in it, by their ids.
-    pub taken_effect: Vec<crate::history::OperationId>,
+    pub taken_effect: Vec<OperationId>,
     /// What the operation runs into there.
     pub objection: String,
 }
@@ -155,6 +178,7 @@ impl fmt::Display for Violation {
         if let Some(partition) = &self.partition {
             write!(f, " at {partition}")?;
         }
+        let repeated = " if operations that were never answered may take effect more than once";
         writeln!(
             f,
             ": {} cannot be placed anywhere between its invocation and its return. Everything that returned before it \
@@ -164,10 +188,7 @@ impl fmt::Display for Violation {
                 1 => "1 operation".to_owned(),
                 count => format!("{count} operations"),
             },
-            match self.even_if_repeated {
-                true => " if operations that were never answered may take effect more than once",
-                false => "",
-            }
+            if self.even_if_repeated { repeated } else { "" }
         )?;
         for possibility in &self.possibilities {
             write!(f, "- Where the state was {}", possibility.state)?;

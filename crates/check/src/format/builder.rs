@@ -27,7 +27,7 @@ use super::datum::Datum;
 use super::disturbances::Disturbances;
 use super::entry::Entry;
 use super::error::{Fault, Place};
-use super::lines::Header;
+use super::header::Header;
 use super::log::{Ending, Log, NOBODY_FROM, OPERATIONS_MAX, Operation, Other};
 use super::objects;
 use super::record::{Kind, What};
@@ -60,13 +60,14 @@ pub(super) struct Builder {
     latest: Duration,
     has_no_times: bool,
     /// The latest invocation time of all completed operations, and its line.
-    latest_asked: Option<(Duration, u64)>,
-    /// By the position of its invocation, when else an operation may have been invoked.
-    doubts: BTreeMap<usize, Doubt>,
+    latest_invoked: Option<(Duration, u64)>,
+    /// For operations that cannot be told apart, by the index of the invocation in `order`: the earliest
+    /// and the latest moment at which it may have been invoked.
+    doubts: BTreeMap<usize, [(Position, Duration); 2]>,
     /// Why they are in doubt, in a sentence.
     doubt: Option<String>,
     /// Two lines whose times contradict the order of the records.
-    contradiction: Option<[u64; 2]>,
+    pub contradiction: Option<[u64; 2]>,
 }
 
 /// An operation in flight.
@@ -77,17 +78,10 @@ struct Flight {
     begun: usize,
     id: Option<Datum>,
     /// The position of a repeated invocation by the same process.
-    asked_again: Option<usize>,
-    /// The invocation time in the file, and the value of [`Builder::latest_asked`] then.
-    asked: Option<Duration>,
+    invoked_again: Option<usize>,
+    /// The invocation time in the file, and the value of [`Builder::latest_invoked`] then.
+    invoked: Option<Duration>,
     after: Option<(Duration, u64)>,
-}
-
-/// When an operation may have been invoked that cannot be told from another one.
-#[derive(Clone, Copy, Debug)]
-struct Doubt {
-    earliest: (Position, Duration),
-    latest: (Position, Duration),
 }
 
 /// The client of all operations without a process.
@@ -115,26 +109,29 @@ impl Builder {
             What::Fault { id, what } => self.disturbances.begin(at, Some(id), String::new(), what),
             What::FaultEnd { id } => self.disturbances.end_numbered(at, id),
             What::Client { process, kind, function, key, value, error } => {
-                let asker = if process.is_nil() { NOBODY } else { self.client(process) };
+                let caller = if process.is_nil() { NOBODY } else { self.client(process) };
                 if kind == Kind::Invoke {
-                    let client = if asker == NOBODY { self.nobody() } else { asker };
-                    self.see_overlap(asker, place);
+                    let client = self.or_new(caller);
+                    self.note_overlap(caller, place);
                     self.invocations += 1;
                     let operation = self.begin(client, at, place, function, key, value)?;
-                    let (begun, after) = (self.order.len(), self.latest_asked);
+                    let (begun, after) = (self.order.len(), self.latest_invoked);
                     self.order.push(((self.records, false), operation, true));
-                    let flight = Flight { operation, begun, id, asked_again: None, asked: time, after };
-                    self.in_flight.entry(asker).or_default().push(flight);
+                    let flight = Flight { operation, begun, id, invoked_again: None, invoked: time, after };
+                    self.in_flight.entry(caller).or_default().push(flight);
                     return Ok(());
                 }
                 let end =
                     End { place, id: id.as_ref(), function: &function, key: key.as_ref(), value: &value };
-                let index = match self.ended_operation(asker, &end)? {
+                let index = match self.ended_operation(caller, &end)? {
                     Some(flight) => {
+                        // If the invocation was repeated, it had not been given up. Either response
+                        // may belong to either invocation.
+                        flight.invoked_again.inspect(|again| self.doubt(&[flight.begun, *again], &end));
                         self.compare_times(&flight, time, place);
                         flight.operation
                     }
-                    None => self.late(asker, place, function, key, &value)?,
+                    None => self.late(caller, place, function, key, &value)?,
                 };
                 self.operations[index].ending = match kind {
                     Kind::Ok => Ending::Returned { at, value, place },
@@ -149,22 +146,16 @@ impl Builder {
     }
 
     /// Notes that a process invokes before it got a response.
-    fn see_overlap(&mut self, asker: Client, place: Place) {
-        let Some(last) = self.in_flight.get(&asker).and_then(|waiting| waiting.last()) else { return };
-        if asker == NOBODY {
-            return;
-        }
+    fn note_overlap(&mut self, caller: Client, place: Place) {
+        let last = self.in_flight.get(&caller).and_then(|waiting| waiting.last());
+        let Some(last) = last.filter(|_| caller != NOBODY) else { return };
         let other = &self.operations[last.operation];
-        let found = format!(
-            "another invocation of process {}, whose {} of line {} has not ended",
-            self.name(asker),
-            other.function,
-            other.place.line
-        );
+        let (name, function, line) = (self.name(caller), &other.function, other.place.line);
+        let found =
+            format!("another invocation of process {name}, whose {function} of line {line} has not ended");
         let fault = Fault::new(place, "one operation of a process at a time", found);
         // Ids tell operations apart in any case.
-        let is_told = last.id.is_some();
-        self.overlaps.entry(asker).or_insert((!is_told).then_some(fault));
+        self.overlaps.entry(caller).or_insert(last.id.is_none().then_some(fault));
     }
 
     fn begin(
@@ -188,17 +179,17 @@ impl Builder {
     /// An operation of a history without invocations, known only by its response.
     fn late(
         &mut self,
-        asker: Client,
+        caller: Client,
         place: Place,
         function: Arc<str>,
         key: Option<Datum>,
         value: &Datum,
     ) -> Result<usize, Fault> {
         if self.invocations > 0 || function.is_empty() {
-            let found = format!("the end of one that process {} never began", self.name(asker));
+            let found = format!("the end of one that process {} never began", self.name(caller));
             return Err(Fault::new(place, "the end of an operation in flight", found));
         }
-        let client = if asker == NOBODY { self.nobody() } else { asker };
+        let client = self.or_new(caller);
         let (after, at) = self.ended.get(&client).copied().unwrap_or_default();
         let index = self.begin(client, at, place, function, key, value.clone())?;
         self.order.push(((after, true), index, true));
@@ -206,68 +197,61 @@ impl Builder {
     }
 
     /// The operation in flight that this response completes, if there is one.
-    fn ended_operation(&mut self, asker: Client, end: &End<'_>) -> Result<Option<Flight>, Fault> {
-        if let Some([flight]) = self.in_flight.get(&asker).map(Vec::as_slice)
-            && asker != NOBODY
+    fn ended_operation(&mut self, caller: Client, end: &End<'_>) -> Result<Option<Flight>, Fault> {
+        if let Some([flight]) = self.in_flight.get(&caller).map(Vec::as_slice)
+            && caller != NOBODY
         {
-            let asked = &self.operations[flight.operation];
+            let invocation = &self.operations[flight.operation];
             let is_other = end.id.is_some() && flight.id.is_some() && end.id != flight.id.as_ref();
-            let found = end.contradicts(asked).or(is_other.then(|| "the end of another one".to_owned()));
+            let found = end.contradicts(invocation).or(is_other.then(|| "the end of another one".to_owned()));
             if let Some(found) = found {
-                let expected = format!("the end of the {} of line {}", asked.function, asked.place.line);
+                let expected =
+                    format!("the end of the {} of line {}", invocation.function, invocation.place.line);
                 return Err(Fault::new(end.place, expected, found));
             }
-            let flight = self.in_flight.get_mut(&asker).and_then(Vec::pop);
-            return Ok(flight.inspect(|flight| self.doubt_again(flight, end)));
+            return Ok(self.in_flight.get_mut(&caller).and_then(Vec::pop));
         }
-        let mut fitting = self.fitting(asker, end);
-        if fitting.is_empty() && asker != NOBODY {
+        let mut fitting = self.fitting(caller, end);
+        if fitting.is_empty() && caller != NOBODY {
             // The invocation had no process.
             fitting = self.fitting(NOBODY, end);
         } else if fitting.is_empty() {
             // The response has no process.
-            fitting = self.in_flight.keys().flat_map(|&asker| self.fitting(asker, end)).collect();
+            fitting = self.in_flight.keys().flat_map(|&caller| self.fitting(caller, end)).collect();
         }
-        if fitting.iter().any(|found| found.is_told) {
-            fitting.retain(|found| found.is_told);
+        if fitting.iter().any(|found| found.is_certain) {
+            fitting.retain(|found| found.is_certain);
         }
         let Some(chosen) = self.choose(&fitting, end)? else { return Ok(None) };
-        if self.in_flight[&chosen.asker].len() > 1
-            && let Some(overlap) = self.overlaps.get_mut(&chosen.asker)
+        if self.in_flight[&chosen.caller].len() > 1
+            && let Some(overlap) = self.overlaps.get_mut(&chosen.caller)
         {
             // The overlap was intended, since the response identifies its invocation.
             *overlap = None;
         }
-        let flight = self.in_flight.get_mut(&chosen.asker).map(|flights| flights.remove(chosen.place));
-        Ok(flight.inspect(|flight| self.doubt_again(flight, end)))
-    }
-
-    /// A repeated invocation whose first one gets a response too had not been given up. Either
-    /// response may belong to either invocation.
-    fn doubt_again(&mut self, flight: &Flight, end: &End<'_>) {
-        if let Some(again) = flight.asked_again {
-            self.doubt(&[flight.begun, again], end);
-        }
+        Ok(self.in_flight.get_mut(&chosen.caller).map(|flights| flights.remove(chosen.index)))
     }
 
     /// The operations in flight of one process that this response can complete.
-    fn fitting(&self, asker: Client, end: &End<'_>) -> Vec<Fitting> {
-        let flights = self.in_flight.get(&asker).map_or(&[][..], Vec::as_slice);
-        let fitting = |(place, flight): (usize, &Flight)| {
-            let asked = &self.operations[flight.operation];
+    fn fitting(&self, caller: Client, end: &End<'_>) -> Vec<Fitting> {
+        let flights = self.in_flight.get(&caller).map_or(&[][..], Vec::as_slice);
+        let fitting = |(index, flight): (usize, &Flight)| {
+            let invocation = &self.operations[flight.operation];
             if let (Some(one), Some(other)) = (&flight.id, end.id) {
-                return (one == other).then_some(Fitting { asker, place, is_told: true });
+                return (one == other).then_some(Fitting { caller, index, is_certain: true });
             }
-            if end.contradicts(asked).is_some() || end.is_of_other_value(asked) {
+            if end.contradicts(invocation).is_some() || end.is_of_other_value(invocation) {
                 return None;
             }
             let parts = |value: &Datum| value.as_list().map(<[Datum]>::len);
-            let is_whole = parts(&asked.argument) == parts(end.value);
+            let is_whole = parts(&invocation.argument) == parts(end.value);
             // A value alone may be the result of a read.
             let is_named = !end.function.is_empty() || parts(end.value).is_some();
-            let is_told =
-                is_named && is_whole && !asked.argument.is_nil() && is_asked_for(&asked.argument, end.value);
-            Some(Fitting { asker, place, is_told })
+            let is_certain = is_named
+                && is_whole
+                && !invocation.argument.is_nil()
+                && repeats(&invocation.argument, end.value);
+            Some(Fitting { caller, index, is_certain })
         };
         flights.iter().enumerate().filter_map(fitting).collect()
     }
@@ -278,30 +262,30 @@ impl Builder {
         if fitting.len() == 1 {
             return Ok(Some(first));
         }
-        let flight = |found: &Fitting| &self.in_flight[&found.asker][found.place];
-        let asked = |found: &Fitting| &self.operations[flight(found).operation];
-        let one = asked(&first);
+        let flight = |found: &Fitting| &self.in_flight[&found.caller][found.index];
+        let invocation = |found: &Fitting| &self.operations[flight(found).operation];
+        let one = invocation(&first);
         let is_same = |other: &Operation| {
             (&other.function, &other.key, &other.argument) == (&one.function, &one.key, &one.argument)
         };
-        if let Some(other) = fitting.iter().map(asked).find(|other| !is_same(other)) {
+        if let Some(other) = fitting.iter().map(invocation).find(|other| !is_same(other)) {
             let found = format!(
                 "one that may end the {} of line {} or the {} of line {}",
                 one.function, one.place.line, other.function, other.place.line
             );
-            let expected = "an answer that says what it ends: by its `process`, its `id`, or the `key` and `value` asked for";
-            let overlap = self.overlaps.remove(&first.asker).flatten();
+            let expected = "an answer that names its invocation by `process`, `id`, or `key` and `value`";
+            let overlap = self.overlaps.remove(&first.caller).flatten();
             return Err(overlap.unwrap_or_else(|| Fault::new(end.place, expected, found)));
         }
         let begun: Vec<usize> = fitting.iter().map(|found| flight(found).begun).collect();
-        if first.asker == NOBODY || first.asker != last.asker {
+        if first.caller == NOBODY || first.caller != last.caller {
             self.doubt(&begun, end);
             return Ok(Some(first));
         }
         // The process has given up its earlier invocation, unless a response to that arrives too.
-        let flights = self.in_flight.get_mut(&first.asker).expect("it has some");
+        let flights = self.in_flight.get_mut(&first.caller).expect("it has some");
         for found in &fitting[..fitting.len() - 1] {
-            flights[found.place].asked_again.get_or_insert(begun[begun.len() - 1]);
+            flights[found.index].invoked_again.get_or_insert(begun[begun.len() - 1]);
         }
         Ok(Some(last))
     }
@@ -312,19 +296,17 @@ impl Builder {
         let times = begun.iter().flat_map(|place| {
             let (position, operation, _) = self.order[*place];
             let own = (position, self.operations[operation].invoked);
-            let known = self.doubts.get(place).map(|doubt| [doubt.earliest, doubt.latest]);
-            known.unwrap_or([own, own])
+            self.doubts.get(place).copied().unwrap_or([own, own])
         });
         let all: Vec<(Position, Duration)> = times.collect();
         let (Some(&earliest), Some(&latest)) = (all.iter().min(), all.iter().max()) else { return };
-        self.doubts.extend(begun.iter().map(|&place| (place, Doubt { earliest, latest })));
-        let line = |place: usize| self.operations[self.order[place].1].place.line;
-        let lines = (line(begun[0]), line(begun[1]));
+        self.doubts.extend(begun.iter().map(|&place| (place, [earliest, latest])));
+        let [one, other] = [begun[0], begun[1]].map(|index| self.operations[self.order[index].1].place.line);
+        let line = end.place.line;
         self.doubt.get_or_insert_with(|| {
             format!(
-                "the answer of line {} may be that to line {} or to line {}, which ask the same; a `process` or \
-                 an `id` on each line would tell",
-                end.place.line, lines.0, lines.1
+                "the answer of line {line} may belong to line {one} or to line {other}, which are equal; a \
+                 `process` or an `id` on each line would decide it"
             )
         });
     }
@@ -333,13 +315,14 @@ impl Builder {
     /// was in fact completed earlier.
     fn compare_times(&mut self, flight: &Flight, time: Option<Duration>, place: Place) {
         let Some(time) = time else { return };
-        if let Some((_, line)) = flight.after.filter(|(asked, _)| time < *asked) {
+        if let Some((_, line)) = flight.after.filter(|(invocation, _)| time < *invocation) {
             self.contradiction.get_or_insert([line, place.line]);
         }
-        if let Some(asked) =
-            flight.asked.filter(|asked| self.latest_asked.is_none_or(|(latest, _)| latest < *asked))
+        if let Some(invocation) = flight
+            .invoked
+            .filter(|invocation| self.latest_invoked.is_none_or(|(latest, _)| latest < *invocation))
         {
-            self.latest_asked = Some((asked, self.operations[flight.operation].place.line));
+            self.latest_invoked = Some((invocation, self.operations[flight.operation].place.line));
         }
     }
 
@@ -354,10 +337,10 @@ impl Builder {
         function
     }
 
-    /// A new client for an operation without a process: each may belong to anybody.
-    fn nobody(&mut self) -> Client {
-        self.nobodies += 1;
-        Client(NOBODY_FROM + self.nobodies)
+    /// The client, or a new one for an operation without a process: each may belong to anybody.
+    fn or_new(&mut self, client: Client) -> Client {
+        self.nobodies += u64::from(client == NOBODY);
+        if client == NOBODY { Client(NOBODY_FROM + self.nobodies) } else { client }
     }
 
     fn client(&mut self, process: Datum) -> Client {
@@ -366,9 +349,8 @@ impl Builder {
         }
         // A numbered process keeps its number, even if it is quoted. Named ones get numbers that no
         // process has.
-        let number = process.as_integer().or_else(|| process.as_name()?.parse().ok());
-        let number =
-            number.and_then(|number| u64::try_from(number).ok()).filter(|&number| number < NAMED_FROM);
+        let number = process.as_unsigned().or_else(|| process.as_name()?.parse().ok());
+        let number = number.filter(|&number| number < NAMED_FROM);
         let client = number.map_or(Client(NAMED_FROM + self.numbers.len() as u64), Client);
         self.numbers.insert(process, client);
         client
@@ -380,11 +362,6 @@ impl Builder {
         }
         let named = self.numbers.iter().find(|(_, number)| **number == client);
         named.map_or_else(|| client.0.to_string(), |(process, _)| process.to_string())
-    }
-
-    /// Two lines whose times contradict the order of the records.
-    pub fn contradiction(&self) -> Option<[u64; 2]> {
-        self.contradiction
     }
 
     /// The finished log.
@@ -411,13 +388,10 @@ impl Builder {
             return Ok(log);
         };
         let mut other = log.clone();
-        for (log, moment) in [
-            (&mut other, (|doubt| doubt.earliest) as fn(&Doubt) -> (Position, Duration)),
-            (&mut log, |doubt| doubt.latest),
-        ] {
+        for (log, bound) in [(&mut other, 0), (&mut log, 1)] {
             let mut order = self.order.clone();
             for (&place, doubt) in &self.doubts {
-                let (position, at) = moment(doubt);
+                let (position, at) = doubt[bound];
                 order[place].0 = position;
                 log.operations[order[place].1].invoked = at;
             }
@@ -438,11 +412,11 @@ fn in_order(mut order: Vec<(Position, usize, bool)>) -> Vec<(usize, bool)> {
 /// An operation in flight that a response may complete.
 #[derive(Clone, Copy, Debug)]
 struct Fitting {
-    asker: Client,
+    caller: Client,
     /// Its index among those of its process.
-    place: usize,
+    index: usize,
     /// Whether the id or the value says so.
-    is_told: bool,
+    is_certain: bool,
 }
 
 /// A response as it was recorded.
@@ -456,13 +430,13 @@ struct End<'a> {
 
 impl End<'_> {
     /// What it completes instead, if it does not fit the invocation.
-    fn contradicts(&self, asked: &Operation) -> Option<String> {
-        if !self.function.is_empty() && *self.function != *asked.function {
+    fn contradicts(&self, invocation: &Operation) -> Option<String> {
+        if !self.function.is_empty() && *self.function != *invocation.function {
             return Some(format!("the end of a {}", self.function));
         }
-        match (self.key, &asked.key) {
+        match (self.key, &invocation.key) {
             (Some(key), Some(other)) if key != other => {
-                Some(format!("the end of a {} of {key}", asked.function))
+                Some(format!("the end of a {} of {key}", invocation.function))
             }
             _ => None,
         }
@@ -470,20 +444,24 @@ impl End<'_> {
 
     /// Whether it repeats a value other than the argument. A failed operation or a read has no
     /// value to repeat.
-    fn is_of_other_value(&self, asked: &Operation) -> bool {
-        let is_alike = std::mem::discriminant(&asked.argument) == std::mem::discriminant(self.value);
-        let is_repeated = asked.argument.as_list().is_some() || objects::is_repeated(&asked.function);
-        is_alike && is_repeated && !is_asked_for(&asked.argument, self.value)
+    fn is_of_other_value(&self, invocation: &Operation) -> bool {
+        let is_alike = std::mem::discriminant(&invocation.argument) == std::mem::discriminant(self.value);
+        let is_repeated =
+            invocation.argument.as_list().is_some() || objects::is_repeated(&invocation.function);
+        is_alike && is_repeated && !repeats(&invocation.argument, self.value)
     }
 }
 
 /// Whether a response contains the whole argument, in which `nil` stands for what is to be read.
-fn is_asked_for(argument: &Datum, answer: &Datum) -> bool {
+fn repeats(argument: &Datum, answer: &Datum) -> bool {
     match (argument, answer) {
         (Datum::Nil, _) => true,
-        (Datum::List(asked), Datum::List(answered)) => {
-            asked.len() <= answered.len()
-                && asked.iter().zip(answered.iter()).all(|(asked, answered)| is_asked_for(asked, answered))
+        (Datum::List(invocation), Datum::List(answered)) => {
+            invocation.len() <= answered.len()
+                && invocation
+                    .iter()
+                    .zip(answered.iter())
+                    .all(|(invocation, answered)| repeats(invocation, answered))
         }
         _ => argument == answer,
     }

@@ -6,6 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::words::joined;
+
 /// A value.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Datum {
@@ -55,10 +57,7 @@ impl Datum {
 
     /// The values of a list.
     pub fn as_list(&self) -> Option<&[Datum]> {
-        match self {
-            Self::List(values) => Some(values),
-            _ => None,
-        }
+        if let Self::List(values) = self { Some(values) } else { None }
     }
 
     /// Both values of a list of two.
@@ -71,10 +70,7 @@ impl Datum {
 
     /// The whole number.
     pub fn as_integer(&self) -> Option<i64> {
-        match self {
-            Self::Integer(number) => Some(*number),
-            _ => None,
-        }
+        if let Self::Integer(number) = *self { Some(number) } else { None }
     }
 
     /// The name in a text, a keyword (without its colon) or a symbol.
@@ -88,12 +84,17 @@ impl Datum {
 
     /// The value at a key of a map, given by its name.
     pub fn get(&self, name: &str) -> Option<&Datum> {
-        match self {
-            Self::Map(entries) => {
-                entries.iter().find(|(key, _)| key.as_name() == Some(name)).map(|(_, value)| value)
-            }
-            _ => None,
-        }
+        self.as_map()?.iter().find(|(key, _)| key.as_name() == Some(name)).map(|(_, value)| value)
+    }
+
+    /// The keys and values of a map.
+    pub fn as_map(&self) -> Option<&[(Datum, Datum)]> {
+        if let Self::Map(entries) = self { Some(entries) } else { None }
+    }
+
+    /// The whole number, if it is not negative.
+    pub fn as_unsigned(&self) -> Option<u64> {
+        self.as_integer()?.try_into().ok()
     }
 }
 
@@ -106,19 +107,9 @@ impl fmt::Display for Datum {
             Self::Integer(number) => write!(f, "{number}"),
             Self::Text(text) => write!(f, "{text:?}"),
             Self::Word(word) => f.write_str(word),
-            Self::List(values) => {
-                f.write_str("[")?;
-                for (index, value) in values.iter().enumerate() {
-                    write!(f, "{}{value}", if index == 0 { "" } else { " " })?;
-                }
-                f.write_str("]")
-            }
+            Self::List(values) => write!(f, "[{}]", joined(&**values, " ")),
             Self::Map(entries) => {
-                f.write_str("{")?;
-                for (index, (key, value)) in entries.iter().enumerate() {
-                    write!(f, "{}{key} {value}", if index == 0 { "" } else { ", " })?;
-                }
-                f.write_str("}")
+                write!(f, "{{{}}}", joined(entries.iter().map(|(key, value)| format!("{key} {value}")), ", "))
             }
         }
     }

@@ -5,50 +5,38 @@
 //! is dropped, and the tagged value is read as it stands. Sets keep the order of their elements,
 //! though nothing relies on it.
 
-use std::io::BufRead;
-
 use super::cursor::Cursor;
 use super::datum::Datum;
 use super::error::{Fault, ReadError};
 
-/// How deep values may be nested.
-pub(super) const DEPTH_MAX: usize = 64;
-
 /// The next value; nothing at the end of the text.
-pub(super) fn read<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Option<Datum>, ReadError> {
+pub(super) fn read(cursor: &mut Cursor<'_>) -> Result<Option<Datum>, ReadError> {
     skip_blank(cursor)?;
     if cursor.peek()?.is_none() { Ok(None) } else { value(cursor, 0).map(Some) }
 }
 
 /// Skips blanks, commas, comments and discarded values.
-pub(super) fn skip_blank<R: BufRead>(cursor: &mut Cursor<R>) -> Result<(), ReadError> {
+pub(super) fn skip_blank(cursor: &mut Cursor<'_>) -> Result<(), ReadError> {
     loop {
-        match cursor.peek()? {
-            Some(b' ' | b'\t' | b'\r' | b'\n' | b',' | 0x0c) => {
-                cursor.bump()?;
-            }
-            Some(b';') => while !matches!(cursor.bump()?, None | Some(b'\n')) {},
-            Some(b'#') if cursor.ahead(2)? == b"#_" => {
-                cursor.bump()?;
-                cursor.bump()?;
-                value(cursor, 0)?;
-            }
-            _ => return Ok(()),
+        while cursor.eat(is_blank)? {}
+        if cursor.eat_text(";")? {
+            while cursor.eat(|byte| byte != b'\n')? {}
+        } else if cursor.eat_text("#_")? {
+            value(cursor, 0)?;
+        } else {
+            return Ok(());
         }
     }
 }
 
-fn value<R: BufRead>(cursor: &mut Cursor<R>, depth: usize) -> Result<Datum, ReadError> {
+fn value(cursor: &mut Cursor<'_>, depth: usize) -> Result<Datum, ReadError> {
     skip_blank(cursor)?;
-    if depth > DEPTH_MAX {
-        let found = format!("the {}th level", depth);
-        return Err(Fault::new(cursor.place(), format!("at most {DEPTH_MAX} levels of values"), found).into());
-    }
+    cursor.check_depth(depth)?;
     match cursor.peek()? {
         Some(b'[') => sequence(cursor, b']', depth).map(Datum::list),
         Some(b'(') => sequence(cursor, b')', depth).map(Datum::list),
         Some(b'{') => map(cursor, depth),
-        Some(b'"') => string(cursor),
+        Some(b'"') => cursor.string(true).map(Datum::text),
         Some(b'#') => dispatch(cursor, depth),
         Some(b'\\') => character(cursor),
         Some(b'\'') => {
@@ -61,14 +49,13 @@ fn value<R: BufRead>(cursor: &mut Cursor<R>, depth: usize) -> Result<Datum, Read
 }
 
 /// The values between an opening bracket, which is the next byte, and `end`.
-fn sequence<R: BufRead>(cursor: &mut Cursor<R>, end: u8, depth: usize) -> Result<Vec<Datum>, ReadError> {
+fn sequence(cursor: &mut Cursor<'_>, end: u8, depth: usize) -> Result<Vec<Datum>, ReadError> {
     let begin = cursor.place();
     cursor.bump()?;
     let mut values = Vec::new();
     loop {
         skip_blank(cursor)?;
-        if cursor.peek()? == Some(end) {
-            cursor.bump()?;
+        if cursor.eat(|byte| byte == end)? {
             return Ok(values);
         }
         if matches!(cursor.peek()?, None | Some(b']' | b')' | b'}')) {
@@ -79,7 +66,7 @@ fn sequence<R: BufRead>(cursor: &mut Cursor<R>, end: u8, depth: usize) -> Result
     }
 }
 
-fn map<R: BufRead>(cursor: &mut Cursor<R>, depth: usize) -> Result<Datum, ReadError> {
+fn map(cursor: &mut Cursor<'_>, depth: usize) -> Result<Datum, ReadError> {
     let place = cursor.place();
     let values = sequence(cursor, b'}', depth)?;
     if values.len() % 2 != 0 {
@@ -87,15 +74,13 @@ fn map<R: BufRead>(cursor: &mut Cursor<R>, depth: usize) -> Result<Datum, ReadEr
         return Err(Fault::new(place, "a map of keys and values, an even number", found).into());
     }
     let mut values = values.into_iter();
-    let mut entries = Vec::with_capacity(values.len() / 2);
-    while let (Some(key), Some(value)) = (values.next(), values.next()) {
-        entries.push((key, value));
-    }
-    Ok(Datum::Map(entries.into()))
+    Ok(Datum::Map(
+        (0..values.len() / 2).map(|_| values.next().zip(values.next()).unwrap_or_default()).collect(),
+    ))
 }
 
 /// A set or a tagged value. (Discarded values count as blanks.)
-fn dispatch<R: BufRead>(cursor: &mut Cursor<R>, depth: usize) -> Result<Datum, ReadError> {
+fn dispatch(cursor: &mut Cursor<'_>, depth: usize) -> Result<Datum, ReadError> {
     cursor.bump()?;
     match cursor.peek()? {
         Some(b'{') => sequence(cursor, b'}', depth).map(Datum::list),
@@ -108,48 +93,7 @@ fn dispatch<R: BufRead>(cursor: &mut Cursor<R>, depth: usize) -> Result<Datum, R
     }
 }
 
-fn string<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Datum, ReadError> {
-    let place = cursor.place();
-    cursor.bump()?;
-    let mut text = Vec::new();
-    loop {
-        cursor.take_while(&mut text, |byte| byte != b'"' && byte != b'\\')?;
-        match cursor.bump()? {
-            Some(b'"') => break,
-            Some(b'\\') => {
-                let escaped = match cursor.bump()? {
-                    Some(b'n') => '\n',
-                    Some(b't') => '\t',
-                    Some(b'r') => '\r',
-                    Some(b'b') => '\u{8}',
-                    Some(b'f') => '\u{c}',
-                    Some(b'u') => hexadecimal(cursor)?,
-                    Some(byte @ (b'"' | b'\\' | b'/')) => char::from(byte),
-                    _ => return Err(cursor.unexpected("a known escape before this")),
-                };
-                text.extend_from_slice(escaped.encode_utf8(&mut [0; 4]).as_bytes());
-            }
-            _ => return Err(Fault::new(place, "a string with an end", "none").into()),
-        }
-    }
-    match String::from_utf8(text) {
-        Ok(text) => Ok(Datum::text(text)),
-        Err(_) => Err(Fault::new(place, "a string in UTF-8", "other bytes").into()),
-    }
-}
-
-fn hexadecimal<R: BufRead>(cursor: &mut Cursor<R>) -> Result<char, ReadError> {
-    let mut number = 0;
-    for _ in 0..4 {
-        let digit = cursor.peek()?.and_then(|byte| char::from(byte).to_digit(16));
-        let Some(digit) = digit else { return Err(cursor.unexpected("four hexadecimal digits")) };
-        number = number * 16 + digit;
-        cursor.bump()?;
-    }
-    Ok(char::from_u32(number).unwrap_or(char::REPLACEMENT_CHARACTER))
-}
-
-fn character<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Datum, ReadError> {
+fn character(cursor: &mut Cursor<'_>) -> Result<Datum, ReadError> {
     let place = cursor.place();
     cursor.bump()?;
     let mut name = Vec::new();
@@ -162,7 +106,7 @@ fn character<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Datum, ReadError> {
 }
 
 /// A number, a keyword, a symbol, or one of `nil`, `true` and `false`.
-fn word<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Datum, ReadError> {
+fn word(cursor: &mut Cursor<'_>) -> Result<Datum, ReadError> {
     let place = cursor.place();
     let mut bytes = Vec::new();
     cursor.take_while(&mut bytes, is_of_word)?;
@@ -189,8 +133,9 @@ fn number(word: &str) -> Option<Datum> {
 
 /// Everything that is neither a blank nor a bracket nor a quote.
 fn is_of_word(byte: u8) -> bool {
-    !matches!(
-        byte,
-        b' ' | b'\t' | b'\r' | b'\n' | 0x0c | b',' | b'[' | b']' | b'(' | b')' | b'{' | b'}' | b'"' | b';'
-    )
+    !is_blank(byte) && !matches!(byte, b'[' | b']' | b'(' | b')' | b'{' | b'}' | b'"' | b';')
+}
+
+fn is_blank(byte: u8) -> bool {
+    byte.is_ascii_whitespace() || byte == b','
 }

@@ -37,7 +37,7 @@ impl Entry {
         matches!(self.id, Some(Datum::List(_)))
     }
 
-    /// Whose it is, if that is said.
+    /// The process, if the file names it.
     pub fn process(&self) -> Option<&Datum> {
         match &self.what {
             What::Client { process, .. } if !process.is_nil() => Some(process),
@@ -45,7 +45,7 @@ impl Entry {
         }
     }
 
-    /// Whether a client asks.
+    /// Whether a client invokes an operation.
     pub fn is_invocation(&self) -> bool {
         matches!(self.what, What::Client { kind: Kind::Invoke, .. })
     }

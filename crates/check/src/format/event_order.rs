@@ -23,15 +23,16 @@ use super::Format;
 use super::builder::Builder;
 use super::datum::Datum;
 use super::entry::Entry;
-use super::error::{Fault, Place};
-use super::lines::Header;
+use super::error::Fault;
+use super::header::Header;
 use super::log::{Log, Other};
-use super::record::{Kind, What};
+use super::record::What;
 use super::simultaneous;
 use super::timestamp::Timestamp;
 
 /// The records of a file, to be sorted.
 pub(super) struct EventOrder {
+    format: Format,
     entries: Vec<Entry>,
     /// Whether whole numbers are seconds.
     are_seconds: bool,
@@ -61,38 +62,42 @@ impl EventOrder {
     /// Reads what the records say about their order.
     ///
     /// # Errors
-    /// It cannot be told which records are which.
-    pub fn new(entries: Vec<Entry>) -> Result<Self, Fault> {
+    /// Two records are equal, and have neither a time nor an index.
+    pub fn new(format: Format, entries: Vec<Entry>) -> Result<Self, Fault> {
         let times = || entries.iter().filter_map(|entry| entry.time);
         let are_seconds = times().any(Timestamp::tells_seconds);
         let first = times().map(|time| time.nanoseconds(are_seconds)).min().unwrap_or_default();
         let are_timed = entries.iter().all(|entry| entry.time.is_some());
-        let mut arrangement = Self {
+        let mut order = Self {
             are_seconds,
             began: if first > RUN_MAX { first } else { 0 },
             are_numbered: false,
             are_timed,
             remarks: Vec::new(),
+            format,
             entries,
         };
-        arrangement.drop_repeated()?;
-        arrangement.sort_out_ids();
-        if let Some(without) = arrangement.entries.iter().find(|entry| entry.time.is_none() && !are_timed)
-            && arrangement.entries.iter().any(|entry| entry.time.is_some())
+        order.drop_repeated()?;
+        order.sort_out_ids();
+        if let Some(without) = order.entries.iter().find(|entry| entry.time.is_none() && !are_timed)
+            && order.entries.iter().any(|entry| entry.time.is_some())
         {
             let line = without.place.line;
-            arrangement.remarks.push(format!("The times are not used, since line {line} has none."));
+            order.remarks.push(format!("The times are not used, since line {line} has none."));
         }
-        Ok(arrangement)
+        Ok(order)
     }
 
     /// The log, or what is wrong with the file.
-    pub fn finish(mut self, format: Format, header: &Header) -> Result<Log, Fault> {
+    pub fn finish(mut self) -> Result<Log, Fault> {
         let are_whole = self.entries.iter().any(Entry::is_of_whole);
         let mut log = match self.rival() {
-            _ if are_whole => self.by_times_alone(format, header)?,
-            None => self.build_once(format, header)?,
-            Some(rival) => self.choose(rival, format, header)?,
+            _ if are_whole => self.by_times_alone()?,
+            None => {
+                let mut entries = std::mem::take(&mut self.entries).into_iter();
+                self.pair(&mut entries)?.0
+            }
+            Some(rival) => self.choose(rival)?,
         };
         log.remarks.extend(self.remarks);
         Ok(log)
@@ -118,17 +123,17 @@ impl EventOrder {
         let mut seen = HashSet::new();
         let is_repeated: Vec<bool> = (self.entries.iter())
             .map(|entry| {
-                let is_told = is_marked(entry) && entry.process().is_some();
+                let is_identified = is_marked(entry) && entry.process().is_some();
                 let id = entry.id.as_ref().filter(|_| !entry.is_of_whole());
-                is_told && !seen.insert((entry.time, entry.index, id, &entry.what))
+                is_identified && !seen.insert((entry.time, entry.index, id, &entry.what))
             })
             .collect();
         let lines = self.entries.iter().zip(&is_repeated).filter(|(_, is_repeated)| **is_repeated);
         let count = lines.clone().count();
         if let Some((first, _)) = lines.min_by_key(|(entry, _)| entry.place) {
             let others = match count {
-                1 => " repeats what was told before, and does not count".to_owned(),
-                _ => format!(" and {} others repeat what was told before, and do not count", count - 1),
+                1 => " repeats an earlier one, and does not count".to_owned(),
+                _ => format!(" and {} others repeat earlier ones, and do not count", count - 1),
             };
             self.remarks.push(format!("Line {}{others}.", first.place.line));
             let mut is_repeated = is_repeated.into_iter();
@@ -151,7 +156,7 @@ impl EventOrder {
         let rises = self.entries.iter().all(|entry| entry.index.is_some())
             && self.entries.is_sorted_by(|one, other| one.index < other.index);
         let by_index = if rises { Use::Lines } else { use_of(&|entry| entry.index.map(Datum::Integer)) };
-        let is_anybody_named = clients().any(|entry| entry.process().is_some());
+        let has_processes = clients().any(|entry| entry.process().is_some());
         // Without indices, an id on each line is one if the ids increase.
         let are_ids_numbers = by_id == Use::Lines
             && by_index == Use::Nothing
@@ -162,7 +167,7 @@ impl EventOrder {
             match by_id {
                 Use::Lines if are_ids_numbers => entry.index = id.and_then(|id| id.as_integer()),
                 Use::Operations => entry.id = id,
-                Use::Processes if !is_anybody_named => {
+                Use::Processes if !has_processes => {
                     if let What::Client { process, .. } = &mut entry.what {
                         *process = id.unwrap_or_default();
                     }
@@ -208,14 +213,9 @@ impl EventOrder {
         Some(entry.time?.nanoseconds(self.are_seconds) - self.began)
     }
 
-    /// Elle's examples have negative times where none is known.
-    fn time(&self, entry: &Entry) -> Option<Duration> {
-        self.nanoseconds(entry).map(|nanoseconds| Duration::from_nanos(nanoseconds.max(0) as u64))
-    }
-
     /// Decides between the order of the lines and another.
-    fn choose(&mut self, rival: Basis, format: Format, header: &Header) -> Result<Log, Fault> {
-        let lines = self.build(Basis::Lines, format, header);
+    fn choose(&mut self, rival: Basis) -> Result<Log, Fault> {
+        let lines = self.build(Basis::Lines);
         if let (Basis::Times, Ok((_, contradiction))) = (rival, &lines)
             && (contradiction.is_none() || self.are_numbered)
         {
@@ -226,107 +226,84 @@ impl EventOrder {
             return lines.map(|(log, _)| log);
         }
         let descent = self.first_descent(rival).expect("the two orders differ");
-        let other = self.build(rival, format, header);
+        let other = self.build(rival);
         // Whether the times support one order and contradict the other.
         let is_backed = |one: &Built, other: &Built| {
             rival == Basis::Indices && self.are_timed && one.1.is_none() && other.1.is_some()
         };
         match (lines, other) {
-            (Err(fault), Err(_)) => Err(fault),
-            (Ok(lines), Ok(other)) if !is_backed(&lines, &other) && !is_backed(&other, &lines) => {
+            (Ok(lines), Ok(other)) if is_backed(&lines, &other) == is_backed(&other, &lines) => {
+                let ([one, two], names, mut log) = (descent, rival.name(), lines.0);
                 let doubt = format!(
-                    "lines {} and {} stand in another order than their {} say; sort the lines, or leave the {} out",
-                    descent[0],
-                    descent[1],
-                    rival.name(),
-                    rival.name()
+                    "lines {one} and {two} stand in another order than their {names} say; sort the lines, or \
+                     leave the {names} out"
                 );
-                let mut log = lines.0;
                 log.others.push(Other { doubt, is_of_time: false, log: other.0 });
                 Ok(log)
             }
-            (Ok(lines), Ok(other)) if is_backed(&other, &lines) => {
+            (lines, Ok(other)) if lines.as_ref().ok().is_none_or(|lines| is_backed(&other, lines)) => {
                 self.remark(Basis::Lines, descent);
                 Ok(other.0)
             }
-            (Ok(lines), _) => {
+            (lines, _) => {
                 self.remark(rival, descent);
-                Ok(lines.0)
-            }
-            (Err(_), Ok(other)) => {
-                self.remark(Basis::Lines, descent);
-                Ok(other.0)
+                lines.map(|(log, _)| log)
             }
         }
     }
 
     /// Remarks which order was not used, with two lines that show the difference.
     fn remark(&mut self, unused: Basis, [one, other]: [u64; 2]) {
-        self.remarks.push(match unused {
-            Basis::Lines => format!(
-                "The lines do not stand in the order of events (lines {one} and {other} do not): the order of their {} counts.",
-                if self.are_numbered { Basis::Indices.name() } else { Basis::Times.name() }
-            ),
-            _ => format!(
-                "The {} of lines {one} and {other} say another order than that of the lines, which counts.",
-                unused.name()
-            ),
+        let numbers = if self.are_numbered { Basis::Indices } else { Basis::Times };
+        self.remarks.push(if unused == Basis::Lines {
+            format!(
+                "Lines {one} and {other} are out of order, so the order of the {} counts.",
+                numbers.name()
+            )
+        } else {
+            let names = unused.name();
+            format!("The {names} of lines {one} and {other} contradict the order of the lines, which counts.")
         });
     }
 
     /// The log in one of the orders.
-    fn build(&self, basis: Basis, format: Format, header: &Header) -> Result<Built, Fault> {
-        let mut order: Vec<usize> = (0..self.entries.len()).collect();
-        match basis {
-            Basis::Lines => {}
-            Basis::Indices => order.sort_by_key(|&place| self.entries[place].index),
-            Basis::Times => return self.build_by_times(format, header),
+    fn build(&self, basis: Basis) -> Result<Built, Fault> {
+        let ranks: Vec<i64> = self.entries.iter().map(|entry| self.rank(basis, entry)).collect();
+        let mut order: Vec<usize> = (0..ranks.len()).collect();
+        order.sort_by_key(|&index| ranks[index]);
+        let tie = (basis == Basis::Times).then(|| simultaneous::arrange(&mut order, &self.entries, &ranks));
+        let (mut log, contradiction) =
+            self.pair(&mut order.into_iter().map(|index| self.entries[index].clone()))?;
+        if let Some([one, other]) = tie.flatten() {
+            let doubt = format!(
+                "the operations of lines {one} and {other} end and begin at the same time, and the file does not \
+                 say which came first; finer times would decide it"
+            );
+            log.others.push(Other { doubt, is_of_time: true, log: simultaneous::at_once(&log) });
         }
-        let mut builder = Builder::default();
-        for entry in order.into_iter().map(|place| &self.entries[place]) {
-            builder.take(entry.clone(), self.time(entry))?;
-        }
-        let contradiction = builder.contradiction();
-        Ok((builder.finish(format, header.clone())?, contradiction))
+        Ok((log, contradiction.filter(|_| basis != Basis::Times)))
     }
 
-    /// The same if there is only one order, without a copy.
-    fn build_once(&mut self, format: Format, header: &Header) -> Result<Log, Fault> {
+    /// Pairs records that are in the order of events.
+    fn pair(&self, entries: &mut dyn Iterator<Item = Entry>) -> Result<Built, Fault> {
         let mut builder = Builder::default();
-        for entry in std::mem::take(&mut self.entries) {
-            let time = self.time(&entry);
+        for entry in entries {
+            // Elle's examples have negative times where none is known.
+            let time =
+                self.nanoseconds(&entry).map(|nanoseconds| Duration::from_nanos(nanoseconds.max(0) as u64));
             builder.take(entry, time)?;
         }
-        builder.finish(format, header.clone())
-    }
-
-    /// The log in the order of times. Simultaneous events are ordered only within a process.
-    fn build_by_times(&self, format: Format, header: &Header) -> Result<Built, Fault> {
-        let times: Vec<i64> = self.entries.iter().map(|entry| self.rank(Basis::Times, entry)).collect();
-        let (order, tie) = simultaneous::in_order(&self.entries, &times);
-        let mut builder = Builder::default();
-        for entry in order.into_iter().map(|place| &self.entries[place]) {
-            builder.take(entry.clone(), self.time(entry))?;
-        }
-        let mut log = builder.finish(format, header.clone())?;
-        if let Some([one, other]) = tie {
-            let doubt = format!(
-                "the operations of lines {one} and {other} end and begin at the same time, and which came first is not said; finer times \
-                 would tell"
-            );
-            let at_once = simultaneous::at_once(&log);
-            log.others.push(Other { doubt, is_of_time: true, log: at_once });
-        }
-        Ok((log, None))
+        let contradiction = builder.contradiction;
+        Ok((builder.finish(self.format, Header::default())?, contradiction))
     }
 
     /// The log of a file whose records each describe a whole operation.
-    fn by_times_alone(&mut self, format: Format, header: &Header) -> Result<Log, Fault> {
+    fn by_times_alone(&mut self) -> Result<Log, Fault> {
         if let Some(end) = self.entries.iter().find(|entry| !entry.is_of_whole() && entry.is_client()) {
             let expected = "an operation with both its times, as others have";
             return Err(Fault::new(end.place, expected, "one end of an operation"));
         }
-        self.see_units()?;
+        self.check_units()?;
         // A process runs its operations one after another, whatever the order of the lines.
         let mut begun = BTreeMap::new();
         for entry in &self.entries {
@@ -338,27 +315,23 @@ impl EventOrder {
         let mut entries = std::mem::take(&mut self.entries);
         entries.sort_by_key(times);
         self.entries = entries;
-        Ok(self.build_by_times(format, header)?.0)
+        Ok(self.build(Basis::Times)?.0)
     }
 
     /// Rejects operations that are invoked in seconds and complete in nanoseconds, or the like:
     /// they would never seem to end.
-    fn see_units(&self) -> Result<(), Fault> {
-        let mut begins = Vec::new();
-        let mut least: Option<(i64, Place)> = None;
-        for entry in self.entries.iter().filter(|entry| entry.is_client()) {
-            let time = entry.time.map(|time| time.nanoseconds(self.are_seconds)).unwrap_or_default();
-            match &entry.what {
-                What::Client { kind: Kind::Invoke, .. } => begins.push(time),
-                _ if least.is_none_or(|(least, _)| time < least) => least = Some((time, entry.place)),
-                _ => {}
-            }
-        }
-        let latest = begins.iter().copied().max().unwrap_or_default();
+    fn check_units(&self) -> Result<(), Fault> {
+        let time =
+            |entry: &Entry| entry.time.map(|time| time.nanoseconds(self.are_seconds)).unwrap_or_default();
+        let ends = self.entries.iter().filter(|entry| entry.is_client() && !entry.is_invocation());
+        let least = ends.map(|entry| (time(entry), entry.place)).min_by_key(|(time, _)| *time);
+        let latest =
+            self.entries.iter().filter(|entry| entry.is_invocation()).map(time).max().unwrap_or_default();
         // A process that invokes again has completed its previous operation.
         let mut named = HashSet::new();
-        let mut askers = self.entries.iter().filter(|entry| entry.is_invocation()).filter_map(Entry::process);
-        let is_again = askers.any(|process| !named.insert(process));
+        let mut processes =
+            self.entries.iter().filter(|entry| entry.is_invocation()).filter_map(Entry::process);
+        let is_again = processes.any(|process| !named.insert(process));
         match least {
             Some((end, place)) if is_again && latest > 0 && end / UNITS_APART > latest => {
                 let expected = "the beginning and the end of an operation in one unit of time";

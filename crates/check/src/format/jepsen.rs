@@ -4,42 +4,33 @@
 //! prefix of the logger. Other log lines are skipped, but a line of `jepsen.util` that cannot be
 //! parsed is an error.
 
-use std::sync::Arc;
-
 use super::cursor::{Cursor, shown};
 use super::datum::Datum;
 use super::edn;
 use super::entry::Entry;
 use super::error::{Fault, Place, ReadError};
-use super::maps::{NEMESIS, blame};
-use super::record::{Kind, What};
+use super::maps::from_words;
+use super::record::Kind;
+
+/// The name of the logger of operations.
+const LOGGER: &[u8] = b"jepsen.util - ";
 
 /// The operation in a line of a log; nothing if the line is about something else.
 pub(super) fn line(text: &[u8], number: u64, is_bare: bool) -> Result<Option<Entry>, ReadError> {
-    let Some((at, words)) = operation_words(text) else {
-        let is_of_ours = is_bare || contains(text, b"jepsen.util - ");
-        if !is_of_ours || text.trim_ascii().is_empty() {
-            return Ok(None);
-        }
-        let start = find(text, b"jepsen.util - ").map_or(0, |at| at + b"jepsen.util - ".len());
-        let place = Place { line: number, column: column(text, start) };
-        let found = format!("`{}`", shown(&text[start..]));
-        let expected = "an operation: a process, then :invoke, :ok, :fail or :info, then what is asked";
+    // Continuation bytes of UTF-8 are not columns of their own.
+    let column =
+        |at: usize| 1 + text[..at].iter().filter(|byte| !(0x80..=0xbf).contains(*byte)).count() as u64;
+    let place = |at: usize| Place { line: number, column: column(at) };
+    let Some((at, Words { process, kind, function, after })) = operation_words(text) else {
+        let start = find(text, LOGGER).map(|at| at + LOGGER.len()).or(is_bare.then_some(0));
+        let Some(start) = start.filter(|_| !text.trim_ascii().is_empty()) else { return Ok(None) };
+        let (place, found) = (place(start), format!("`{}`", shown(&text[start..])));
+        let expected = "an operation: a process, then :invoke, :ok, :fail or :info, then its name";
         return Err(Fault::new(place, expected, found).into());
     };
-    let place = Place { line: number, column: column(text, at) };
-    let mut cursor =
-        Cursor::at(&text[words.after..], Place { line: number, column: column(text, words.after) });
-    let value = edn::read(&mut cursor)?.unwrap_or_default();
-    let error = edn::read(&mut cursor)?;
-    let function: Arc<str> = Arc::from(words.function.as_str());
-    let what = if words.process.as_name() == Some(NEMESIS) {
-        What::Nemesis { function, value }
-    } else {
-        let (value, error) = blame(words.kind, value, error);
-        What::Client { process: words.process, kind: words.kind, function, key: None, value, error }
-    };
-    Ok(Some(Entry::plain(place, what)))
+    let mut cursor = Cursor::at(&text[after..], place(after));
+    let (value, error) = (edn::read(&mut cursor)?.unwrap_or_default(), edn::read(&mut cursor)?);
+    Ok(Some(Entry::plain(place(at), from_words(process, kind, &function, value, error))))
 }
 
 /// The three words that make a line an operation.
@@ -86,16 +77,8 @@ fn process_named(word: &[u8]) -> Option<Datum> {
     word.parse().ok().map(Datum::Integer)
 }
 
-fn contains(text: &[u8], part: &[u8]) -> bool {
-    find(text, part).is_some()
-}
-
-fn find(text: &[u8], part: &[u8]) -> Option<usize> {
+pub(super) fn find(text: &[u8], part: &[u8]) -> Option<usize> {
     text.windows(part.len()).position(|window| window == part)
-}
-
-fn column(text: &[u8], at: usize) -> u64 {
-    1 + text[..at].iter().filter(|byte| !(0x80..=0xbf).contains(*byte)).count() as u64
 }
 
 /// Whether a text is lines of a log: whether there is an operation among the first.
@@ -123,7 +106,7 @@ pub(super) fn without_colours(line: &mut [u8]) {
 
 /// Whether a text is a log of Jepsen's, even if there is no operation among its first lines.
 pub(super) fn is_its_log(ahead: &[u8]) -> bool {
-    contains(ahead, b" jepsen.") || contains(ahead, b"\tjepsen.")
+    find(ahead, b" jepsen.").or_else(|| find(ahead, b"\tjepsen.")).is_some()
 }
 
 /// How many lines decide what a text is.

@@ -2,15 +2,15 @@
 //!
 //! `docs/histories.md` describes it. Readers skip unknown members, so new ones can be added.
 
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Object;
 use super::cursor::Cursor;
 use super::datum::Datum;
 use super::error::{Fault, Place, ReadError};
-use super::json::{self, Layout};
+pub use super::header::Header;
+use super::json::{self, Json, Layout, Quoted};
 use super::log::{Ending, Log};
 use super::record::{Kind, Record, What};
 
@@ -18,136 +18,80 @@ use super::record::{Kind, Record, What};
 /// one.
 pub const HISTORY_VERSION: i64 = 1;
 
-/// What the first line says.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Header {
-    /// The kind of object.
-    pub object: Option<Object>,
-    /// What the object holds before the first operation.
-    pub initial: Option<Datum>,
-    /// The origin of the history, in words.
-    pub source: Option<String>,
-}
-
-impl Header {
-    /// Reads the first line.
-    pub(super) fn read<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Self, ReadError> {
-        let place = cursor.place();
-        let line = json::read(cursor, Layout::Line)?;
-        end_of_line(cursor)?;
-        let Some(version) = line.get("synod_history") else {
-            let expected = format!(
-                "a header, {{\"synod_history\":{HISTORY_VERSION}}}, on the first line of JSON, or a \"process\" in each \
+/// Reads the first line.
+pub(super) fn read_header(cursor: &mut Cursor<'_>) -> Result<Header, ReadError> {
+    let (place, line) = (cursor.place(), read_line(cursor)?);
+    let Some(version) = line.get("synod_history") else {
+        let expected = format!(
+            "a header, {{\"synod_history\":{HISTORY_VERSION}}}, on the first line of JSON, or a \"process\" in each \
                  object, as Jepsen writes them"
-            );
-            return Err(Fault::new(place, expected, "another object").into());
-        };
-        if *version != Datum::Integer(HISTORY_VERSION) {
-            let found = format!("version {version}");
-            return Err(Fault::new(place, format!("version {HISTORY_VERSION} of the notation"), found).into());
-        }
-        let object = match line.get("spec") {
-            None | Some(Datum::Nil) => None,
-            Some(name) => Some(
-                name.as_name()
-                    .unwrap_or_default()
-                    .parse()
-                    .map_err(|expected: String| Fault::new(place, expected, format!("\"spec\" {name}")))?,
-            ),
-        };
-        let source = line.get("source").and_then(Datum::as_name).map(str::to_owned);
-        Ok(Self { object, initial: line.get("initial").cloned(), source })
+        );
+        return Err(Fault::new(place, expected, "another object").into());
+    };
+    if *version != Datum::Integer(HISTORY_VERSION) {
+        let found = format!("version {version}");
+        return Err(Fault::new(place, format!("version {HISTORY_VERSION} of the notation"), found).into());
     }
-
-    fn write(&self, text: &mut String) {
-        text.push_str(&format!("{{\"synod_history\":{HISTORY_VERSION}"));
-        if let Some(object) = self.object {
-            text.push_str(&format!(",\"spec\":\"{object}\""));
-        }
-        if let Some(initial) = &self.initial {
-            text.push_str(",\"initial\":");
-            json::write(text, initial);
-        }
-        if let Some(source) = &self.source {
-            text.push_str(",\"source\":");
-            json::write_string(text, source);
-        }
-        text.push_str("}\n");
-    }
+    let parse = |name: &Datum| {
+        let object = name.as_name().unwrap_or_default().parse();
+        object.map_err(|expected: String| Fault::new(place, expected, format!("\"spec\" {name}")))
+    };
+    let object = line.get("spec").filter(|name| !name.is_nil()).map(parse).transpose()?;
+    let source = line.get("source").and_then(Datum::as_name).map(str::to_owned);
+    Ok(Header { object, initial: line.get("initial").cloned(), source })
 }
 
 /// The next event.
-pub(super) fn read<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Option<Record>, ReadError> {
-    loop {
-        Layout::Line.skip(cursor)?;
-        match cursor.peek()? {
-            None => return Ok(None),
-            Some(b'\n') => {
-                cursor.bump()?;
-            }
-            Some(_) => break,
-        }
+pub(super) fn read(cursor: &mut Cursor<'_>) -> Result<Option<Record>, ReadError> {
+    Layout::Free.skip(cursor)?;
+    if cursor.peek()?.is_none() {
+        return Ok(None);
     }
-    let place = cursor.place();
-    let line = json::read(cursor, Layout::Line)?;
-    end_of_line(cursor)?;
-    if !matches!(line, Datum::Map(_)) {
+    let (place, line) = (cursor.place(), read_line(cursor)?);
+    if line.as_map().is_none() {
         return Err(Fault::new(place, "an object, {\"t\":…,\"type\":…}", format!("`{line}`")).into());
     }
     Ok(Some(record(&line, place)?))
 }
 
-fn end_of_line<R: BufRead>(cursor: &mut Cursor<R>) -> Result<(), ReadError> {
+/// A value that fills its line.
+fn read_line(cursor: &mut Cursor<'_>) -> Result<Datum, ReadError> {
+    let line = json::read(cursor, Layout::Line)?;
     Layout::Line.skip(cursor)?;
     match cursor.peek()? {
-        None => Ok(()),
-        Some(b'\n') => cursor.bump().map(|_| ()),
+        None | Some(b'\n') => Ok(line),
         Some(_) => Err(cursor.unexpected("the end of the line after the object")),
     }
 }
 
 fn record(line: &Datum, place: Place) -> Result<Record, Fault> {
-    let bad = |expected: &str, found: Option<&Datum>| {
-        let found = found.map_or_else(|| "none".to_owned(), |found| format!("`{found}`"));
-        Fault::new(place, expected, found)
+    let bad = |expected: &str, name: &str| {
+        Fault::new(
+            place,
+            expected,
+            line.get(name).map_or_else(|| "none".to_owned(), |found| format!("`{found}`")),
+        )
     };
-    let time = match line.get("t") {
-        Some(Datum::Integer(nanoseconds)) if *nanoseconds >= 0 => Duration::from_nanos(*nanoseconds as u64),
-        other => return Err(bad("a time \"t\" in nanoseconds", other)),
+    let name = |name: &str| line.get(name).and_then(Datum::as_name);
+    let unsigned = |name: &str, expected: &str| {
+        line.get(name).and_then(Datum::as_unsigned).ok_or_else(|| bad(expected, name))
     };
-    let id = || match line.get("id") {
-        Some(Datum::Integer(id)) => Ok(*id),
-        other => Err(bad("the number \"id\" of the fault", other)),
+    let id = || {
+        line.get("id").and_then(Datum::as_integer).ok_or_else(|| bad("the number \"id\" of the fault", "id"))
     };
-    let kind = line.get("type");
-    let what = match kind.and_then(Datum::as_name) {
-        Some("fault") => {
-            let what = line.get("what").and_then(Datum::as_name);
-            What::Fault { id: id()?, what: what.unwrap_or("a fault").to_owned() }
-        }
+    let time = Duration::from_nanos(unsigned("t", "a time \"t\" in nanoseconds")?);
+    let what = match name("type") {
+        Some("fault") => What::Fault { id: id()?, what: name("what").unwrap_or("a fault").to_owned() },
         Some("fault end") => What::FaultEnd { id: id()? },
-        name => {
-            let Some(kind) = name.and_then(Kind::named) else {
-                let expected = "a \"type\": invoke, ok, fail, info, fault or fault end";
-                return Err(bad(expected, kind));
-            };
-            let process = match line.get("client") {
-                Some(client @ Datum::Integer(number)) if *number >= 0 => client.clone(),
-                other => return Err(bad("the number of the \"client\"", other)),
-            };
-            let function = match line.get("f").and_then(Datum::as_name) {
-                Some(function) => Arc::from(function),
-                None if kind == Kind::Invoke => return Err(bad("what is asked, in \"f\"", line.get("f"))),
-                None => "".into(),
-            };
-            What::Client {
-                process,
-                kind,
-                function,
-                key: line.get("key").cloned(),
-                value: line.get("value").cloned().unwrap_or_default(),
-                error: line.get("error").filter(|error| !error.is_nil()).cloned(),
-            }
+        other => {
+            let expected = "a \"type\": invoke, ok, fail, info, fault or fault end";
+            let kind = other.and_then(Kind::named).ok_or_else(|| bad(expected, "type"))?;
+            let process = Datum::Integer(unsigned("client", "the number of the \"client\"")? as i64);
+            let function = name("f").or((kind != Kind::Invoke).then_some(""));
+            let function = Arc::from(function.ok_or_else(|| bad("the name of the operation in \"f\"", "f"))?);
+            let (key, value) = (line.get("key").cloned(), line.get("value").cloned().unwrap_or_default());
+            let error = line.get("error").filter(|error| !error.is_nil()).cloned();
+            What::Client { process, kind, function, key, value, error }
         }
     };
     Ok(Record { place, time: Some(time), what })
@@ -157,7 +101,8 @@ fn record(line: &Datum, place: Place) -> Result<Record, Fault> {
 #[derive(Debug)]
 pub struct Writer<W> {
     out: W,
-    line: String,
+    /// The line that is being written. It goes out in one piece.
+    line: Vec<u8>,
     faults: i64,
 }
 
@@ -165,18 +110,21 @@ impl<W: Write> Writer<W> {
     /// Writes the header.
     ///
     /// # Errors
-    /// Those of writing.
-    pub fn new(mut out: W, header: &Header) -> io::Result<Self> {
-        let mut line = String::new();
-        header.write(&mut line);
-        out.write_all(line.as_bytes())?;
-        Ok(Self { out, line, faults: 0 })
+    /// The output cannot be written.
+    pub fn new(out: W, header: &Header) -> io::Result<Self> {
+        let mut writer = Self { out, line: Vec::new(), faults: 0 };
+        write!(writer.line, "{{\"synod_history\":{HISTORY_VERSION}")?;
+        writer.member("spec", header.object.map(|object| Quoted(object.name())))?;
+        writer.member("initial", header.initial.as_ref().map(Json))?;
+        writer.member("source", header.source.as_deref().map(Quoted))?;
+        writer.end_line()?;
+        Ok(writer)
     }
 
     /// Writes one end of an operation. Nil values and missing keys are left out.
     ///
     /// # Errors
-    /// Those of writing.
+    /// The output cannot be written.
     pub fn event(
         &mut self,
         at: Duration,
@@ -186,67 +134,57 @@ impl<W: Write> Writer<W> {
         key: Option<&Datum>,
         value: &Datum,
     ) -> io::Result<()> {
-        self.line.clear();
-        let nanoseconds = at.as_nanos();
-        self.line
-            .push_str(&format!("{{\"t\":{nanoseconds},\"client\":{client},\"type\":\"{}\"", kind.name()));
-        if !function.is_empty() {
-            self.line.push_str(",\"f\":");
-            json::write_string(&mut self.line, function);
-        }
-        if let Some(key) = key {
-            self.line.push_str(",\"key\":");
-            json::write(&mut self.line, key);
-        }
-        if !value.is_nil() {
-            self.line.push_str(",\"value\":");
-            json::write(&mut self.line, value);
-        }
-        self.line.push_str("}\n");
-        self.out.write_all(self.line.as_bytes())
+        write!(self.line, "{{\"t\":{},\"client\":{client},\"type\":\"{}\"", at.as_nanos(), kind.name())?;
+        self.member("f", (!function.is_empty()).then_some(Quoted(function)))?;
+        self.member("key", key.map(Json))?;
+        self.member("value", (!value.is_nil()).then_some(Json(value)))?;
+        self.end_line()
     }
 
     /// Writes the start of a disturbance, and returns the number with which its end is to be
     /// written.
     ///
     /// # Errors
-    /// Those of writing.
+    /// The output cannot be written.
     pub fn fault(&mut self, at: Duration, what: &str) -> io::Result<i64> {
         self.faults += 1;
-        self.line.clear();
-        self.line.push_str(&format!(
-            "{{\"t\":{},\"type\":\"fault\",\"id\":{},\"what\":",
-            at.as_nanos(),
-            self.faults
-        ));
-        json::write_string(&mut self.line, what);
-        self.line.push_str("}\n");
-        self.out.write_all(self.line.as_bytes())?;
+        write!(self.line, "{{\"t\":{},\"type\":\"fault\",\"id\":{}", at.as_nanos(), self.faults)?;
+        self.member("what", Some(Quoted(what)))?;
+        self.end_line()?;
         Ok(self.faults)
     }
 
     /// Writes the end of a disturbance.
     ///
     /// # Errors
-    /// Those of writing.
+    /// The output cannot be written.
     pub fn fault_end(&mut self, at: Duration, id: i64) -> io::Result<()> {
         writeln!(self.out, "{{\"t\":{},\"type\":\"fault end\",\"id\":{id}}}", at.as_nanos())
     }
 
-    /// Gives back what was written to, with everything handed over to it.
+    /// Flushes the output and returns it.
     ///
     /// # Errors
-    /// Those of writing.
+    /// The output cannot be written.
     pub fn finish(mut self) -> io::Result<W> {
         self.out.flush()?;
         Ok(self.out)
+    }
+
+    fn member(&mut self, name: &str, value: Option<impl std::fmt::Display>) -> io::Result<()> {
+        value.map_or(Ok(()), |value| write!(self.line, ",\"{name}\":{value}"))
+    }
+
+    fn end_line(&mut self) -> io::Result<()> {
+        self.line.extend_from_slice(b"}\n");
+        self.out.write_all(self.line.drain(..).as_slice())
     }
 }
 
 /// Writes a whole log in our notation, whatever it was read from.
 ///
 /// # Errors
-/// Those of writing.
+/// The output cannot be written.
 pub fn write<W: Write>(log: &Log, out: W) -> io::Result<W> {
     let mut writer = Writer::new(out, &log.header)?;
     let mut faults = log.faults.iter().peekable();

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::Format;
 use super::datum::Datum;
 use super::error::Place;
-use super::lines::Header;
+use super::header::Header;
 use crate::history::Client;
 
 /// The greatest number of operations.
@@ -76,9 +76,9 @@ pub struct Operation {
 pub enum Ending {
     /// It returned.
     Returned {
-        /// When.
+        /// When it returned.
         at: Duration,
-        /// The argument.
+        /// The result.
         value: Datum,
         /// The position in the file.
         place: Place,

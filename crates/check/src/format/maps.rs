@@ -6,8 +6,6 @@
 //! response. Old histories of Knossos have vectors, `[3 :invoke :cas [0 1]]`. An example may
 //! consist of committed transactions alone, `[[:append :x 1] [:r :y [2]]]`, without a process.
 
-use std::collections::VecDeque;
-use std::io::BufRead;
 use std::sync::Arc;
 
 use super::cursor::{Cursor, shown};
@@ -16,156 +14,133 @@ use super::edn;
 use super::entry::Entry;
 use super::error::{Fault, Place, ReadError};
 use super::json::{self, Layout};
-use super::members::{End, Members, Role, end_named};
+use super::members::{End, Members, Role, end_named, named};
 use super::objects;
 use super::record::{Kind, What};
 use super::timestamp::Timestamp;
+use crate::words::joined;
 
 /// The process that injects faults.
-pub(super) const NEMESIS: &str = "nemesis";
+const NEMESIS: &str = "nemesis";
 
-/// What maps are written in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Notation {
-    Edn,
-    Json,
+/// Reads operations from a vector, a list, or one after the other. Calls `count` for each record.
+pub(super) fn read(
+    cursor: Cursor<'_>,
+    is_json: bool,
+    count: &mut dyn FnMut(),
+) -> Result<Vec<Entry>, ReadError> {
+    let mut maps = Maps { cursor, is_json, entries: Vec::new(), is_any_invoked: false, whole: 0 };
+    let end = maps.begin()?;
+    loop {
+        maps.skip_blank()?;
+        let is_closed = maps.cursor.eat(|byte| Some(byte) == end)?;
+        maps.skip_blank()?;
+        let expected = match (is_closed, maps.cursor.peek()?) {
+            (true, Some(_)) => "the end of the file after the history",
+            (false, None) if end.is_some() => "an operation or the end of the sequence",
+            (_, None) => return Ok(maps.entries),
+            (false, Some(_)) => {
+                let before = maps.entries.len();
+                maps.operation()?;
+                (before..maps.entries.len()).for_each(|_| count());
+                continue;
+            }
+        };
+        return Err(maps.cursor.unexpected(expected));
+    }
 }
 
-/// Reads operations one by one, from a vector, a list, or one after the other.
-pub(super) struct Maps<R> {
-    cursor: Cursor<R>,
-    notation: Notation,
-    /// The bracket that closes the sequence of operations.
-    end: Option<u8>,
-    is_begun: bool,
-    /// Entries that were read and not yet returned: one map may describe both ends of an operation.
-    ready: VecDeque<Entry>,
-    /// Whether there was an invocation.
-    is_any_asked: bool,
+struct Maps<'a> {
+    cursor: Cursor<'a>,
+    /// Whether the maps are written in JSON, and not in EDN.
+    is_json: bool,
+    entries: Vec<Entry>,
+    is_any_invoked: bool,
     /// The number of operations so far that one map described as a whole.
     whole: i64,
 }
 
-impl<R: BufRead> Maps<R> {
-    pub fn new(cursor: Cursor<R>, notation: Notation) -> Self {
-        Self {
-            cursor,
-            notation,
-            end: None,
-            is_begun: false,
-            ready: VecDeque::new(),
-            is_any_asked: false,
-            whole: 0,
+impl Maps<'_> {
+    /// Adds the entries of the next value.
+    fn operation(&mut self) -> Result<(), ReadError> {
+        let (place, cursor) = (self.cursor.place(), &mut self.cursor);
+        let value = if self.is_json {
+            json::read(cursor, Layout::Free)?
+        } else {
+            edn::read(cursor)?.unwrap_or_default()
+        };
+        // A list of maps has the ends of an operation.
+        let maps = value.as_list().unwrap_or(std::slice::from_ref(&value));
+        if let Some(what) = tuple(&value).or_else(|| bare_transaction(&value)) {
+            self.entries.push(Entry::plain(place, what));
+        } else if !maps.is_empty() && maps.iter().all(|map| map.as_map().is_some()) {
+            maps.iter().try_for_each(|map| self.take(map, place))?;
+        } else {
+            let example =
+                if self.is_json { "{\"process\":…,\"type\":…}" } else { "`{:process … :type …}`" };
+            return Err(Fault::new(place, format!("an operation, {example}"), quoted(&value)).into());
         }
-    }
-
-    /// The next record.
-    pub fn next(&mut self) -> Result<Option<Entry>, ReadError> {
-        loop {
-            if let Some(entry) = self.ready.pop_front() {
-                return Ok(Some(entry));
-            }
-            self.skip_blank()?;
-            if !std::mem::replace(&mut self.is_begun, true) {
-                self.begin()?;
-            }
-            let next = self.cursor.peek()?;
-            if self.end.is_some() && next == self.end {
-                self.cursor.bump()?;
-                self.end = None;
-                self.skip_blank()?;
-                return match self.cursor.peek()? {
-                    None => Ok(None),
-                    Some(_) => Err(self.cursor.unexpected("the end of the file after the history")),
-                };
-            }
-            let place = self.cursor.place();
-            match self.value()? {
-                Some(map @ Datum::Map(_)) => self.take(&map, place)?,
-                Some(other) => {
-                    if let Some(entry) = tuple(&other, place).or_else(|| bare_transaction(&other, place)) {
-                        return Ok(Some(entry));
-                    }
-                    let pair =
-                        other.as_list().filter(|ends| ends.iter().all(|end| matches!(end, Datum::Map(_))));
-                    if let Some(ends) = pair.filter(|ends| !ends.is_empty()) {
-                        ends.iter().try_for_each(|end| self.take(end, place))?;
-                        continue;
-                    }
-                    let found = format!("`{}`", shown(other.to_string().as_bytes()));
-                    let expected = match self.notation {
-                        Notation::Edn => "an operation, `{:process … :type …}`",
-                        Notation::Json => "an operation, {\"process\":…,\"type\":…}",
-                    };
-                    return Err(Fault::new(place, expected, found).into());
-                }
-                None if self.end.is_some() => {
-                    return Err(self.cursor.unexpected("an operation or the end of the sequence"));
-                }
-                None => return Ok(None),
-            }
-        }
+        Ok(())
     }
 
     /// Adds the entries of a map.
     fn take(&mut self, map: &Datum, place: Place) -> Result<(), Fault> {
-        let members = Members::of(map);
-        match Told::by(&members, map, place)? {
-            Told::Nothing => {}
-            Told::End(kind) => {
-                // A response need not repeat the argument.
-                let is_asked = kind != Kind::Invoke && self.is_any_asked;
-                self.is_any_asked |= kind == Kind::Invoke;
-                self.ready.push_back(end(&members, kind, is_asked, map, place)?);
+        let map = Map { members: Members::of(map), map, place };
+        match map.content()? {
+            Content::Nothing => {}
+            Content::End(kind) => {
+                // A response need not repeat the function.
+                let is_response = kind != Kind::Invoke && self.is_any_invoked;
+                self.is_any_invoked |= kind == Kind::Invoke;
+                self.entries.push(map.end(kind, is_response)?);
             }
-            Told::Whole(function, ending) => {
+            Content::Whole(name, ending) => {
                 self.whole += 1;
-                let id = Datum::list([Datum::Integer(self.whole)]);
-                self.ready.extend(whole(&members, (function, ending), id, map, place)?);
+                let id = Some(Datum::list([Datum::Integer(self.whole)]));
+                let time = |role| map.members.get(role).and_then(Timestamp::read);
+                // A read has no argument, so a single value is its result.
+                let is_read = objects::is_question(objects::canonical(name))
+                    && map.members.get(Role::Argument).is_none();
+                let argument = if is_read { Datum::Nil } else { map.argument(name)? };
+                let what = map.client(Kind::Invoke, name, argument, None);
+                self.entries.push(Entry {
+                    place,
+                    time: time(Role::Begin),
+                    index: None,
+                    id: id.clone(),
+                    what,
+                });
+                if let time @ Some(_) = time(Role::End) {
+                    let what = map.client(ending, name, map.result(name, ending)?, map.error());
+                    self.entries.push(Entry { place, time, index: None, id, what });
+                }
             }
         }
         Ok(())
     }
 
-    /// Consumes the bracket before the first operation, if there is one. A bracket before a word
-    /// belongs to the first operation.
-    fn begin(&mut self) -> Result<(), ReadError> {
-        self.end = match self.cursor.peek()? {
-            Some(b'[') => Some(b']'),
-            Some(b'(') => Some(b')'),
-            _ => None,
+    /// Consumes the bracket before the first operation, if there is one, and returns the bracket
+    /// that closes it. A bracket before a word belongs to the first operation.
+    fn begin(&mut self) -> Result<Option<u8>, ReadError> {
+        self.skip_blank()?;
+        let (end, inner) = match self.cursor.ahead(BRACKETS_APART_MAX)? {
+            [b'[', inner @ ..] => (b']', inner.trim_ascii_start()),
+            [b'(', inner @ ..] => (b')', inner.trim_ascii_start()),
+            _ => return Ok(None),
         };
-        let ahead = self.cursor.ahead(BRACKETS_APART_MAX)?;
-        let inner = ahead.get(1..).unwrap_or_default().trim_ascii_start();
-        let is_operation = inner.first().is_some_and(|byte| byte.is_ascii_digit() || *byte == b':');
-        if is_operation || begins_with_part(inner) {
-            self.end = None;
+        if matches!(inner, [b'0'..=b'9' | b':', ..]) || begins_with_part(inner) {
+            return Ok(None);
         }
-        if self.end.is_some() {
-            self.cursor.bump()?;
-            self.skip_blank()?;
-        }
-        Ok(())
-    }
-
-    fn value(&mut self) -> Result<Option<Datum>, ReadError> {
-        match self.notation {
-            Notation::Edn => edn::read(&mut self.cursor),
-            Notation::Json if self.cursor.peek()?.is_none() => Ok(None),
-            Notation::Json => json::read(&mut self.cursor, Layout::Free).map(Some),
-        }
+        self.cursor.bump()?;
+        Ok(Some(end))
     }
 
     /// Skips what stands between operations. One comma more or less does no harm.
     fn skip_blank(&mut self) -> Result<(), ReadError> {
-        if self.notation == Notation::Edn {
+        if !self.is_json {
             return edn::skip_blank(&mut self.cursor);
         }
-        Layout::Free.skip(&mut self.cursor)?;
-        while self.cursor.peek()? == Some(b',') {
-            self.cursor.bump()?;
-            Layout::Free.skip(&mut self.cursor)?;
-        }
+        while self.cursor.eat(|byte| b" \t\r\n,".contains(&byte))? {}
         Ok(())
     }
 }
@@ -174,27 +149,29 @@ impl<R: BufRead> Maps<R> {
 const BRACKETS_APART_MAX: usize = 256;
 
 /// The operation in a vector, `[3 :invoke :cas [0 1]]`.
-fn tuple(value: &Datum, place: Place) -> Option<Entry> {
+fn tuple(value: &Datum) -> Option<What> {
     let [process, kind, function, rest @ ..] = value.as_list()? else { return None };
-    let kind = Kind::named(kind.as_name()?)?;
-    let function: Arc<str> = Arc::from(function.as_name()?);
     let value = rest.first().cloned().unwrap_or_default();
-    let what = if process.as_name() == Some(NEMESIS) {
-        What::Nemesis { function, value }
-    } else {
-        let (value, error) = blame(kind, value, None);
-        What::Client { process: process.clone(), kind, function, key: None, value, error }
-    };
-    Some(Entry::plain(place, what))
+    Some(from_words(process.clone(), Kind::named(kind.as_name()?)?, function.as_name()?, value, None))
 }
 
-/// The error of a failure may be in the place of the value: `:fail :read :timed-out`.
-pub(super) fn blame(kind: Kind, value: Datum, error: Option<Datum>) -> (Datum, Option<Datum>) {
-    let is_reason = matches!(&value, Datum::Word(word) if word.starts_with(':'));
-    if is_reason && matches!(kind, Kind::Fail | Kind::Info) {
-        return (Datum::Nil, Some(value));
+/// The record that the words of a vector or of a log line describe. The error of a failure may stand
+/// in place of the value: `:fail :read :timed-out`.
+pub(super) fn from_words(
+    process: Datum,
+    kind: Kind,
+    function: &str,
+    value: Datum,
+    error: Option<Datum>,
+) -> What {
+    let function = Arc::from(function);
+    if process.as_name() == Some(NEMESIS) {
+        return What::Nemesis { function, value };
     }
-    (value, error)
+    let is_reason =
+        matches!((kind, &value), (Kind::Fail | Kind::Info, Datum::Word(word)) if word.starts_with(':'));
+    let (value, error) = if is_reason { (Datum::Nil, Some(value)) } else { (value, error) };
+    What::Client { process, kind, function, key: None, value, error }
 }
 
 /// Whether a text begins with a micro-operation, `[:append …` or `["r" …`. Then the bracket before
@@ -208,245 +185,157 @@ fn begins_with_part(text: &[u8]) -> bool {
 }
 
 /// A committed transaction that is a vector of its micro-operations.
-fn bare_transaction(value: &Datum, place: Place) -> Option<Entry> {
-    let parts = value.as_list()?;
-    if parts.is_empty() || !parts.iter().all(objects::is_part) {
-        return None;
-    }
-    let what = What::Client {
-        process: Datum::Nil,
-        kind: Kind::Ok,
-        function: "txn".into(),
-        key: None,
-        value: value.clone(),
-        error: None,
-    };
-    Some(Entry::plain(place, what))
+fn bare_transaction(value: &Datum) -> Option<What> {
+    objects::has_parts(value).then(|| from_words(Datum::Nil, Kind::Ok, "txn", value.clone(), None))
 }
 
-/// The name in a member's value. Some write a keyword in JSON as in EDN, `":ok"`.
-fn named(value: &Datum) -> Option<&str> {
-    value.as_name().map(|name| name.strip_prefix(':').unwrap_or(name))
+/// The beginning of a value, for an error.
+fn quoted(value: &Datum) -> String {
+    format!("`{}`", shown(value.to_string().as_bytes()))
 }
 
 /// What one map describes.
-enum Told {
+enum Content<'a> {
     /// A message of the test itself.
     Nothing,
     /// One end of an operation.
     End(Kind),
     /// A whole operation: its function and its end.
-    Whole(Arc<str>, Kind),
-}
-
-impl Told {
-    fn by(members: &Members<'_>, map: &Datum, place: Place) -> Result<Self, Fault> {
-        let expected_type = "`:type` to be :invoke, :ok, :fail or :info";
-        let kind = members.get(Role::Type);
-        if let Some(strange) = kind.filter(|kind| kind.as_name().is_none()) {
-            return Err(Fault::new(place, expected_type, format!("`{strange}`")));
-        }
-        let word = kind.and_then(named);
-        if matches!(word, Some("sleep" | "log")) {
-            return Ok(Self::Nothing);
-        }
-        if let Some(kind) = word.and_then(Kind::named)
-            && !is_whole(members, Some(kind))
-        {
-            return Ok(Self::End(kind));
-        }
-        let function = members.get(Role::Function).and_then(named);
-        let end = word.and_then(|word| Kind::named(word).map(End::Known).or_else(|| end_named(word)));
-        if is_whole(members, kind_of(end)) {
-            // If the type is not an end of an operation, it is the function.
-            let function = function.or(word.filter(|_| end.is_none())).map(Arc::from);
-            let function = function.unwrap_or_else(|| "txn".into());
-            return Ok(Self::Whole(function, outcome(members, end.unwrap_or(End::Answered))));
-        }
-        match end {
-            Some(end) if function.is_some() || kind_of(Some(end)) != Some(Kind::Invoke) => {
-                Ok(Self::End(outcome(members, end)))
-            }
-            _ if word.is_some() => {
-                Err(Fault::new(place, expected_type, format!("`:{}`", word.unwrap_or_default())))
-            }
-            _ => {
-                let expected = "an operation with a `:type` (the operations of a test are in its history.edn or history.txt)";
-                Err(Fault::new(place, expected, format!("a map of {}", names(map))))
-            }
-        }
-    }
-}
-
-fn kind_of(end: Option<End>) -> Option<Kind> {
-    match end? {
-        End::Known(kind) => Some(kind),
-        End::Answered => Some(Kind::Ok),
-    }
-}
-
-/// Whether a map says when an operation began and when it ended.
-fn is_whole(members: &Members<'_>, kind: Option<Kind>) -> bool {
-    let is_time = |role| members.get(role).is_some_and(|value| Timestamp::read(value).is_some());
-    let is_open = || members.get(Role::End).is_some_and(Datum::is_nil);
-    kind != Some(Kind::Invoke) && is_time(Role::Begin) && (is_time(Role::End) || is_open())
-}
-
-/// The end of an operation, by all members that say something about it. A response may say that
-/// there was none.
-fn outcome(members: &Members<'_>, end: End) -> Kind {
-    if let End::Known(kind) = end {
-        return kind;
-    }
-    let is_swap = members.get(Role::Function).and_then(named).is_some_and(is_swap);
-    let told = [Role::Outcome, Role::Answer].into_iter().filter_map(|role| members.get(role)?.as_name());
-    let told = told.filter_map(end_named).find_map(|end| match end {
-        End::Known(kind) => Some(kind),
-        End::Answered => None,
-    });
-    let has_failed = members.get(Role::Outcome) == Some(&Datum::Bool(false)) && !is_swap;
-    let has_error = members.get(Role::Error).is_some_and(|error| !is_nothing(error));
-    // An error alone does not say that the operation did not happen.
-    told.unwrap_or(if has_failed || has_error { Kind::Info } else { Kind::Ok })
-}
-
-/// Whether an error says that there was none.
-fn is_nothing(error: &Datum) -> bool {
-    matches!(error, Datum::Nil | Datum::Bool(false)) || error.as_name() == Some("")
-}
-
-fn is_swap(function: &str) -> bool {
-    objects::canonical(function) == "cas"
-}
-
-/// One end of an operation.
-fn end(members: &Members<'_>, kind: Kind, is_asked: bool, map: &Datum, place: Place) -> Result<Entry, Fault> {
-    let name = match members.get(Role::Function) {
-        // Examples of transactions leave it out.
-        None | Some(Datum::Nil) => {
-            if is_asked {
-                ""
-            } else {
-                "txn"
-            }
-        }
-        Some(name) => named(name).ok_or_else(|| {
-            Fault::new(place, "`:f` to be a name", format!("`{}`", shown(name.to_string().as_bytes())))
-        })?,
-    };
-    let function: Arc<str> = Arc::from(objects::canonical(name));
-    let process = members.get(Role::Process).cloned().unwrap_or_default();
-    let what = if named(&process) == Some(NEMESIS) {
-        What::Nemesis { function, value: members.get(Role::Value).cloned().unwrap_or_default() }
-    } else {
-        let value = match kind {
-            Kind::Invoke => asked(members, name, map, place)?,
-            _ => answered(members, &function, kind, map, place)?,
-        };
-        let error = members.get(Role::Error).filter(|error| !is_nothing(error)).cloned();
-        What::Client { process, kind, function, key: members.get(Role::Key).cloned(), value, error }
-    };
-    let time = members
-        .get(Role::Time)
-        .or_else(|| members.get(if kind == Kind::Invoke { Role::Begin } else { Role::End }));
-    Ok(Entry {
-        place,
-        // Elle's examples have times below zero where there are none.
-        time: time.and_then(Timestamp::read),
-        index: members.get(Role::Index).and_then(Datum::as_integer),
-        id: members.get(Role::Id).filter(|id| !id.is_nil()).cloned(),
-        what,
-    })
-}
-
-/// Both ends of an operation that one map describes.
-fn whole(
-    members: &Members<'_>,
-    (function, ending): (Arc<str>, Kind),
-    id: Datum,
-    map: &Datum,
-    place: Place,
-) -> Result<Vec<Entry>, Fault> {
-    let name = function;
-    let function: Arc<str> = Arc::from(objects::canonical(&name));
-    let process = members.get(Role::Process).cloned().unwrap_or_default();
-    let key = members.get(Role::Key).cloned();
-    let time = |role| members.get(role).and_then(Timestamp::read);
-    let entry = |kind, time, value, error| Entry {
-        place,
-        time,
-        index: None,
-        id: Some(id.clone()),
-        what: What::Client {
-            process: process.clone(),
-            kind,
-            function: Arc::clone(&function),
-            key: key.clone(),
-            value,
-            error,
-        },
-    };
-    // A read has no argument, so a single value is its result.
-    let is_question = objects::is_question(&function) && members.get(Role::Argument).is_none();
-    let argument = if is_question { Datum::Nil } else { asked(members, &name, map, place)? };
-    let mut ends = vec![entry(Kind::Invoke, time(Role::Begin), argument, None)];
-    if let Some(ended) = time(Role::End) {
-        let value = answered(members, &function, ending, map, place)?;
-        let error = members.get(Role::Error).filter(|error| !is_nothing(error)).cloned();
-        ends.push(entry(ending, Some(ended), value, error));
-    }
-    Ok(ends)
-}
-
-/// The argument of an operation with this name.
-fn asked(members: &Members<'_>, name: &str, map: &Datum, place: Place) -> Result<Datum, Fault> {
-    let function = objects::canonical(name);
-    let pair = members.get(Role::Expected).zip(members.get(Role::New));
-    if let (true, Some((expected, new))) = (is_swap(function), pair) {
-        return Ok(Datum::list([expected.clone(), new.clone()]));
-    }
-    let value = members.get(Role::Argument).or_else(|| members.get(Role::Value)).cloned();
-    if value.is_none() && objects::needs_argument(function) && !members.unknown.is_empty() {
-        let found = format!("a map of {}", names(map));
-        return Err(Fault::new(place, format!("what is given to the {name}, as `value`"), found));
-    }
-    Ok(objects::amount(name, value.unwrap_or_default()))
-}
-
-/// The result.
-fn answered(
-    members: &Members<'_>,
-    function: &str,
-    kind: Kind,
-    map: &Datum,
-    place: Place,
-) -> Result<Datum, Fault> {
-    if let (true, Some(swapped @ Datum::Bool(_))) = (is_swap(function), members.get(Role::Outcome)) {
-        return Ok(swapped.clone());
-    }
-    match members.get(Role::Answer).or_else(|| members.get(Role::Value)) {
-        Some(value) => Ok(value.clone()),
-        None if kind == Kind::Ok && objects::is_question(function) && !members.unknown.is_empty() => {
-            let found = format!("a map of {}", names(map));
-            Err(Fault::new(place, format!("what the {function} returned, as `value`"), found))
-        }
-        None => Ok(Datum::Nil),
-    }
-}
-
-/// The names in a map, for an error.
-fn names(map: &Datum) -> String {
-    let Datum::Map(entries) = map else { return "nothing".to_owned() };
-    let mut names: Vec<String> =
-        entries.iter().take(MEMBERS_SHOWN_MAX).map(|(name, _)| shown(name.to_string().as_bytes())).collect();
-    if names.is_empty() {
-        return "nothing".to_owned();
-    }
-    if names.len() < entries.len() {
-        names.push("more".to_owned());
-    }
-    names.join(", ")
+    Whole(&'a str, Kind),
 }
 
 /// How many members of a map an error names.
 const MEMBERS_SHOWN_MAX: usize = 4;
+
+/// One map of a history.
+struct Map<'a> {
+    map: &'a Datum,
+    members: Members<'a>,
+    place: Place,
+}
+
+impl<'a> Map<'a> {
+    fn content(&self) -> Result<Content<'a>, Fault> {
+        let bad_type = |found| Fault::new(self.place, "`:type` to be :invoke, :ok, :fail or :info", found);
+        let word =
+            self.members.get(Role::Type).map(|word| named(word).ok_or_else(|| bad_type(format!("`{word}`"))));
+        let word = word.transpose()?;
+        let function = self.members.get(Role::Function).and_then(named);
+        let kind = word.and_then(Kind::named);
+        let end = kind.map(End::Known).or_else(|| end_named(word?));
+        let is_invocation = end == Some(End::Known(Kind::Invoke));
+        Ok(match (word, end) {
+            (Some("sleep" | "log"), _) => Content::Nothing,
+            _ if !is_invocation && self.has_both_times() => {
+                // If the type is not an end of an operation, it is the function.
+                let function = function.or(word.filter(|_| end.is_none())).unwrap_or("txn");
+                Content::Whole(function, self.outcome(end.unwrap_or(End::Answered)))
+            }
+            (_, Some(end)) if kind.is_some() || function.is_some() || !is_invocation => {
+                Content::End(self.outcome(end))
+            }
+            (Some(word), _) => return Err(bad_type(format!("`:{word}`"))),
+            (None, _) => {
+                let hint = "the operations of a test are in its history.edn or history.txt";
+                return Err(self.lacks(format!("an operation with a `:type` ({hint})")));
+            }
+        })
+    }
+
+    /// Whether the map says when an operation began, and when it ended or that it did not.
+    fn has_both_times(&self) -> bool {
+        let is_time = |value: &Datum| Timestamp::read(value).is_some();
+        self.members.get(Role::Begin).is_some_and(is_time)
+            && self.members.get(Role::End).is_some_and(|end| end.is_nil() || is_time(end))
+    }
+
+    /// The end of an operation, by all members that say something about it. A response may say that
+    /// there was none.
+    fn outcome(&self, end: End) -> Kind {
+        let members = &self.members;
+        let words = [Role::Outcome, Role::Answer].into_iter().filter_map(|role| members.get(role)?.as_name());
+        let mut ends = [end].into_iter().chain(words.filter_map(end_named));
+        ends.find_map(|end| if let End::Known(kind) = end { Some(kind) } else { None }).unwrap_or_else(|| {
+            let is_swap = members.get(Role::Function).and_then(named).is_some_and(is_swap);
+            let has_failed = members.get(Role::Outcome) == Some(&Datum::Bool(false)) && !is_swap;
+            // An error alone does not say that the operation did not happen.
+            if has_failed || self.error().is_some() { Kind::Info } else { Kind::Ok }
+        })
+    }
+
+    /// The error, unless it says that there was none.
+    fn error(&self) -> Option<Datum> {
+        let is_error =
+            |error: &&Datum| !matches!(error, Datum::Nil | Datum::Bool(false)) && error.as_name() != Some("");
+        self.members.get(Role::Error).filter(is_error).cloned()
+    }
+
+    /// One end of an operation.
+    fn end(&self, kind: Kind, is_response: bool) -> Result<Entry, Fault> {
+        let Self { members, place, .. } = self;
+        let name = match members.get(Role::Function) {
+            None | Some(Datum::Nil) if is_response => "",
+            // Examples of transactions leave it out.
+            None | Some(Datum::Nil) => "txn",
+            Some(name) => named(name).ok_or_else(|| Fault::new(*place, "`:f` to be a name", quoted(name)))?,
+        };
+        let what = if members.get(Role::Process).and_then(named) == Some(NEMESIS) {
+            let value = members.get(Role::Value).cloned().unwrap_or_default();
+            What::Nemesis { function: objects::canonical(name).into(), value }
+        } else {
+            let value = if kind == Kind::Invoke { self.argument(name)? } else { self.result(name, kind)? };
+            self.client(kind, name, value, self.error())
+        };
+        let time = members.first(&[Role::Time, if kind == Kind::Invoke { Role::Begin } else { Role::End }]);
+        let index = members.get(Role::Index).and_then(Datum::as_integer);
+        let id = members.get(Role::Id).filter(|id| !id.is_nil()).cloned();
+        Ok(Entry { place: *place, time: time.and_then(Timestamp::read), index, id, what })
+    }
+
+    fn client(&self, kind: Kind, name: &str, value: Datum, error: Option<Datum>) -> What {
+        let [process, key] = [Role::Process, Role::Key].map(|role| self.members.get(role).cloned());
+        let function = objects::canonical(name).into();
+        What::Client { process: process.unwrap_or_default(), kind, function, key, value, error }
+    }
+
+    /// The argument of an operation with this name.
+    fn argument(&self, name: &str) -> Result<Datum, Fault> {
+        let pair = self.members.swap().filter(|_| is_swap(name));
+        let value = pair.or_else(|| self.members.first(&[Role::Argument, Role::Value]).cloned());
+        if value.is_none() && self.members.has_unknown && objects::needs_argument(objects::canonical(name)) {
+            return Err(self.lacks(format!("the argument of the {name}, as `value`")));
+        }
+        Ok(objects::amount(name, value.unwrap_or_default()))
+    }
+
+    /// The result of an operation with this name.
+    fn result(&self, name: &str, kind: Kind) -> Result<Datum, Fault> {
+        let swapped =
+            self.members.get(Role::Outcome).filter(|it| matches!(it, Datum::Bool(_)) && is_swap(name));
+        let value = swapped.or(self.members.first(&[Role::Answer, Role::Value]));
+        let function = || objects::canonical(name);
+        if value.is_none() && self.members.has_unknown && kind == Kind::Ok && objects::is_question(function())
+        {
+            return Err(self.lacks(format!("the result of the {}, as `value`", function())));
+        }
+        Ok(value.cloned().unwrap_or_default())
+    }
+
+    /// The error that a member is missing. It names those that are there.
+    fn lacks(&self, expected: String) -> Fault {
+        let entries = self.map.as_map().unwrap_or_default();
+        let names =
+            entries.iter().take(MEMBERS_SHOWN_MAX).map(|(name, _)| shown(name.to_string().as_bytes()));
+        let more = (entries.len() > MEMBERS_SHOWN_MAX).then(|| "more".to_owned());
+        let names = if entries.is_empty() {
+            "nothing".to_owned()
+        } else {
+            joined(names.chain(more), ", ").to_string()
+        };
+        Fault::new(self.place, expected, format!("a map of {names}"))
+    }
+}
+
+fn is_swap(name: &str) -> bool {
+    objects::canonical(name) == "cas"
+}

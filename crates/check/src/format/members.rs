@@ -3,14 +3,16 @@
 //! Jepsen writes `process`, `type`, `f` and `value`. Others write `client`, `op`, `status`, `arg`
 //! and `result` for the same things, in any case, with or without underscores, and some in a nested
 //! map. Each name stands for one [`Role`]. If several members have the same role, the clearest name
-//! counts. Members without a role are remembered by name, for error messages about what is missing.
+//! counts. Members without a role are ignored, unless a necessary member is missing.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 use super::datum::Datum;
 use super::record::Kind;
+use crate::hashing::FastMap;
 
-/// What a member says.
+/// The meaning of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     /// The process.
@@ -27,9 +29,9 @@ pub(super) enum Role {
     Argument,
     /// The result.
     Answer,
-    /// What a compare-and-swap compares with.
+    /// The expected value of a compare-and-swap.
     Expected,
-    /// What it puts there.
+    /// The new value of a compare-and-swap.
     New,
     /// When it happened.
     Time,
@@ -43,7 +45,7 @@ pub(super) enum Role {
     Index,
     /// How it went: a word, or whether it succeeded.
     Outcome,
-    /// Why it did not.
+    /// Why the operation did not succeed.
     Error,
 }
 
@@ -51,180 +53,47 @@ pub(super) enum Role {
 const ROLES: usize = Role::Error as usize + 1;
 
 /// The names of each role in lower case and without punctuation, the clearest first.
-const NAMES: [(Role, &[&str]); ROLES] = [
+const NAMES: [(Role, &str); ROLES] = [
     (
         Role::Process,
-        &[
-            "process",
-            "client",
-            "clientid",
-            "p",
-            "proc",
-            "processid",
-            "pid",
-            "thread",
-            "threadid",
-            "tid",
-            "worker",
-            "workerid",
-            "session",
-            "sessionid",
-            "goroutine",
-            "actor",
-            "caller",
-            "who",
-            "user",
-            "connection",
-            "conn",
-            "node",
-            "nodeid",
-            "host",
-            "server",
-            "replica",
-        ],
+        "process client clientid p proc processid pid thread threadid tid worker workerid session \
+         sessionid goroutine actor caller who user connection conn node nodeid host server replica",
     ),
-    (Role::Type, &["type", "event", "eventtype", "kind", "phase", "stage", "ev"]),
-    (
-        Role::Function,
-        &[
-            "f",
-            "op",
-            "function",
-            "operation",
-            "optype",
-            "opname",
-            "func",
-            "fn",
-            "action",
-            "method",
-            "command",
-            "cmd",
-            "verb",
-        ],
-    ),
+    (Role::Type, "type event eventtype kind phase stage ev"),
+    (Role::Function, "f op function operation optype opname func fn action method command cmd verb"),
     (
         Role::Key,
-        &[
-            "key", "k", "register", "reg", "object", "obj", "variable", "var", "item", "account", "row",
-            "table", "path", "bucket", "topic", "document", "doc", "resource",
-        ],
+        "key k register reg object obj variable var item account row table path bucket topic document doc \
+         resource",
     ),
-    (Role::Value, &["value", "v", "val"]),
-    (
-        Role::Argument,
-        &[
-            "argument",
-            "arguments",
-            "arg",
-            "args",
-            "input",
-            "in",
-            "params",
-            "param",
-            "parameters",
-            "request",
-            "written",
-        ],
-    ),
-    (
-        Role::Answer,
-        &[
-            "answer",
-            "output",
-            "out",
-            "result",
-            "res",
-            "ret",
-            "returned",
-            "returnvalue",
-            "retval",
-            "response",
-            "reply",
-            "observed",
-        ],
-    ),
-    (Role::Expected, &["expected", "expect", "old", "oldvalue", "compare", "from"]),
-    (Role::New, &["new", "newvalue", "swap", "update", "desired", "to"]),
-    (
-        Role::Time,
-        &["time", "timens", "timestamp", "timestampns", "ts", "t", "at", "when", "timeus", "timems"],
-    ),
+    (Role::Value, "value v val"),
+    (Role::Argument, "argument arguments arg args input in params param parameters request written"),
+    (Role::Answer, "answer output out result res ret returned returnvalue retval response reply observed"),
+    (Role::Expected, "expected expect old oldvalue compare from"),
+    (Role::New, "new newvalue swap update desired to"),
+    (Role::Time, "time timens timestamp timestampns ts t at when timeus timems"),
     (
         Role::Begin,
-        &[
-            "start",
-            "starttime",
-            "startns",
-            "startts",
-            "startedat",
-            "tstart",
-            "begin",
-            "begintime",
-            "call",
-            "calltime",
-            "callts",
-            "invoke",
-            "invoked",
-            "invoketime",
-            "invokedat",
-            "invocation",
-            "invocationtime",
-            "requesttime",
-        ],
+        "start starttime startns startts startedat tstart begin begintime call calltime callts invoke \
+         invoked invoketime invokedat invocation invocationtime requesttime",
     ),
     (
         Role::End,
-        &[
-            "end",
-            "endtime",
-            "endns",
-            "endts",
-            "endedat",
-            "tend",
-            "finish",
-            "finishtime",
-            "finished",
-            "finishedat",
-            "return",
-            "returntime",
-            "complete",
-            "completed",
-            "completetime",
-            "completedat",
-            "completion",
-            "completiontime",
-            "responsetime",
-            "stop",
-            "stoptime",
-        ],
+        "end endtime endns endts endedat tend finish finishtime finished finishedat return returntime \
+         complete completed completetime completedat completion completiontime responsetime stop stoptime",
     ),
-    (
-        Role::Id,
-        &["id", "opid", "operationid", "opindex", "requestid", "reqid", "callid", "uuid", "correlationid"],
-    ),
-    (Role::Index, &["index", "idx", "i", "seq", "seqno", "sequence", "line"]),
-    (Role::Outcome, &["status", "outcome", "ok", "success", "succeeded", "swapped", "applied"]),
-    (Role::Error, &["error", "err", "exception", "reason"]),
+    (Role::Id, "id opid operationid opindex requestid reqid callid uuid correlationid"),
+    (Role::Index, "index idx i seq seqno sequence line"),
+    (Role::Outcome, "status outcome ok success succeeded swapped applied"),
+    (Role::Error, "error err exception reason"),
 ];
 
-/// The role of a name, and how clear the name is: 0 is best.
-fn role_of(name: &str) -> Option<(Role, usize)> {
-    // The names in nearly all files.
-    match name {
-        "process" => return Some((Role::Process, 0)),
-        "type" => return Some((Role::Type, 0)),
-        "f" => return Some((Role::Function, 0)),
-        "value" => return Some((Role::Value, 0)),
-        "time" => return Some((Role::Time, 0)),
-        "index" => return Some((Role::Index, 0)),
-        _ => {}
-    }
-    let name = plain(name);
-    NAMES.iter().find_map(|(role, names)| {
-        let clarity = names.iter().position(|known| *known == name)?;
-        Some((*role, clarity))
-    })
-}
+/// The role of each name, and how clear the name is: 0 is best.
+static ROLE_OF: LazyLock<FastMap<&str, (Role, usize)>> = LazyLock::new(|| {
+    let of_role =
+        |(role, names): (Role, &'static str)| names.split(' ').zip((0..).map(move |rank| (role, rank)));
+    NAMES.into_iter().flat_map(of_role).collect()
+});
 
 /// A name in lower case and without punctuation, so that `clientId`, `client_id` and `client-id`
 /// are equal.
@@ -236,12 +105,17 @@ pub(super) fn plain(name: &str) -> Cow<'_, str> {
     Cow::Owned(letters.flat_map(char::to_lowercase).collect())
 }
 
+/// The name in a value. Some write a keyword in JSON as in EDN, `":ok"`.
+pub(super) fn named(value: &Datum) -> Option<&str> {
+    value.as_name().map(|name| name.strip_prefix(':').unwrap_or(name))
+}
+
 /// The members of a record, by their roles.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members<'a> {
     slots: [Option<(usize, &'a Datum)>; ROLES],
-    /// Names without a role.
-    pub unknown: Vec<&'a str>,
+    /// Whether some name has no role.
+    pub has_unknown: bool,
 }
 
 /// By how much a name in a nested map is less clear.
@@ -256,15 +130,10 @@ impl<'a> Members<'a> {
     }
 
     fn gather(&mut self, map: &'a Datum, within: Option<Role>) {
-        let Datum::Map(entries) = map else { return };
-        for (name, value) in entries.iter() {
-            let Some(name) = name.as_name().map(|name| name.strip_prefix(':').unwrap_or(name)) else {
-                continue;
-            };
-            let Some((role, clarity)) = role_of(name) else {
-                if within.is_none() {
-                    self.unknown.push(name);
-                }
+        for (name, value) in map.as_map().unwrap_or_default() {
+            let Some(name) = named(name) else { continue };
+            let Some((role, clarity)) = ROLE_OF.get(&*plain(name)).copied() else {
+                self.has_unknown |= within.is_none();
                 continue;
             };
             let is_message = matches!(role, Role::Function | Role::Argument | Role::Answer);
@@ -277,23 +146,24 @@ impl<'a> Members<'a> {
                 (Some(Role::Argument), Role::Value) => Role::Argument,
                 _ => role,
             };
-            self.put(role, clarity + if within.is_some() { NESTED } else { 0 }, value);
+            let clarity = clarity + if within.is_some() { NESTED } else { 0 };
+            if self.slots[role as usize].is_none_or(|(known, _)| clarity < known) {
+                self.slots[role as usize] = Some((clarity, value));
+            }
         }
     }
 
-    fn put(&mut self, role: Role, clarity: usize, value: &'a Datum) {
-        let slot = &mut self.slots[role as usize];
-        if slot.is_none_or(|(known, _)| clarity < known) {
-            *slot = Some((clarity, value));
-        }
+    /// The member with the first of these roles that there is.
+    pub fn first(&self, roles: &[Role]) -> Option<&'a Datum> {
+        roles.iter().find_map(|role| self.get(*role))
     }
 
-    /// Whether there is a member with one of these roles.
-    pub fn has_any(&self, roles: &[Role]) -> bool {
-        roles.iter().any(|role| self.get(*role).is_some())
+    /// The pair of a compare-and-swap, if it is given in two members.
+    pub fn swap(&self) -> Option<Datum> {
+        Some(Datum::list([self.get(Role::Expected)?.clone(), self.get(Role::New)?.clone()]))
     }
 
-    /// What the member with a role says.
+    /// The member with a role.
     pub fn get(&self, role: Role) -> Option<&'a Datum> {
         self.slots[role as usize].map(|(_, value)| value)
     }
@@ -333,13 +203,9 @@ mod tests {
 
     #[test]
     fn every_role_has_its_place_and_no_name_has_two() {
-        let mut all = std::collections::BTreeSet::new();
-        for (place, (role, names)) in NAMES.iter().enumerate() {
-            assert_eq!(*role as usize, place, "{role:?}");
-            for name in *names {
-                assert!(all.insert(name), "{name} has two roles");
-                assert_eq!(plain(name), *name);
-            }
+        for (index, (role, names)) in NAMES.into_iter().enumerate() {
+            assert_eq!(role as usize, index, "{role:?}");
+            names.split(' ').for_each(|name| assert_eq!(ROLE_OF[&*plain(name)].0, role, "{name}"));
         }
     }
 
@@ -355,6 +221,6 @@ mod tests {
         assert_eq!(members.get(Role::Process), Some(&Datum::Integer(3)));
         assert_eq!(members.get(Role::Function), Some(&Datum::text("put")));
         assert_eq!(members.get(Role::Key), Some(&Datum::text("x")));
-        assert_eq!(members.unknown, ["mood"]);
+        assert!(members.has_unknown);
     }
 }

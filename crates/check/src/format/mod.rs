@@ -35,6 +35,7 @@ mod encoding;
 mod entry;
 mod error;
 mod event_order;
+mod header;
 mod jepsen;
 pub(crate) mod json;
 pub mod lines;
@@ -49,20 +50,21 @@ mod timestamp;
 mod values;
 
 use std::fmt;
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 
 pub use datum::Datum;
 pub use error::{Fault, Place, ReadError};
-pub use lines::{Header, Writer};
+pub use header::{Header, Object};
+pub use lines::Writer;
 pub use log::{Disturbance, End, Ending, Log, OPERATIONS_MAX, Operation, Other};
-pub use objects::Object;
+
 pub use record::{Kind, Record, What};
 
 use builder::Builder;
 use cursor::Cursor;
 use entry::Entry;
 use event_order::EventOrder;
-use maps::{Maps, Notation};
+
 use members::{Members, Role};
 
 /// The notation of a history.
@@ -112,7 +114,12 @@ const LOOKED_AT_BYTES: usize = 64 << 10;
 ///
 /// # Errors
 /// The text is not a history, or cannot be read.
-pub fn read(source: impl BufRead, mut progress: impl FnMut(usize)) -> Result<Log, ReadError> {
+pub fn read(mut source: impl BufRead, mut progress: impl FnMut(usize)) -> Result<Log, ReadError> {
+    read_any(&mut source, &mut progress)
+}
+
+/// The reader is compiled once, for any source.
+fn read_any(source: &mut dyn Read, progress: &mut dyn FnMut(usize)) -> Result<Log, ReadError> {
     let mut cursor = Cursor::new(encoding::in_utf_8(source).map_err(ReadError::Source)?);
     let mut count = 0;
     let mut read_one = move || {
@@ -125,7 +132,7 @@ pub fn read(source: impl BufRead, mut progress: impl FnMut(usize)) -> Result<Log
     let format = recognize(&mut cursor)?;
     match format {
         Format::Lines => {
-            let header = Header::read(&mut cursor)?;
+            let header = lines::read_header(&mut cursor)?;
             while let Some(record) = lines::read(&mut cursor)? {
                 read_one();
                 let time = record.time;
@@ -134,15 +141,9 @@ pub fn read(source: impl BufRead, mut progress: impl FnMut(usize)) -> Result<Log
             Ok(builder.finish(format, header)?)
         }
         Format::Edn | Format::Json => {
-            let notation = if format == Format::Json { Notation::Json } else { Notation::Edn };
-            let mut maps = Maps::new(cursor, notation);
-            let mut entries = Vec::new();
-            while let Some(entry) = maps.next()? {
-                read_one();
-                entries.push(entry);
-            }
+            let mut entries = maps::read(cursor, format == Format::Json, &mut read_one)?;
             let remarks = values::settle(&mut entries);
-            let mut log = EventOrder::new(entries)?.finish(format, &Header::default())?;
+            let mut log = EventOrder::new(format, entries)?.finish()?;
             log.remarks.extend(remarks);
             Ok(log)
         }
@@ -166,7 +167,7 @@ pub fn read(source: impl BufRead, mut progress: impl FnMut(usize)) -> Result<Log
 const PROGRESS_EACH: usize = 20_000;
 
 /// Recognizes the notation of a text by its beginning.
-fn recognize<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Format, ReadError> {
+fn recognize(cursor: &mut Cursor<'_>) -> Result<Format, ReadError> {
     let mut ahead = cursor.ahead(LOOKED_AT_BYTES)?.to_vec();
     jepsen::without_colours(&mut ahead);
     let ahead = ahead.as_slice();
@@ -202,8 +203,7 @@ fn recognize<R: BufRead>(cursor: &mut Cursor<R>) -> Result<Format, ReadError> {
 /// texts for keys.)
 fn is_json_member(inner: &[u8]) -> bool {
     let Some(name) = inner.strip_prefix(b"\"") else { return inner.starts_with(b"}") };
-    let after = name.iter().position(|byte| *byte == b'"').map(|end| name[end + 1..].trim_ascii_start());
-    after.is_none_or(|after| after.is_empty() || after.starts_with(b":"))
+    after_quote(name).is_none_or(|after| after.is_empty() || after.starts_with(b":"))
 }
 
 /// Whether a text begins with brackets, a name and a comma, as bare transactions in JSON do. (In
@@ -212,8 +212,12 @@ fn is_json_transaction(trimmed: &[u8]) -> bool {
     let is_blank_or_bracket = |byte: &u8| *byte == b'[' || byte.is_ascii_whitespace();
     let inner = trimmed.iter().position(|byte| !is_blank_or_bracket(byte)).map(|at| &trimmed[at..]);
     let Some(name) = inner.and_then(|inner| inner.strip_prefix(b"\"")) else { return false };
-    let after = name.iter().position(|byte| *byte == b'"').map(|end| name[end + 1..].trim_ascii_start());
-    trimmed.starts_with(b"[") && after.is_some_and(|after| after.starts_with(b","))
+    trimmed.starts_with(b"[") && after_quote(name).is_some_and(|after| after.starts_with(b","))
+}
+
+/// The text after the next quote, without the blanks in front.
+fn after_quote(text: &[u8]) -> Option<&[u8]> {
+    Some(text[jepsen::find(text, b"\"")? + 1..].trim_ascii_start())
 }
 
 /// The first bytes of gzip files.
@@ -223,11 +227,12 @@ const GZIP: &[u8] = b"\x1f\x8b";
 /// an operation either is ours without its header.
 fn json(trimmed: &[u8]) -> Format {
     let first_line = trimmed.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let name = b"\"synod_history\"";
-    let is_header = first_line.windows(name.len()).any(|window| window == name);
+    let is_header = jepsen::find(first_line, b"\"synod_history\"").is_some();
     let is_operation = || {
-        let first = json::read(&mut Cursor::new(trimmed), json::Layout::Free);
-        first.map_or(true, |first| Members::of(&first).has_any(&[Role::Type, Role::Function, Role::Process]))
+        let first = json::read(&mut Cursor::at(trimmed, Place { line: 1, column: 1 }), json::Layout::Free);
+        first.map_or(true, |first| {
+            Members::of(&first).first(&[Role::Type, Role::Function, Role::Process]).is_some()
+        })
     };
     if trimmed.starts_with(b"{") && (is_header || !is_operation()) { Format::Lines } else { Format::Json }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::datum::Datum;
 use super::error::Place;
+use crate::named::named_enum;
 
 /// Something that was recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,13 +23,13 @@ pub struct Record {
 pub enum What {
     /// An invocation or a response of a client.
     Client {
-        /// Whose.
+        /// The process of the client.
         process: Datum,
         /// Which end of the operation.
         kind: Kind,
         /// The function: `read`, `cas`, `txn`.
         function: Arc<str>,
-        /// Which object, where the file names it apart from the value.
+        /// The key of the object, where the file names it apart from the value.
         key: Option<Datum>,
         /// The argument or the result.
         value: Datum,
@@ -39,55 +40,41 @@ pub enum What {
     Nemesis {
         /// Its name: `start`, `kill`.
         function: Arc<str>,
-        /// To whom, or how.
+        /// Its target or its details.
         value: Datum,
     },
     /// A disturbance began, under a number.
     Fault {
-        /// Tells disturbances apart.
+        /// Its number.
         id: i64,
-        /// In words.
+        /// Its description.
         what: String,
     },
     /// A disturbance ended.
     FaultEnd {
-        /// Which.
+        /// Its number.
         id: i64,
     },
 }
 
-/// An end of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
-    /// An invocation.
-    Invoke,
-    /// It returned.
-    Ok,
-    /// The operation did not happen and never will.
-    Fail,
-    /// Whether it happened, or will, is not known.
-    Info,
+named_enum! {
+    /// An end of an operation.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum Kind {
+        /// An invocation.
+        Invoke = "invoke",
+        /// It returned.
+        Ok = "ok",
+        /// The operation did not happen and never will.
+        Fail = "fail",
+        /// Whether it happened, or will, is not known.
+        Info = "info",
+    }
 }
 
 impl Kind {
     /// The kind with this name.
     pub fn named(name: &str) -> Option<Self> {
-        match name {
-            "invoke" => Some(Self::Invoke),
-            "ok" => Some(Self::Ok),
-            "fail" => Some(Self::Fail),
-            "info" => Some(Self::Info),
-            _ => None,
-        }
-    }
-
-    /// Its name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Invoke => "invoke",
-            Self::Ok => "ok",
-            Self::Fail => "fail",
-            Self::Info => "info",
-        }
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 }

@@ -16,61 +16,45 @@ use super::log::{End, Log};
 use super::sessions;
 use crate::history::Client;
 
-/// The indices of the records in the order of their times, and the lines of two records of
-/// different processes that this puts into an order the file does not state.
-pub(super) fn in_order(entries: &[Entry], times: &[i64]) -> (Vec<usize>, Option<[u64; 2]>) {
-    let mut order: Vec<usize> = (0..entries.len()).collect();
-    order.sort_by_key(|&place| times[place]);
+/// Orders simultaneous records among indices that are sorted by time. Returns the lines of two
+/// records of different processes that this puts into an order the file does not state.
+pub(super) fn arrange(order: &mut [usize], entries: &[Entry], times: &[i64]) -> Option<[u64; 2]> {
     let mut tie = None;
-    let mut sorted = Vec::with_capacity(order.len());
-    for group in order.chunk_by(|&one, &other| times[one] == times[other]) {
-        if group.len() < 3 {
+    let is_invocation = |index: &&usize| entries[**index].is_invocation();
+    for group in order.chunk_by_mut(|&one, &other| times[one] == times[other]) {
+        if let [one, other] = group {
             // Of two events, only a response before an invocation has to be swapped.
-            let is_late = |place: &usize| !entries[*place].is_invocation();
-            match group {
-                [one, other]
-                    if is_late(one)
-                        && !is_late(other)
-                        && !is_one_process(&entries[*one], &entries[*other]) =>
-                {
-                    sorted.extend([*other, *one]);
-                }
-                _ => sorted.extend(group),
+            let is_one_process =
+                entries[*one].process().is_some_and(|own| entries[*other].process() == Some(own));
+            if !is_invocation(&&*one) && is_invocation(&&*other) && !is_one_process {
+                std::mem::swap(one, other);
             }
+        }
+        if group.len() < 3 {
             continue;
         }
         let mut by_process: BTreeMap<&Datum, Vec<usize>> = BTreeMap::new();
-        let [mut first, mut between, mut last]: [Vec<usize>; 3] = Default::default();
-        for &place in group {
-            match entries[place].process() {
-                Some(process) => by_process.entry(process).or_default().push(place),
-                None if entries[place].is_invocation() => first.push(place),
-                None => last.push(place),
+        let [mut first, mut between, mut last, mut chains]: [Vec<usize>; 4] = Default::default();
+        for &index in &*group {
+            match entries[index].process() {
+                Some(process) => by_process.entry(process).or_default().push(index),
+                None if is_invocation(&&index) => first.push(index),
+                None => last.push(index),
             }
         }
-        let mut chains: Vec<usize> = Vec::new();
         for events in by_process.into_values() {
-            let begin = events.iter().take_while(|&&place| entries[place].is_invocation()).count();
-            let ends =
-                events[begin..].iter().rev().take_while(|&&place| !entries[place].is_invocation()).count();
-            let middle = &events[begin..events.len() - ends];
-            first.extend(&events[..begin]);
+            let (invocations, rest) = events.split_at(events.iter().take_while(is_invocation).count());
+            let (middle, responses) =
+                rest.split_at(rest.iter().rposition(|it| is_invocation(&it)).map_or(0, |it| it + 1));
+            first.extend(invocations);
             between.extend(middle);
-            last.extend(&events[events.len() - ends..]);
+            last.extend(responses);
             chains.extend(middle.first());
         }
-        if let [one, other, ..] = chains[..] {
-            tie.get_or_insert([entries[one].place.line, entries[other].place.line]);
-        }
-        sorted.extend(first);
-        sorted.extend(between);
-        sorted.extend(last);
+        tie = tie.or(chains.first_chunk().map(|both| both.map(|index| entries[index].place.line)));
+        group.copy_from_slice(&[first, between, last].concat());
     }
-    (sorted, tie)
-}
-
-fn is_one_process(one: &Entry, other: &Entry) -> bool {
-    one.process().is_some() && one.process() == other.process()
+    tie
 }
 
 /// The same log, in which operations that touch at one time are concurrent.

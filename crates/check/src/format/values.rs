@@ -17,6 +17,9 @@ use super::members::{Members, Role, plain};
 use super::objects;
 use super::record::{Kind, What};
 
+/// The roles of members that hold a value, the clearest first.
+const VALUES: [Role; 3] = [Role::Value, Role::Answer, Role::Argument];
+
 /// Normalizes all values of a history, and returns the assumptions made, in sentences.
 pub(super) fn settle(entries: &mut [Entry]) -> Vec<String> {
     if !is_etcd(entries) {
@@ -61,13 +64,10 @@ pub(super) fn settle(entries: &mut [Entry]) -> Vec<String> {
 
 /// Whether the operations are requests to an etcd.
 fn is_etcd(entries: &[Entry]) -> bool {
-    let mut clients = entries.iter().filter_map(|entry| match &entry.what {
-        What::Client { kind, function, value, .. } => Some((kind, function, value)),
-        _ => None,
-    });
-    clients.all(|(kind, function, value)| {
+    entries.iter().all(|entry| {
+        let What::Client { kind, function, value, .. } = &entry.what else { return true };
         (function.is_empty() || objects::ETCD_FUNCTIONS.contains(&&**function))
-            && (matches!(value, Datum::Map(_)) || (*kind != Kind::Invoke && !matches!(value, Datum::List(_))))
+            && (value.as_map().is_some() || (*kind != Kind::Invoke && value.as_list().is_none()))
     })
 }
 
@@ -88,13 +88,9 @@ fn unfold(entry: &mut Entry) {
         return;
     }
     let members = Members::of(value);
-    let pair = members.get(Role::Expected).zip(members.get(Role::New));
-    let held = match pair {
-        Some((expected, new)) if &**function == "cas" => Some(Datum::list([expected.clone(), new.clone()])),
-        _ => [Role::Value, Role::Answer, Role::Argument].iter().find_map(|role| members.get(*role).cloned()),
-    };
+    let held = members.swap().filter(|_| &**function == "cas").or_else(|| members.first(&VALUES).cloned());
     let named = members.get(Role::Key).cloned();
-    if !members.unknown.is_empty() || (held.is_none() && named.is_none()) {
+    if members.has_unknown || (held.is_none() && named.is_none()) {
         return;
     }
     *key = key.take().or(named);
@@ -105,18 +101,14 @@ fn unfold(entry: &mut Entry) {
 fn part(value: &Datum) -> Option<Datum> {
     let Datum::Map(_) = value else { return None };
     let members = Members::of(value);
-    let function = members.get(Role::Function).or_else(|| members.get(Role::Type))?.as_name()?;
+    let function = members.first(&[Role::Function, Role::Type])?.as_name()?;
     let function = match objects::canonical(function) {
         "get" => "r",
         "put" => "w",
         other => other,
     };
-    let value = [Role::Value, Role::Answer, Role::Argument].iter().find_map(|role| members.get(*role));
-    let part = Datum::list([
-        Datum::text(function),
-        members.get(Role::Key)?.clone(),
-        value.cloned().unwrap_or_default(),
-    ]);
+    let value = members.first(&VALUES).cloned().unwrap_or_default();
+    let part = Datum::list([Datum::text(function), members.get(Role::Key)?.clone(), value]);
     objects::is_part(&part).then_some(part)
 }
 

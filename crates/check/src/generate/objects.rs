@@ -10,7 +10,7 @@ use crate::specification::{
     SetOutput, Specification,
 };
 
-use super::{Random, Shape, cas_register, history};
+use super::{Random, Shape, cas_register, run};
 
 /// A history of `keys` registers that begin with 0: half reads, half writes of `1..=values`.
 pub fn keyed_register(
@@ -26,14 +26,11 @@ pub fn keyed_register(
         };
         At { key, input }
     };
-    history(shape, BTreeMap::new(), choose, |state, At { key, input }| match input {
-        RegisterInput::Read => {
-            (state.clone(), RegisterOutput::Value(state.get(key).copied().unwrap_or_default()))
-        }
+    run(shape, BTreeMap::new(), choose, |state, At { key, input }| match input {
+        RegisterInput::Read => RegisterOutput::Value(state.get(key).copied().unwrap_or_default()),
         RegisterInput::Write(value) => {
-            let mut state = state.clone();
             state.insert(*key, *value);
-            (state, RegisterOutput::Written)
+            RegisterOutput::Written
         }
     })
 }
@@ -64,21 +61,16 @@ pub fn entries(shape: Shape, keys: u64) -> History<At<u64, EntryInput>, EntryOut
         };
         At { key, input }
     };
-    history(shape, BTreeMap::new(), choose, |state, At { key, input }| {
-        let before = state.get(key).cloned();
+    run(shape, BTreeMap::new(), choose, |state, At { key, input }| {
+        let before = state.remove(key);
         let after =
             Entry::default().step(&before, input, None).expect("without an answer everything is legal");
-        let output = match input {
+        state.extend(after.map(|text| (*key, text)));
+        match input {
             EntryInput::Get => EntryOutput::Value(before),
             EntryInput::CompareAndSwap { expected, .. } => EntryOutput::Swapped(*expected == before),
             EntryInput::Put(_) | EntryInput::Append(_) | EntryInput::Delete => EntryOutput::Done,
-        };
-        let mut state = state.clone();
-        match after {
-            Some(text) => state.insert(*key, text),
-            None => state.remove(key),
-        };
-        (state, output)
+        }
     })
 }
 
@@ -92,16 +84,12 @@ pub fn queue(shape: Shape) -> History<QueueInput<u64>, QueueOutput<u64>> {
         unique += 1;
         QueueInput::Enqueue(unique)
     };
-    history(shape, VecDeque::new(), choose, |state, input| {
-        let mut state = state.clone();
-        let output = match input {
-            QueueInput::Enqueue(value) => {
-                state.push_back(*value);
-                QueueOutput::Enqueued
-            }
-            QueueInput::Dequeue => QueueOutput::Dequeued(state.pop_front()),
-        };
-        (state, output)
+    run(shape, VecDeque::new(), choose, |state, input| match input {
+        QueueInput::Enqueue(value) => {
+            state.push_back(*value);
+            QueueOutput::Enqueued
+        }
+        QueueInput::Dequeue => QueueOutput::Dequeued(state.pop_front()),
     })
 }
 
@@ -117,15 +105,11 @@ pub fn set(shape: Shape, values: u64, with_elements: bool) -> History<SetInput<u
             _ => SetInput::Contains(value),
         }
     };
-    history(shape, BTreeSet::new(), choose, |state, input| {
-        let mut state = state.clone();
-        let output = match input {
-            SetInput::Add(value) => SetOutput::Changed(state.insert(*value)),
-            SetInput::Remove(value) => SetOutput::Changed(state.remove(value)),
-            SetInput::Contains(value) => SetOutput::Contained(state.contains(value)),
-            SetInput::Elements => SetOutput::Elements(state.clone()),
-        };
-        (state, output)
+    run(shape, BTreeSet::new(), choose, |state, input| match input {
+        SetInput::Add(value) => SetOutput::Changed(state.insert(*value)),
+        SetInput::Remove(value) => SetOutput::Changed(state.remove(value)),
+        SetInput::Contains(value) => SetOutput::Contained(state.contains(value)),
+        SetInput::Elements => SetOutput::Elements(state.clone()),
     })
 }
 
@@ -139,14 +123,9 @@ pub fn counter(shape: Shape) -> History<CounterInput, CounterOutput> {
             _ => CounterInput::AddAndGet(amount),
         }
     };
-    history(shape, 0, choose, |state, input| {
-        let after =
-            Counter::default().step(state, input, None).expect("without an answer everything is legal");
-        let output = match input {
-            CounterInput::Read | CounterInput::AddAndGet(_) => CounterOutput::Value(after),
-            CounterInput::Add(_) => CounterOutput::Added,
-        };
-        (after, output)
+    run(shape, 0, choose, |state, input| {
+        *state = Counter::default().step(state, input, None).expect("without an answer everything is legal");
+        if let CounterInput::Add(_) = input { CounterOutput::Added } else { CounterOutput::Value(*state) }
     })
 }
 
@@ -158,16 +137,9 @@ pub fn lock(shape: Shape) -> History<LockInput, LockOutput> {
         1 => LockInput::Release { owner: state.holder.unwrap_or_else(|| random.below(3)) },
         _ => LockInput::Use { token: state.token_max.saturating_sub(random.below(2)) },
     };
-    history(shape, LockState::default(), choose, |state, input| {
-        let token = state.token_max + 1;
-        let answers = [
-            LockOutput::Acquired(Some(token)),
-            LockOutput::Busy,
-            LockOutput::Released,
-            LockOutput::NotHeld,
-            LockOutput::Used,
-            LockOutput::Fenced,
-        ];
+    super::history(shape, LockState::default(), choose, |state, input| {
+        use LockOutput::{Acquired, Busy, Fenced, NotHeld, Released, Used};
+        let answers = [Acquired(Some(state.token_max + 1)), Busy, Released, NotHeld, Used, Fenced];
         let legal = |answer| Some((Lock.step(state, input, Some(&answer))?, answer));
         answers.into_iter().find_map(legal).expect("one answer is right in every state")
     })

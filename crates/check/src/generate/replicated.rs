@@ -265,10 +265,7 @@ impl Anomaly {
 /// The history with an anomaly after its end: by new sessions, with keys and values of its own.
 pub fn with_anomaly(history: &ReadWriteHistory, anomaly: Anomaly) -> ReadWriteHistory {
     let mut operations = history.operations().to_vec();
-    let returned = |operation: &Operation<_, _>| match operation.outcome {
-        crate::history::Outcome::Returned { at, .. } => at,
-        crate::history::Outcome::Open => operation.invoked,
-    };
+    let returned = |operation: &Operation<_, _>| operation.returned_at().unwrap_or(operation.invoked);
     let begin = operations.iter().map(returned).max().unwrap_or_default() + STEP_TIME;
     let client = operations.iter().map(|operation| operation.client.0 + 1).max().unwrap_or_default();
     let keys = operations.iter().map(|operation| operation.input.key + 1).max().unwrap_or_default();
@@ -280,9 +277,10 @@ pub fn with_anomaly(history: &ReadWriteHistory, anomaly: Anomaly) -> ReadWriteHi
     for (session, rows) in anomaly.sessions().iter().enumerate() {
         for (place, &(is_write, key, value)) in rows.iter().enumerate() {
             let value = if value == 0 { 0 } else { values + value };
-            let (input, output) = match is_write {
-                true => (RegisterInput::Write(value), RegisterOutput::Written),
-                false => (RegisterInput::Read, RegisterOutput::Value(value)),
+            let (input, output) = if is_write {
+                (RegisterInput::Write(value), RegisterOutput::Written)
+            } else {
+                (RegisterInput::Read, RegisterOutput::Value(value))
             };
             let from = begin + (OPERATION_TIME + STEP_TIME) * place as u32;
             let at = At { key: keys + key, input };

@@ -38,10 +38,11 @@
 //!   condition. If too many are left, only the latest operations are weakened, and then the earlier
 //!   ones as long as there is time and trials are decided.
 
-use std::collections::HashMap;
-
-use crate::history::{Event, History, Operation};
+use super::objects::Subject;
+use crate::hashing::FastMap;
+use crate::history::{Event, History};
 use crate::linearizability::{Effort, Suffix, check_with, conflict, is_refuted};
+use crate::specification::erased::{AnyHistory, AnySpecification};
 use crate::specification::{Contradiction, Effect, Specification};
 
 /// Operations that are impossible together, whatever the others did.
@@ -92,9 +93,13 @@ struct Failures {
     others: u32,
 }
 
-/// How a core is looked for.
+/// The search for a core.
 #[derive(Clone, Copy)]
 pub(super) struct Search<'a> {
+    pub subject: &'a Subject,
+    /// An impossible history of one part of the object. It ends with the return of `last`.
+    pub history: &'a AnyHistory,
+    pub last: usize,
     pub weakening: Weakening,
     /// Whether the specification takes hints from the answers of the history that it is made for.
     pub takes_hints: bool,
@@ -105,53 +110,46 @@ pub(super) struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Finds a core of an impossible history that ends with the return of `last`. The history must
-    /// be of one part of the object.
-    pub fn core<S>(
-        self,
-        spec_of: &dyn Fn(&History<S::Input, S::Output>) -> S,
-        history: &History<S::Input, S::Output>,
-        last: usize,
-    ) -> Core
-    where
-        S: Specification<Input: Sync, Output: Sync> + Sync,
-    {
+    pub fn core(self) -> Core {
+        let spec = &self.subject.spec(self.history);
         let found = match self.weakening {
-            Weakening::Late => by_contradiction(&spec_of(history), history, last),
-            Weakening::Unanswered if !self.takes_hints => {
-                let spec = spec_of(history);
-                self.by_zones(&spec, history, last).or_else(|| self.by_kinds(&spec, history, last))
-            }
-            _ => None,
+            Weakening::Late => self.by_contradiction(spec),
+            Weakening::Unanswered if self.takes_hints => None,
+            Weakening::Unanswered => self.by_zones(spec).or_else(|| self.by_kinds(spec)),
         };
-        found.unwrap_or_else(|| self.by_trials(spec_of, history, last))
+        found.unwrap_or_else(|| self.by_trials(spec))
+    }
+
+    /// Responses that contradict each other.
+    fn by_contradiction(self, spec: &AnySpecification) -> Option<Core> {
+        let Contradiction { operations, needs_answers } = spec.contradiction(self.history, self.last)?;
+        Some(Core { others_are_answered: needs_answers, ..self.named(self.units(operations), true) })
+    }
+
+    /// A unit for each of these operations, except the last one, which is never weakened.
+    fn units(self, operations: impl IntoIterator<Item = usize>) -> Vec<Vec<usize>> {
+        operations.into_iter().filter(|&index| index != self.last).map(|index| vec![index]).collect()
     }
 
     /// The operations at the ends of two conflicting zones.
-    fn by_zones<S: Specification>(
-        self,
-        spec: &S,
-        history: &History<S::Input, S::Output>,
-        last: usize,
-    ) -> Option<Core> {
-        let mut kept = conflict(spec, history)?;
-        kept.retain(|&index| index != last);
+    fn by_zones(self, spec: &AnySpecification) -> Option<Core> {
+        let Self { history, last, .. } = self;
+        let kept = conflict(spec, history)?;
+
         let mut is_weak = vec![true; history.len()];
         kept.iter().chain([&last]).for_each(|&index| is_weak[index] = false);
-        let mut units: Vec<Vec<usize>> = kept.into_iter().map(|index| vec![index]).collect();
+        let mut units = self.units(kept);
         let mut judge = |is_weak: &[bool]| Some(conflict(spec, &history.without_answers(is_weak)).is_some());
         let has_time = || (self.has_time)(history.len());
         let is_minimal = weaken(&mut units, &mut is_weak, &mut judge, PATIENT, &has_time);
-        Some(named(history, last, units, is_minimal))
+        Some(self.named(units, is_minimal))
     }
 
     /// Operations near the end of a history of an object with few states, and the kinds of
     /// operations completed before. If there are many kinds, everything that was completed stays
     /// so.
-    fn by_kinds<S>(self, spec: &S, history: &History<S::Input, S::Output>, last: usize) -> Option<Core>
-    where
-        S: Specification<Input: Sync, Output: Sync> + Sync,
-    {
+    fn by_kinds(self, spec: &AnySpecification) -> Option<Core> {
+        let history = self.history;
         let mut events = SUFFIX_EVENTS_FIRST;
         while (self.has_time)(history.len()) {
             let suffix = Suffix::new(spec, history, events)?;
@@ -161,18 +159,16 @@ impl Search<'_> {
             let mut judge = |is_weak: &[bool]| {
                 let still_possible = first_of_kind.iter().copied().filter(|&index| is_weak[index]);
                 let still_possible: Vec<usize> = still_possible.collect();
-                let Effort { limits, time, .. } = self.trial;
-                Some(suffix.is_refuted(&still_possible, |index| is_weak[index], limits, time))
+                Some(suffix.is_refuted(&still_possible, is_weak, self.trial))
             };
             let mut is_weak = vec![false; history.len()];
             if judge(&is_weak) == Some(true) {
                 let has_time = || (self.has_time)(events);
-                let mut units: Vec<Vec<usize>> =
-                    suffix.returned().filter(|&index| index != last).map(|index| vec![index]).collect();
+                let mut units = self.units(suffix.returned());
                 let all: Vec<Vec<usize>> = kinds.iter().chain(&units).cloned().collect();
                 let is_minimal = weaken(&mut units, &mut is_weak, &mut judge, PATIENT, &has_time);
                 let before = (0..history.len()).filter(|&index| suffix.is_past(index)).count();
-                let late = named(history, last, units, is_minimal);
+                let late = self.named(units, is_minimal);
                 let late = Core { before, others: late.others - before, ..late };
                 if kinds.len() > KINDS_MAX {
                     return Some(late);
@@ -180,7 +176,7 @@ impl Search<'_> {
                 is_weak.fill(false);
                 let mut units = all;
                 let is_minimal = weaken(&mut units, &mut is_weak, &mut judge, PATIENT, &has_time);
-                let whole = named(history, last, units, is_minimal);
+                let whole = self.named(units, is_minimal);
                 return Some(if whole.operations.len() <= late.operations.len() { whole } else { late });
             }
             if events >= history.events().len() {
@@ -192,28 +188,16 @@ impl Search<'_> {
     }
 
     /// Any operations, first under the relaxed condition and then under the exact one.
-    fn by_trials<S>(
-        self,
-        spec_of: &dyn Fn(&History<S::Input, S::Output>) -> S,
-        history: &History<S::Input, S::Output>,
-        last: usize,
-    ) -> Core
-    where
-        S: Specification<Input: Sync, Output: Sync> + Sync,
-    {
+    fn by_trials(self, whole: &AnySpecification) -> Core {
+        let Self { subject, history, .. } = self;
         // Operations without a response cannot be weakened.
-        let returned = |event: &Event| match *event {
-            Event::Returned(index) if index != last => Some(vec![index]),
-            _ => None,
-        };
-        let all: Vec<Vec<usize>> = history.events().iter().filter_map(returned).collect();
+        let all = self.units(history.events().iter().filter_map(|event| event.returned()));
         let mut is_weak = vec![false; history.len()];
-        let whole = spec_of(history);
+
         let weaker = |is_weak: &[bool]| {
-            let weaker = weakened(&whole, history, is_weak, self.weakening);
+            let weaker = weakened(whole, history, is_weak, self.weakening);
             // A late response is still a response, so all of them are evidence.
-            let spec = if self.weakening == Weakening::Late { spec_of(history) } else { spec_of(&weaker) };
-            (spec, weaker)
+            (subject.spec(if self.weakening == Weakening::Late { history } else { &weaker }), weaker)
         };
         let mut refute = |is_weak: &[bool]| {
             let (spec, weaker) = weaker(is_weak);
@@ -241,73 +225,54 @@ impl Search<'_> {
             }
             is_minimal &= is_all_tried;
         }
-        let core = named(history, last, kept, is_minimal);
+        let core = self.named(kept, is_minimal);
         let others = core.others - before.len();
         let others_are_answered = self.weakening == Weakening::Late;
         Core { before: before.len(), others, others_are_answered, ..core }
     }
-}
 
-/// Responses that contradict each other.
-fn by_contradiction<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    last: usize,
-) -> Option<Core> {
-    let Contradiction { operations, needs_answers } = spec.contradiction(history, last)?;
-    let units = operations.into_iter().filter(|&index| index != last).map(|index| vec![index]).collect();
-    Some(Core { others_are_answered: needs_answers, ..named(history, last, units, true) })
-}
-
-/// The core that consists of these units. If a whole kind remains, the last operation with the same
-/// input and output represents it.
-fn named<I: PartialEq, O: PartialEq>(
-    history: &History<I, O>,
-    last: usize,
-    units: Vec<Vec<usize>>,
-    is_minimal: bool,
-) -> Core {
-    let others = history.len() - units.iter().map(Vec::len).sum::<usize>() - 1;
-    let (mut kinds, single): (Vec<Vec<usize>>, Vec<Vec<usize>>) =
-        units.into_iter().partition(|unit| unit.len() > 1);
-    let mut operations = vec![last];
-    let question = |index: usize| (&history.operations()[index].input, history.operations()[index].output());
-    for index in single.into_iter().flatten() {
-        match kinds.iter_mut().find(|kind| question(kind[0]) == question(index)) {
-            Some(kind) => kind.push(index),
-            None => operations.push(index),
+    /// The core that consists of these units. If a whole kind remains, the last operation with the
+    /// same input and output represents it.
+    fn named(self, units: Vec<Vec<usize>>, is_minimal: bool) -> Core {
+        let Self { history, last, .. } = self;
+        let others = history.len() - units.iter().map(Vec::len).sum::<usize>() - 1;
+        let (mut kinds, single): (Vec<Vec<usize>>, Vec<Vec<usize>>) =
+            units.into_iter().partition(|unit| unit.len() > 1);
+        let mut operations = vec![last];
+        for index in single.into_iter().flatten() {
+            match kinds.iter_mut().find(|kind| history.action(kind[0]) == history.action(index)) {
+                Some(kind) => kind.push(index),
+                None => operations.push(index),
+            }
         }
+        let mut alike: Vec<(usize, usize)> = Vec::new();
+        for kind in kinds {
+            let Some((&latest, before)) = kind.split_last() else { continue };
+            operations.push(latest);
+            alike.push((latest, before.len()));
+        }
+        operations.sort_unstable();
+        Core { operations, alike, before: 0, others, others_are_answered: false, is_minimal }
     }
-    let mut alike: Vec<(usize, usize)> = Vec::new();
-    for kind in kinds {
-        let Some((&latest, before)) = kind.split_last() else { continue };
-        operations.push(latest);
-        alike.push((latest, before.len()));
-    }
-    operations.sort_unstable();
-    Core { operations, alike, before: 0, others, others_are_answered: false, is_minimal }
 }
 
 /// The operations completed before the suffix that may have changed the state, by input and output.
 /// Within a kind they are in the order of their returns.
-fn kinds<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    suffix: &Suffix<'_, S>,
+fn kinds(
+    spec: &AnySpecification,
+    history: &AnyHistory,
+    suffix: &Suffix<'_, AnySpecification>,
 ) -> Vec<Vec<usize>> {
     let mut kinds: Vec<Vec<usize>> = Vec::new();
-    let mut known: HashMap<&S::Input, Vec<usize>> = HashMap::new();
-    for event in history.events() {
-        let Event::Returned(index) = *event else { continue };
-        let operation = &history.operations()[index];
+    let mut by_input: FastMap<_, Vec<usize>> = FastMap::default();
+    for index in history.events().iter().filter_map(|event| event.returned()) {
+        let (input, output) = history.action(index);
         // A read without its output says nothing.
-        if !suffix.is_past(index) || spec.effect_within_partition(&operation.input, None) == Effect::ReadOnly
-        {
+        if !suffix.is_past(index) || spec.effect_within_partition(input, None) == Effect::ReadOnly {
             continue;
         }
-        let same_input = known.entry(&operation.input).or_default();
-        let answer_of = |kind: &usize| history.operations()[kinds[*kind][0]].output();
-        match same_input.iter().copied().find(|kind| answer_of(kind) == operation.output()) {
+        let same_input = by_input.entry(input).or_default();
+        match same_input.iter().copied().find(|&kind| history.action(kinds[kind][0]).1 == output) {
             Some(kind) => kinds[kind].push(index),
             None => {
                 same_input.push(kinds.len());
@@ -372,23 +337,21 @@ pub(super) enum Weakening {
 }
 
 /// The same history with some operations weakened. Weakened reads are removed.
-fn weakened<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
+fn weakened(
+    spec: &AnySpecification,
+    history: &AnyHistory,
     is_weak: &[bool],
     weakening: Weakening,
-) -> History<S::Input, S::Output> {
+) -> AnyHistory {
     if weakening == Weakening::Unanswered {
         return history.without_answers(is_weak);
     }
-    let only_reads = |operation: &Operation<S::Input, S::Output>| {
-        spec.effect(&operation.input, operation.output()) == Effect::ReadOnly
-            && spec.effect(&operation.input, None) == Effect::ReadOnly
-    };
-    let operations = history.operations().iter().zip(is_weak);
-    let is_gone: Vec<bool> = operations.map(|(each, &is_weak)| is_weak && only_reads(each)).collect();
+    let only_reads =
+        |(input, output)| [output, None].iter().all(|output| spec.effect(input, *output) == Effect::ReadOnly);
+    let is_gone: Vec<bool> =
+        (0..history.len()).map(|index| is_weak[index] && only_reads(history.action(index))).collect();
     let history = &history.without_answers(&is_gone);
-    // Each is a client of its own, since its client may have continued.
+
     let is_late = |event: &Event| matches!(*event, Event::Returned(index) if is_weak[index]);
     let (late, mut events): (Vec<Event>, Vec<Event>) = history.events().iter().copied().partition(is_late);
     events.extend(late);

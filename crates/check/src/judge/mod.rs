@@ -14,14 +14,11 @@ mod report;
 mod transactions;
 mod vacuity;
 
-use std::time::Duration;
-
-use crate::format::objects::{Keying, Typed, assumed_initial, keying};
+use crate::format::objects::{Keying, assumed_initial, keying};
 use crate::format::{Fault, Log, Object};
-use crate::history::History;
+
 use crate::linearizability::Effort;
-use crate::model::{AnomalyName, Finding, Judgement, Model};
-use crate::specification::Specification;
+use crate::model::{AnomalyName, Judgement, Model};
 
 pub use core::Core;
 pub use report::{describe, named, report, wrapped};
@@ -182,53 +179,31 @@ fn judge_one(log: &Log, question: &Question<'_>) -> Result<Answer, QuestionError
             asked.iter().filter_map(|model| Some((model, counterpart(*model, object.is_transactional())?)));
         assumptions.extend(others.map(|(asked, judged)| {
             let of = if object.is_transactional() { "transactions" } else { "single operations" };
-            format!("Of {of}, {} is called {}.", asked.title(), judged.title())
+            format!("For {of}, {} is called {}.", asked.title(), judged.title())
         }));
     }
-    let keying = match object.is_transactional() || object == Object::Etcd {
-        true => Keying::Single,
-        false => keying(log),
-    };
+    let keying =
+        if object.is_transactional() || object == Object::Etcd { Keying::Single } else { keying(log) };
+    let (findings, anomalies, orders) = Default::default();
+    let mut answer = Answer { object, findings, anomalies, orders, assumptions, keying };
     if object.is_transactional() {
-        let (mut findings, anomalies) =
+        (answer.findings, answer.anomalies) =
             transactions::judge(log, object, question, &models).map_err(at_fault)?;
-        names::name_clients(log, &mut findings);
-        return Ok(Answer { object, findings, anomalies, orders: Vec::new(), assumptions, keying });
+    } else {
+        (answer.findings, answer.orders) =
+            operations::judge(log, object, question, &models).map_err(at_fault)?;
     }
-    let (mut findings, orders) = operations::judge(log, object, question, &models).map_err(at_fault)?;
-    names::name_clients(log, &mut findings);
-    Ok(Answer { object, findings, anomalies: Vec::new(), orders, assumptions, keying })
-}
-
-/// A computation on a history that is generic over the specification.
-trait Visitor {
-    /// What is found.
-    type Found;
-
-    /// Runs it. `spec_of` makes the specification for a history, from which it may take evidence.
-    fn visit<S>(
-        self,
-        spec_of: &dyn Fn(&History<S::Input, S::Output>) -> S,
-        typed: &Typed<S::Input, S::Output>,
-    ) -> Self::Found
-    where
-        S: Specification<Input: Sync, Output: Sync> + Sync;
-
-    /// The result for an object without such a specification.
-    fn none(self, object: Object) -> Self::Found;
-}
-
-fn without_core(judgement: Judgement) -> Explained {
-    Explained { judgement, core: None }
+    names::name_clients(log, &mut answer.findings);
+    Ok(answer)
 }
 
 impl Answer {
     /// The worst that was found: broken before unknown before kept.
     pub fn worst(&self) -> Worst {
-        let findings = || self.findings.iter().map(|explained| &explained.judgement.finding);
-        if findings().any(|finding| matches!(finding, Finding::Broken(_))) {
+        let judgements = || self.findings.iter().map(|explained| &explained.judgement);
+        if judgements().any(Judgement::is_broken) {
             Worst::Broken
-        } else if findings().any(|finding| matches!(finding, Finding::Unknown { .. })) {
+        } else if judgements().any(Judgement::is_unknown) {
             Worst::Unknown
         } else {
             Worst::Kept
@@ -260,6 +235,3 @@ pub enum Worst {
     /// None is broken that was decided, but some were not.
     Unknown,
 }
-
-/// The longest time for explaining a violation, within the time limit.
-pub(crate) const EXPLANATION_TIME_MAX: Duration = Duration::from_secs(3);

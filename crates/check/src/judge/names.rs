@@ -8,56 +8,42 @@
 use super::Explained;
 use crate::format::Log;
 use crate::history::{Client, OperationId};
-use crate::model::{Breach, Finding};
+use crate::model::{Breach, Finding, Judgement};
 
 /// Gives the operations of a breach the numbers of the log; `sources` has them by the checker's
-/// number. `mark` is what stands before a number where one is named.
-pub(super) fn renamed(mut breach: Breach, sources: &[usize], mark: char) -> Breach {
-    let renamed = |id: OperationId| {
-        sources.get(id.0 as usize).map_or(id, |&source| OperationId(u64::try_from(source).unwrap_or(id.0)))
-    };
-    for operation in &mut breach.witness {
-        operation.id = renamed(operation.id);
-        operation.text = in_text(&operation.text, sources, mark);
+/// number. `mark` stands before a number in a text.
+pub(super) fn renamed(mut judgement: Judgement, sources: &[usize], mark: char) -> Judgement {
+    if let Finding::Broken(breach) = &mut judgement.finding {
+        let witness = breach.witness.iter_mut().map(|operation| &mut operation.id);
+        for id in witness.chain(breach.steps.iter_mut().flat_map(|step| &mut step.operations)) {
+            *id = sources.get(id.0 as usize).map_or(*id, |&source| OperationId(source as u64));
+        }
+        texts(breach).for_each(|text| *text = in_text(text, sources, mark));
     }
-    for step in &mut breach.steps {
-        step.operations.iter_mut().for_each(|id| *id = renamed(*id));
-        step.text = in_text(&step.text, sources, mark);
-    }
-    breach.sentence = in_text(&breach.sentence, sources, mark);
-    breach
+    judgement
+}
+
+fn texts(breach: &mut Breach) -> impl Iterator<Item = &mut String> {
+    let witness = breach.witness.iter_mut().map(|operation| &mut operation.text);
+    witness.chain(breach.steps.iter_mut().map(|step| &mut step.text)).chain([&mut breach.sentence])
 }
 
 /// Replaces the number after each `#`, except within quotes or after a letter, where it is part of
 /// a value.
 fn in_text(text: &str, sources: &[usize], mark: char) -> String {
     let mut renamed = String::with_capacity(text.len());
-    let mut rest = text;
-    let (mut is_quoted, mut last) = (false, ' ');
-    while let Some(character) = rest.chars().next() {
-        rest = &rest[character.len_utf8()..];
-        renamed.push(character);
-        match character {
-            '"' => is_quoted = !is_quoted,
-            '\\' if is_quoted => {
-                let escaped = rest.chars().next().unwrap_or_default();
-                renamed.extend(rest.chars().next());
-                rest = rest.get(escaped.len_utf8()..).unwrap_or_default();
-            }
-            '#' if !is_quoted && !last.is_alphanumeric() => {
-                let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-                let source = rest[..digits].parse().ok().and_then(|index: usize| sources.get(index));
-                match source {
-                    Some(source) => {
-                        renamed.pop();
-                        renamed.push(mark);
-                        renamed.push_str(&source.to_string());
-                    }
-                    None => renamed.push_str(&rest[..digits]),
-                }
-                rest = &rest[digits..];
-            }
-            _ => {}
+    let (mut rest, mut is_quoted, mut last) = (text.chars(), false, ' ');
+    while let Some(character) = rest.next() {
+        let digits = rest.as_str().bytes().take_while(u8::is_ascii_digit).count();
+        let (number, after) = rest.as_str().split_at(digits);
+        let is_mark = character == '#' && !is_quoted && !last.is_alphanumeric();
+        if is_mark && let Some(source) = number.parse().ok().and_then(|index: usize| sources.get(index)) {
+            renamed += &format!("{mark}{source}");
+            rest = after.chars();
+        } else {
+            renamed.push(character);
+            is_quoted ^= character == '"';
+            renamed.extend((character == '\\' && is_quoted).then(|| rest.next()).flatten());
         }
         last = character;
     }
@@ -68,9 +54,7 @@ fn in_text(text: &str, sources: &[usize], mark: char) -> String {
 pub(super) fn name_clients(log: &Log, findings: &mut [Explained]) {
     for explained in findings {
         let Finding::Broken(breach) = &mut explained.judgement.finding else { continue };
-        let witness = breach.witness.iter_mut().map(|operation| &mut operation.text);
-        let steps = breach.steps.iter_mut().map(|step| &mut step.text);
-        for text in witness.chain(steps).chain([&mut breach.sentence]) {
+        for text in texts(breach) {
             for word in ["client ", "session "] {
                 *text = with_names(text, word, |client| log.client_name(client));
             }

@@ -1,108 +1,124 @@
 //! Chooses the specification of each kind of object.
 //!
-//! A visitor is compiled for a plain register, of which the longest histories are, and once for all
-//! other objects ([`erase`]).
+//! All types are erased ([`erase`]), so that the code that judges and explains is compiled once.
 
-use super::Visitor;
-use crate::format::objects::{self, Keying, Typed, keying, typed};
+use crate::format::objects::{self, Converted, Keying, Typed, keying, typed};
 use crate::format::{Datum, Fault, Log, Object, Operation};
-use crate::history::History;
-use crate::specification::erased::{Erasable, erase, erase_history, restore_history};
-use crate::specification::{At, CasRegister, Counter, KeyValue, Keyed, Lock, Queue, Set, Texts};
+use crate::specification::erased::{
+    AnyHistory, AnySpecification, Erasable, erase, erase_history, restore_history,
+};
+use crate::specification::{
+    At, CasInput, CasOutput, CasRegister, Counter, HistoryOf, KeyValue, Keyed, Lock, Queue, Set, Texts,
+};
 
-/// Converts the log into a history and passes it to the visitor.
-pub(super) fn with_history<T: Visitor>(log: &Log, object: Object, visitor: T) -> Result<T::Found, Fault> {
-    let keying = keying(log);
-    let format = log.format;
-    match object {
-        Object::Register | Object::CasRegister => {
-            let tells = objects::tells_refusals(log);
-            let convert = |operation: &Operation| objects::cas_register(object, tells, keying, operation);
-            let register = CasRegister { initial: objects::initial_value(log, object) };
-            if keying == Keying::Single {
-                return Ok(visitor.visit(&|_: &History<_, _>| register.clone(), &typed(log, convert)?));
+/// A log as a history of its object.
+pub(super) struct Subject {
+    pub history: AnyHistory,
+    /// For each operation of the history, the index of that of the log.
+    pub sources: Vec<usize>,
+    /// Makes the specification for a history, from which it may take evidence.
+    spec_of: Box<dyn Fn(&AnyHistory) -> AnySpecification>,
+}
+
+impl Subject {
+    /// Converts a log of single operations.
+    pub fn new(log: &Log, object: Object) -> Result<Self, Fault> {
+        let keying = keying(log);
+        let entries = |operation: &Operation| objects::entries(keying, operation);
+        let queue = |operation: &Operation| objects::queue(keying, operation);
+        match object {
+            Object::Register | Object::CasRegister => {
+                let (register, convert) = register(log, object, keying);
+                Self::at_keys(register, log, keying, convert)
             }
-            keyed(log, keying, convert, |_| register.clone(), visitor)
-        }
-        Object::KeyValue => {
-            let entry = objects::entry(log);
-            let convert = |operation: &Operation| objects::entries(keying, operation);
-            if keying == Keying::Single {
-                return Ok(erased(visitor, |_| entry.clone(), typed(log, convert)?));
+            Object::KeyValue if keying == Keying::Single => {
+                Ok(Self::plain(objects::entry(log), typed(log, entries)?))
             }
-            let typed = typed_at(log, keying, convert)?;
-            Ok(erased(visitor, |history| Texts::for_history(entry.clone(), history), typed))
-        }
-        Object::Queue => {
-            let convert = |operation: &Operation| objects::queue(keying, operation);
-            if keying == Keying::Single {
-                return Ok(erased(visitor, Queue::for_history, typed(log, convert)?));
+            Object::KeyValue => {
+                let entry = objects::entry(log);
+                let spec_of = move |history: &_| Texts::for_history(entry.clone(), history);
+                Ok(Self::with_evidence(spec_of, typed_at(log, keying, entries)?))
             }
-            keyed(log, keying, convert, |_| Queue::default(), visitor)
+            Object::Queue if keying == Keying::Single => {
+                Ok(Self::with_evidence(Queue::for_history, typed(log, queue)?))
+            }
+            // The specification of one object must not depend on the operations of the others.
+            Object::Queue => Ok(Self::plain(Keyed::new(Queue::default()), typed_at(log, keying, queue)?)),
+            Object::Set => {
+                let times = objects::times_changed(log, keying)?;
+                Self::at_keys(Set::default(), log, keying, |operation| {
+                    objects::set(keying, &times, operation)
+                })
+            }
+            Object::Counter => {
+                let initial = log.header.initial.as_ref().and_then(Datum::as_integer).unwrap_or_default();
+                Self::at_keys(Counter { initial }, log, keying, |operation| {
+                    objects::counter(keying, operation)
+                })
+            }
+            Object::Lock | Object::Mutex => Self::at_keys(Lock, log, keying, |operation| {
+                objects::lock(object, log.format, keying, operation)
+            }),
+            Object::Etcd => {
+                let initial = objects::etcd_store(log)?;
+                let spec_of = move |history: &_| KeyValue {
+                    initial: initial.clone(),
+                    ..KeyValue::for_history(history)
+                };
+                Ok(Self::with_evidence(spec_of, typed(log, objects::etcd)?))
+            }
+            Object::ListAppend | Object::ReadWrite => {
+                unreachable!("transactions have a checker of their own")
+            }
         }
-        Object::Set => {
-            let times = objects::times_changed(log, keying)?;
-            keyed(
-                log,
-                keying,
-                |operation| objects::set(keying, &times, operation),
-                |_| Set::default(),
-                visitor,
-            )
+    }
+
+    /// A log of one object, or of one object per key.
+    fn at_keys<S: Erasable + Clone>(
+        spec: S,
+        log: &Log,
+        keying: Keying,
+        convert: impl FnMut(&Operation) -> Converted<S::Input, S::Output>,
+    ) -> Result<Self, Fault> {
+        if keying == Keying::Single {
+            return Ok(Self::plain(spec, typed(log, convert)?));
         }
-        Object::Counter => {
-            let initial = log.header.initial.as_ref().and_then(Datum::as_integer).unwrap_or_default();
-            let convert = |operation: &Operation| objects::counter(keying, operation);
-            keyed(log, keying, convert, |_| Counter { initial }, visitor)
-        }
-        Object::Lock | Object::Mutex => {
-            let convert = |operation: &Operation| objects::lock(object, format, keying, operation);
-            keyed(log, keying, convert, |_| Lock, visitor)
-        }
-        Object::Etcd => {
-            let initial = objects::etcd_store(log)?;
-            let spec = |history: &_| KeyValue { initial: initial.clone(), ..KeyValue::for_history(history) };
-            Ok(erased(visitor, spec, typed(log, objects::etcd)?))
-        }
-        Object::ListAppend | Object::ReadWrite => Ok(visitor.none(object)),
+        Ok(Self::plain(Keyed::new(spec), typed_at(log, keying, convert)?))
+    }
+
+    fn plain<S: Erasable + Clone>(spec: S, Typed { history, sources }: Typed<S::Input, S::Output>) -> Self {
+        Self { history: erase_history(&history), sources, spec_of: Box::new(move |_| erase(spec.clone())) }
+    }
+
+    fn with_evidence<S: Erasable>(
+        spec_of: impl Fn(&HistoryOf<S>) -> S + 'static,
+        Typed { history, sources }: Typed<S::Input, S::Output>,
+    ) -> Self {
+        let spec_of = Box::new(move |history: &_| erase(spec_of(&restore_history(history))));
+        Self { history: erase_history(&history), sources, spec_of }
+    }
+
+    pub fn spec(&self, history: &AnyHistory) -> AnySpecification {
+        (self.spec_of)(history)
     }
 }
 
-/// Visits a log of one object, or of one object per key.
-fn keyed<S: Erasable, T: Visitor>(
+/// The specification of a register, and the conversion of its operations.
+pub(super) fn register(
     log: &Log,
+    object: Object,
     keying: Keying,
-    convert: impl FnMut(&Operation) -> Result<Option<(S::Input, Option<S::Output>)>, Fault>,
-    spec_of: impl Fn(&History<S::Input, S::Output>) -> S,
-    visitor: T,
-) -> Result<T::Found, Fault> {
-    if keying == Keying::Single {
-        return Ok(erased(visitor, spec_of, typed(log, convert)?));
-    }
-    let typed = typed_at(log, keying, convert)?;
-    // The specification of one object must not depend on the operations of the others.
-    let alone = History::default();
-    Ok(erased(visitor, |_| Keyed::new(spec_of(&alone)), typed))
-}
-
-/// Visits a history with erased types.
-fn erased<S: Erasable, T: Visitor>(
-    visitor: T,
-    spec_of: impl Fn(&History<S::Input, S::Output>) -> S,
-    typed: Typed<S::Input, S::Output>,
-) -> T::Found {
-    let Typed { history, sources } = typed;
-    visitor.visit(
-        &|history| erase(spec_of(&restore_history(history))),
-        &Typed { history: erase_history(&history), sources },
-    )
+) -> (CasRegister<Datum>, impl Fn(&Operation) -> Converted<CasInput<Datum>, CasOutput<Datum>>) {
+    let tells = objects::tells_refusals(log);
+    let register = CasRegister { initial: objects::initial_value(log, object) };
+    (register, move |operation: &Operation| objects::cas_register(object, tells, keying, operation))
 }
 
 /// A history of objects at keys.
 pub(super) fn typed_at<I, O>(
     log: &Log,
     keying: Keying,
-    mut convert: impl FnMut(&Operation) -> Result<Option<(I, Option<O>)>, Fault>,
+    mut convert: impl FnMut(&Operation) -> Converted<I, O>,
 ) -> Result<Typed<At<Datum, I>, O>, Fault> {
     typed(log, |operation| {
         let Some((input, output)) = convert(operation)? else { return Ok(None) };

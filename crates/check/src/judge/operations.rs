@@ -5,18 +5,16 @@
 //! by searches for sequential consistency and the weaker models. What follows from one verdict is
 //! not decided again.
 
-use super::linear::{Linear, Linearizability};
 use super::names::renamed;
-use super::{Explained, Question, Visitor, objects, without_core};
-use crate::format::objects::{self as convert, Keying, Typed, keying, typed};
+use super::objects::{self, Subject};
+use super::{Explained, Question, linear};
+use crate::format::objects::{self as convert, Converted, Keying, Typed, keying, typed};
 use crate::format::{Datum, Ending, Fault, Log, Object, Operation};
 use crate::history::History;
 use crate::linearizability::{Effort, TimeLimit};
 use crate::model::{Family, Finding, Judgement, Model, implied};
 use crate::read_write::{self, Trace, TraceError};
-use crate::specification::{
-    CasInput, CasOutput, EntryInput, EntryOutput, RegisterInput, RegisterOutput, Specification,
-};
+use crate::specification::{CasInput, CasOutput, EntryInput, EntryOutput, RegisterInput, RegisterOutput};
 use crate::{sequential, views};
 
 /// Judges a log by some models; and an order of each part of the object, where one was asked for.
@@ -26,38 +24,43 @@ pub(super) fn judge(
     question: &Question<'_>,
     models: &[Model],
 ) -> Result<(Vec<Explained>, Vec<Vec<usize>>), Fault> {
-    let mut core = None;
-    let mut orders = Vec::new();
-    let mut judged = Vec::new();
+    let (mut core, mut orders, mut judged) = (None, Vec::new(), Vec::new());
     if models.contains(&Model::Linearizable) {
         // At most half of the time, to leave some for the other models.
         let halved = Question { effort: halved(question.effort), ..question.clone() };
         let question = if models.len() > 1 { &halved } else { question };
-        let found: Linear = objects::with_history(log, object, Linearizability { question, object })?;
-        (core, orders) = (found.core, found.orders);
+        let found;
+        (found, orders) = linear::judge(log, object, question)?;
+        core = found.core;
         judged.push(found.judgement);
     }
-    let weaker: Vec<Model> = models
-        .iter()
-        .copied()
-        .filter(|model| *model != Model::Linearizable && implied(*model, &judged).is_none())
-        .collect();
+    let weaker =
+        models.iter().filter(|model| **model != Model::Linearizable && implied(**model, &judged).is_none());
+    let needs_times = |model: &&Model| matches!(model, Model::Eventual { .. } | Model::StalenessTime { .. });
     let (timed, others): (Vec<Model>, Vec<Model>) =
-        weaker.into_iter().partition(|model| asks_for_times(*model) && !log.is_timed);
+        weaker.partition(|model| needs_times(model) && !log.is_timed);
     judged.extend(timed.into_iter().map(|model| Judgement::unknown(model, "the history has no times")));
     if !others.is_empty() {
         judged.extend(weaker_models(log, object, &others, question)?);
     }
     let explained = models.iter().map(|&model| {
         let own = judged.iter().find(|judgement| judgement.model == model);
-        let own = own.filter(|judgement| !matches!(judgement.finding, Finding::Unknown { .. }));
-        let finding = match own {
-            Some(judgement) => judgement.finding.clone(),
-            // Another verdict may imply what its own checker left open.
-            None => implied(model, &judged).unwrap_or_else(|| unknown(model, object, &judged)),
-        };
-        let core = core.clone().filter(|_| model == Model::Linearizable);
-        Explained { core, ..without_core(Judgement { model, finding }) }
+        // Another verdict may imply what the model's own checker left open.
+        let decided = own
+            .filter(|own| !own.is_unknown())
+            .map(|own| own.finding.clone())
+            .or_else(|| implied(model, &judged));
+        let finding = decided.unwrap_or_else(|| match own {
+            _ if model.family() == Family::Transactions => {
+                Finding::Unknown { reason: format!("it is a model of transactions, and a {object} has none") }
+            }
+            Some(own) => own.finding.clone(),
+            None => Finding::Unknown { reason: format!("there is no checker of it for a {object}") },
+        });
+        Explained {
+            judgement: Judgement { model, finding },
+            core: core.clone().filter(|_| model == Model::Linearizable),
+        }
     });
     Ok((explained.collect(), orders))
 }
@@ -68,21 +71,6 @@ fn halved(effort: Effort<'_>) -> Effort<'_> {
         TimeLimit { time_max: time_max.saturating_sub(left / 2), elapsed }
     });
     Effort { time, ..effort }
-}
-
-fn asks_for_times(model: Model) -> bool {
-    matches!(model, Model::Eventual { .. } | Model::StalenessTime { .. })
-}
-
-fn unknown(model: Model, object: Object, judged: &[Judgement]) -> Finding {
-    if model.family() == Family::Transactions {
-        return Finding::Unknown { reason: format!("it speaks of transactions, and a {object} has none") };
-    }
-    let own = judged.iter().find(|judgement| judgement.model == model);
-    own.map_or_else(
-        || Finding::Unknown { reason: format!("there is no checker of it for a {object}") },
-        |judgement| judgement.finding.clone(),
-    )
 }
 
 /// Judges the models that are weaker than linearizability, or equivalent to it.
@@ -105,7 +93,7 @@ fn weaker_models(
     let judge = |trace: Result<Trace<'_>, TraceError>, sources: &[usize]| match trace {
         Ok(trace) => {
             let judgements = read_write::check_all(models, &trace, question.effort).judgements;
-            judgements.into_iter().map(|judgement| with_names(judgement, sources)).collect()
+            judgements.into_iter().map(|judgement| renamed(judgement, sources, '#')).collect()
         }
         Err(error) => models.iter().map(|model| Judgement::unknown(*model, error.to_string())).collect(),
     };
@@ -126,10 +114,12 @@ fn is_read_and_write_at_once(object: Object, operation: &Operation) -> bool {
     is_so && !matches!(operation.ending, Ending::Failed { error: Some(_), .. })
 }
 
-type Access = (RegisterInput<Datum>, Option<RegisterOutput<Datum>>);
-
 /// An operation as a read or a write.
-fn access(object: Object, keying: Keying, operation: &Operation) -> Result<Option<Access>, Fault> {
+fn access(
+    object: Object,
+    keying: Keying,
+    operation: &Operation,
+) -> Converted<RegisterInput<Datum>, RegisterOutput<Datum>> {
     let text = |text: Option<std::sync::Arc<str>>| text.map_or(Datum::Nil, Datum::Text);
     if object == Object::KeyValue {
         let Some((input, output)) = convert::entries(keying, operation)? else { return Ok(None) };
@@ -169,53 +159,18 @@ fn searched(
 ) -> Result<Vec<Judgement>, Fault> {
     let models: Vec<Model> =
         models.iter().copied().filter(|model| Model::Sequential.implies(*model)).collect();
-    match models.is_empty() {
-        true => Ok(Vec::new()),
-        false => objects::with_history(log, object, Weaker { question, models: &models }),
+    if models.is_empty() {
+        return Ok(Vec::new());
     }
-}
-
-/// Asks about sequential consistency and models that are weaker.
-struct Weaker<'a> {
-    question: &'a Question<'a>,
-    models: &'a [Model],
-}
-
-impl Visitor for Weaker<'_> {
-    type Found = Vec<Judgement>;
-
-    fn visit<S>(
-        self,
-        spec_of: &dyn Fn(&History<S::Input, S::Output>) -> S,
-        typed: &Typed<S::Input, S::Output>,
-    ) -> Vec<Judgement>
-    where
-        S: Specification<Input: Sync, Output: Sync> + Sync,
-    {
-        let effort = self.question.effort;
-        let is_alone = self.models == [Model::Sequential];
-        let sequential_effort = if is_alone { effort } else { halved(effort) };
-        let mut judged = vec![sequential::check(&spec_of(&typed.history), &typed.history, sequential_effort)];
-        let weaker: Vec<Model> =
-            self.models.iter().copied().filter(|model| implied(*model, &judged).is_none()).collect();
-        if !weaker.is_empty() {
-            // Evidence from all responses together does not hold in models that do not need all of
-            // them to be right.
-            let spec = spec_of(&History::default());
-            judged.extend(views::check_all(&weaker, &spec, &typed.history, effort));
-        }
-        judged.into_iter().map(|judgement| with_names(judgement, &typed.sources)).collect()
+    let subject = Subject::new(log, object)?;
+    let (history, effort) = (&subject.history, question.effort);
+    let sequential_effort = if models == [Model::Sequential] { effort } else { halved(effort) };
+    let mut judged = vec![sequential::check(&subject.spec(history), history, sequential_effort)];
+    let weaker: Vec<Model> = models.into_iter().filter(|model| implied(*model, &judged).is_none()).collect();
+    if !weaker.is_empty() {
+        // Evidence from all responses together does not hold in models that do not need all of them
+        // to be right.
+        judged.extend(views::check_all(&weaker, &subject.spec(&History::default()), history, effort));
     }
-
-    fn none(self, _: Object) -> Vec<Judgement> {
-        Vec::new()
-    }
-}
-
-fn with_names(judgement: Judgement, sources: &[usize]) -> Judgement {
-    let finding = match judgement.finding {
-        Finding::Broken(breach) => Finding::Broken(Box::new(renamed(*breach, sources, '#'))),
-        other => other,
-    };
-    Judgement { finding, ..judgement }
+    Ok(judged.into_iter().map(|judgement| renamed(judgement, &subject.sources, '#')).collect())
 }

@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use super::{Anomalous, Answer, Core, Explained};
 use crate::format::objects::{self, Keying, Parts};
 use crate::format::{Datum, Ending, Log, Operation};
-use crate::model::{AnomalyName, Breach, Finding, Judgement, Model, Summary};
+use crate::model::{AnomalyName, Breach, Finding, Judgement, Summary};
+use crate::words::{cut, joined};
 
 /// How many operations of a core, of an order or of a witness are listed.
 const LISTED_MAX: usize = 24;
@@ -18,124 +19,184 @@ const REQUEST_CHARACTERS_MAX: usize = 160;
 
 /// The report on an answer, in lines of at most `columns` characters as far as words allow.
 pub fn report(log: &Log, answer: &Answer, columns: usize) -> String {
-    let mut text = String::new();
+    let mut report = Report { log, answer, columns, text: String::new() };
     match answer.findings.as_slice() {
-        [explained] => finding(&mut text, log, answer, explained, columns),
-        findings => several(&mut text, log, answer, findings, columns),
+        [explained] => report.finding(explained),
+        findings => report.several(findings),
     }
-    anomalies(&mut text, answer, columns);
-    for assumption in &answer.assumptions {
-        text.push('\n');
-        paragraph(&mut text, assumption, "", columns);
-    }
-    text
+    report.anomalies();
+    answer.assumptions.iter().for_each(|assumption| report.paragraph(assumption));
+    report.text
 }
 
-/// Reports several models: a summary, a line for each, and why the weakest broken ones are broken.
-/// A stronger one is broken for the same reason.
-fn several(text: &mut String, log: &Log, answer: &Answer, findings: &[Explained], columns: usize) {
-    let summary = Summary::new(findings.iter().map(|explained| explained.judgement.clone()).collect());
-    for line in summary.to_string().lines() {
-        paragraph(text, line, "  ", columns);
+/// A report that is being written.
+struct Report<'a> {
+    log: &'a Log,
+    answer: &'a Answer,
+    columns: usize,
+    text: String,
+}
+
+impl Report<'_> {
+    /// Adds a sentence, and indents all its lines but the first.
+    fn line(&mut self, sentence: &str, indent: &str) {
+        self.text += &(wrapped(sentence, self.columns, indent).join("\n") + "\n");
     }
-    text.push('\n');
-    let titles = findings.iter().map(|explained| explained.judgement.model.title().chars().count());
-    let wide = titles.max().unwrap_or_default();
-    for Judgement { model, finding } in findings.iter().map(|explained| &explained.judgement) {
-        let verdict = match finding {
-            Finding::Kept => "kept".to_owned(),
-            Finding::Broken(breach) => {
-                breach.anomaly.as_ref().map_or_else(|| "broken".to_owned(), |name| format!("broken: {name}"))
+
+    /// Adds an empty line, unless the report begins here, and a sentence.
+    fn paragraph(&mut self, sentence: &str) {
+        self.gap(!self.text.is_empty());
+        self.line(sentence, "");
+    }
+
+    fn gap(&mut self, is_wanted: bool) {
+        self.text.extend(is_wanted.then_some('\n'));
+    }
+
+    fn steps(&mut self, breach: &Breach) {
+        breach.steps.iter().for_each(|step| self.line(&format!("- {}", step.text), "  "));
+    }
+
+    /// Reports several models: a summary, a line for each, and why the weakest broken ones are
+    /// broken. A stronger one is broken for the same reason.
+    fn several(&mut self, findings: &[Explained]) {
+        let summary = Summary::new(findings.iter().map(|explained| explained.judgement.clone()).collect());
+        summary.to_string().lines().for_each(|line| self.line(line, "  "));
+        self.gap(true);
+        let titles = summary.judgements.iter().map(|judgement| judgement.model.title().chars().count());
+        let wide = titles.max().unwrap_or_default();
+        for Judgement { model, finding } in &summary.judgements {
+            let verdict = match finding {
+                Finding::Kept => "kept".to_owned(),
+                Finding::Broken(breach) => breach
+                    .anomaly
+                    .as_ref()
+                    .map_or_else(|| "broken".to_owned(), |name| format!("broken: {name}")),
+                Finding::Unknown { .. } => "unknown".to_owned(),
+            };
+            let lines =
+                wrapped(&format!("{:<wide$}  {verdict}", model.title()), self.columns.max(wide + 2), "  ");
+            self.text += &(lines.join("\n") + "\n");
+        }
+        let broken = findings.iter().filter(|each| summary.weakest_broken.contains(&each.judgement.model));
+        let mut reported: Vec<&Finding> = Vec::new();
+        for explained in broken.chain(findings.iter().filter(|each| each.judgement.is_unknown())) {
+            if !reported.contains(&&explained.judgement.finding) {
+                reported.push(&explained.judgement.finding);
+                self.finding(explained);
             }
-            Finding::Unknown { .. } => "unknown".to_owned(),
-        };
-        paragraph(text, &format!("{:<wide$}  {verdict}", model.title()), "  ", columns.max(wide + 2));
-    }
-    let mut told: Vec<&Breach> = Vec::new();
-    for explained in findings.iter().filter(|each| summary.weakest_broken.contains(&each.judgement.model)) {
-        let Some(breach) = explained.judgement.breach().filter(|breach| !told.contains(breach)) else {
-            continue;
-        };
-        told.push(breach);
-        text.push('\n');
-        finding(text, log, answer, explained, columns);
-    }
-    let unknown =
-        findings.iter().filter(|explained| matches!(explained.judgement.finding, Finding::Unknown { .. }));
-    let mut reasons: Vec<&str> = Vec::new();
-    for explained in unknown {
-        let Finding::Unknown { reason } = &explained.judgement.finding else { continue };
-        if !reasons.contains(&reason.as_str()) {
-            reasons.push(reason);
-            text.push('\n');
-            finding(text, log, answer, explained, columns);
         }
     }
-}
 
-/// The names of all anomalies of transactions, if there are more than were already named.
-fn anomalies(text: &mut String, answer: &Answer, columns: usize) {
-    let told = answer.findings.iter().filter_map(|explained| explained.judgement.breach()?.anomaly.as_ref());
-    let told: Vec<&AnomalyName> = if answer.findings.len() == 1 { told.collect() } else { Vec::new() };
-    let mut others: Vec<&Anomalous> = Vec::new();
-    for anomalous in &answer.anomalies {
-        if !told.contains(&&anomalous.name) && !others.iter().any(|other| other.name == anomalous.name) {
-            others.push(anomalous);
-        }
-    }
-    if others.is_empty() {
-        return;
-    }
-    let _ = writeln!(text, "\n{}", if told.is_empty() { "Anomalies:" } else { "Other anomalies:" });
-    for Anomalous { name, meaning, breaks, operations } in others {
-        let transactions: Vec<String> = operations.iter().map(|index| format!("T{index}")).collect();
-        let them =
-            if transactions.is_empty() { String::new() } else { format!(" ({})", transactions.join(", ")) };
-        let sentence = format!("- {name}: {meaning}{them}; it breaks {}.", breaks.title());
-        paragraph(text, &sentence, "  ", columns);
-    }
-}
-
-fn finding(text: &mut String, log: &Log, answer: &Answer, explained: &Explained, columns: usize) {
-    let title = explained.judgement.model.title();
-    match &explained.judgement.finding {
-        Finding::Kept => paragraph(text, &format!("Kept: {title}."), "", columns),
-        Finding::Unknown { reason } => {
-            paragraph(text, &format!("Unknown: {title}, because {reason}."), "", columns);
-        }
-        Finding::Broken(breach)
-            if explained.judgement.model == Model::Linearizable && explained.core.is_some() =>
-        {
-            linearizability(text, log, answer, explained, breach, columns);
-        }
-        Finding::Broken(breach) => {
-            let sentence = named(answer, breach);
-            let starts_with_name = breach.anomaly.is_some() && answer.object.is_transactional();
-            let sentence = if starts_with_name { sentence } else { capitalized(&sentence) };
-            paragraph(text, &format!("Broken: {title}. {sentence}."), "", columns);
-            let operations: Vec<usize> = breach.witness.iter().map(|each| each.id.0 as usize).collect();
-            if !operations.is_empty() {
-                text.push('\n');
+    /// The names of all anomalies of transactions, if there are more than were already named.
+    fn anomalies(&mut self) {
+        let mut named: Vec<&AnomalyName> = match &self.answer.findings[..] {
+            [only] => Vec::from_iter(only.judgement.breach().and_then(|breach| breach.anomaly.as_ref())),
+            _ => Vec::new(),
+        };
+        let mut heading = Some(if named.is_empty() { "\nAnomalies:\n" } else { "\nOther anomalies:\n" });
+        for Anomalous { name, meaning, breaks, operations } in &self.answer.anomalies {
+            if !named.contains(&name) {
+                named.push(name);
+                self.text.extend(heading.take());
+                let them = joined(operations.iter().map(|index| format!("T{index}")), ", ");
+                let them = if operations.is_empty() { String::new() } else { format!(" ({them})") };
+                self.line(&format!("- {name}: {meaning}{them}; it breaks {}.", breaks.title()), "  ");
             }
-            list(
-                text,
-                log,
-                &operations,
-                Marks { numbers: Some(answer.mark()), ..Marks::new(answer) },
-                columns,
+        }
+    }
+
+    fn finding(&mut self, explained: &Explained) {
+        let title = explained.judgement.model.title();
+        let breach = match &explained.judgement.finding {
+            Finding::Kept => return self.paragraph(&format!("Kept: {title}.")),
+            Finding::Unknown { reason } => {
+                return self.paragraph(&format!("Unknown: {title}, because {reason}."));
+            }
+            Finding::Broken(breach) => breach,
+        };
+        let operations: Vec<usize> = breach.witness.iter().map(|each| each.id.0 as usize).collect();
+        if let (Some(core), [last, concurrent @ ..]) = (&explained.core, &operations[..]) {
+            return self.linearizability(core, breach, *last, concurrent);
+        }
+        let sentence = named(self.answer, breach);
+        let starts_with_name = breach.anomaly.is_some() && self.answer.object.is_transactional();
+        let sentence = if starts_with_name { sentence } else { capitalized(&sentence) };
+        self.paragraph(&format!("Broken: {title}. {sentence}."));
+        self.gap(!operations.is_empty());
+        self.list(&operations, Some(self.answer.mark()), &|_| String::new());
+        self.gap(!breach.steps.is_empty());
+        self.steps(breach);
+        if let Some(first) = operations.first().filter(|_| starts_with_name && !breach.steps.is_empty()) {
+            self.line(&format!("So T{first} would come before itself."), "");
+        }
+    }
+
+    /// Explains why there is no linearization: the operation, the operations that already contradict
+    /// it, the possible states, and an order of what came before.
+    fn linearizability(&mut self, core: &Core, breach: &Breach, last: usize, concurrent: &[usize]) {
+        let (log, keying) = (self.log, self.answer.keying);
+        let operation = &log.operations[last];
+        let (what, process, lines) =
+            (describe(operation, keying), log.client_name(operation.client), lines_of(operation));
+        self.paragraph(&format!(
+            "Broken: linearizability. `{what}` of process {process} ({lines}) cannot have taken effect at any \
+             moment between its invocation and its return."
+        ));
+        self.paragraph(&core_sentence(core));
+        self.list(&core.operations, None, &|index| {
+            let alike = core.alike.iter().find(|(other, _)| *other == index);
+            let alike = alike.map_or_else(String::new, |(_, count)| format!("  and {count} such before it"));
+            alike + if index == last { "  <- cannot be placed" } else { "" }
+        });
+        if !breach.steps.is_empty() {
+            self.paragraph("What it ran into, in every state that was possible when it returned:");
+            self.steps(breach);
+        }
+        if !concurrent.is_empty() {
+            self.paragraph("In flight then, in any order or not at all, and no help:");
+            self.list(concurrent, None, &|_| String::new());
+        }
+        if let Some(order) = self.answer.orders.first() {
+            let cut = order.len().saturating_sub(ORDER_SHOWN_MAX);
+            let shown = order[cut..].iter().map(|&index| &log.operations[index]);
+            let shown =
+                joined(shown.map(|it| format!("{} (line {})", describe(it, keying), it.place.line)), ", ");
+            let lead = if cut > 0 { format!("{cut} others, then ") } else { String::new() };
+            self.paragraph(&format!(
+                "Everything before it can be explained, for example in this order: {lead}{shown}."
+            ));
+        }
+    }
+
+    /// Lists operations, one a line: with their numbers if these have a `mark`, and with a `note`.
+    fn list(&mut self, operations: &[usize], mark: Option<&str>, note: &dyn Fn(usize) -> String) {
+        let (earlier, shown) = operations.split_at(operations.len().saturating_sub(LISTED_MAX));
+        if !earlier.is_empty() {
+            let _ = writeln!(self.text, "  {} earlier ones, and", earlier.len());
+        }
+        let log = self.log;
+        let cells = |&index: &usize| {
+            let operation = &log.operations[index];
+            let number = mark.map_or_else(String::new, |mark| format!("{mark}{index}  "));
+            [
+                number,
+                lines_of(operation),
+                log.client_name(operation.client),
+                describe(operation, self.answer.keying),
+            ]
+        };
+        let rows: Vec<[String; 4]> = shown.iter().map(cells).collect();
+        let [a, b, c] =
+            [0, 1, 2].map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+        for ([number, lines, process, what], &index) in rows.iter().zip(shown) {
+            let (line, note) =
+                (format!("  {number:<a$}{lines:<b$}  process {process:<c$}  {what}"), note(index));
+            let _ = writeln!(
+                self.text,
+                "{}{note}",
+                cut(&line, self.columns.saturating_sub(note.chars().count()))
             );
-            if !breach.steps.is_empty() {
-                text.push('\n');
-            }
-            for step in &breach.steps {
-                paragraph(text, &format!("- {}", step.text), "  ", columns);
-            }
-            if let (true, Some(first)) = (
-                breach.anomaly.is_some() && !breach.steps.is_empty() && answer.object.is_transactional(),
-                operations.first(),
-            ) {
-                let _ = writeln!(text, "So T{first} would come before itself.");
-            }
         }
     }
 }
@@ -152,73 +213,6 @@ pub fn named(answer: &Answer, breach: &Breach) -> String {
 fn capitalized(sentence: &str) -> String {
     let mut characters = sentence.chars();
     characters.next().map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
-}
-
-/// Explains why there is no linearization: the operation, the operations that already contradict
-/// it, the possible states, and an order of what came before.
-fn linearizability(
-    text: &mut String,
-    log: &Log,
-    answer: &Answer,
-    explained: &Explained,
-    breach: &Breach,
-    columns: usize,
-) {
-    let Some(last) = breach.witness.first().map(|operation| operation.id.0 as usize) else { return };
-    let operation = &log.operations[last];
-    let sentence = format!(
-        "Broken: linearizability. `{}` of process {} ({}) cannot have taken effect at any moment between its \
-         invocation and its return.",
-        describe(operation, answer.keying),
-        log.client_name(operation.client),
-        lines_of(operation)
-    );
-    paragraph(text, &sentence, "", columns);
-    if let Some(core) = &explained.core {
-        text.push('\n');
-        paragraph(text, &core_sentence(core), "", columns);
-        list(
-            text,
-            log,
-            &core.operations,
-            Marks { last: Some(last), alike: &core.alike, ..Marks::new(answer) },
-            columns,
-        );
-    }
-    if !breach.steps.is_empty() {
-        text.push('\n');
-        paragraph(text, "What it ran into, in every state that was possible when it returned:", "", columns);
-    }
-    for step in &breach.steps {
-        paragraph(text, &format!("- {}", step.text), "  ", columns);
-    }
-    let concurrent: Vec<usize> =
-        breach.witness[1..].iter().map(|operation| operation.id.0 as usize).collect();
-    if !concurrent.is_empty() {
-        text.push('\n');
-        paragraph(text, "In flight then, in any order or not at all, and no help:", "", columns);
-        list(text, log, &concurrent, Marks::new(answer), columns);
-    }
-    if let Some(order) = answer.orders.first() {
-        text.push('\n');
-        let shown: Vec<String> = order[order.len().saturating_sub(ORDER_SHOWN_MAX)..]
-            .iter()
-            .map(|&index| {
-                format!(
-                    "{} (line {})",
-                    describe(&log.operations[index], answer.keying),
-                    log.operations[index].place.line
-                )
-            })
-            .collect();
-        let cut = order.len().saturating_sub(ORDER_SHOWN_MAX);
-        let lead = if cut > 0 { format!("{cut} others, then ") } else { String::new() };
-        let sentence = format!(
-            "Everything before it can be explained, for example in this order: {lead}{}.",
-            shown.join(", ")
-        );
-        paragraph(text, &sentence, "", columns);
-    }
 }
 
 fn core_sentence(core: &Core) -> String {
@@ -244,67 +238,6 @@ fn core_sentence(core: &Core) -> String {
     };
     let rest = if core.is_minimal { "" } else { " (fewer may be; the search was cut short)" };
     format!("{these} impossible already{before}{others}{rest}:")
-}
-
-/// The mark of the operation that cannot be linearized.
-const LAST: &str = "  <- cannot be placed";
-
-/// Marks in a list of operations.
-#[derive(Clone, Copy)]
-struct Marks<'a> {
-    /// How the log names its objects.
-    keying: Keying,
-    /// The operation that cannot be placed.
-    last: Option<usize>,
-    /// For operations that stand for others before them, how many these are.
-    alike: &'a [(usize, usize)],
-    /// What stands before their numbers, where a text calls them by these.
-    numbers: Option<&'static str>,
-}
-
-impl Marks<'_> {
-    /// No mark at all.
-    fn new(answer: &Answer) -> Self {
-        Self { keying: answer.keying, last: None, alike: &[], numbers: None }
-    }
-
-    /// What stands behind an operation.
-    fn behind(&self, index: usize) -> String {
-        let alike = self.alike.iter().find(|(other, _)| *other == index);
-        let alike = alike.map_or_else(String::new, |(_, count)| format!("  and {count} such before it"));
-        let last = if self.last == Some(index) { LAST } else { "" };
-        alike + last
-    }
-}
-
-/// Operations, one a line.
-fn list(text: &mut String, log: &Log, operations: &[usize], marks: Marks<'_>, columns: usize) {
-    let shown =
-        if operations.len() > LISTED_MAX { &operations[operations.len() - LISTED_MAX..] } else { operations };
-    if shown.len() < operations.len() {
-        let _ = writeln!(text, "  {} earlier ones, and", operations.len() - shown.len());
-    }
-    let number = |index: usize| marks.numbers.map_or_else(String::new, |mark| format!("{mark}{index}"));
-    let width = |part: &dyn Fn(usize) -> String| {
-        shown.iter().map(|&index| part(index).chars().count()).max().unwrap_or_default()
-    };
-    let lines = |index: usize| lines_of(&log.operations[index]);
-    let process = |index: usize| log.client_name(log.operations[index].client);
-    let (numbers_wide, lines_wide, process_wide) = (width(&number), width(&lines), width(&process));
-    for &index in shown {
-        let mark = marks.behind(index);
-        let number = match marks.numbers {
-            Some(_) => format!("{:<numbers_wide$}  ", number(index)),
-            None => String::new(),
-        };
-        let line = format!(
-            "  {number}{:<lines_wide$}  process {:<process_wide$}  {}",
-            lines(index),
-            process(index),
-            describe(&log.operations[index], marks.keying)
-        );
-        let _ = writeln!(text, "{}{mark}", cut(&line, columns.saturating_sub(mark.chars().count())));
-    }
 }
 
 fn lines_of(operation: &Operation) -> String {
@@ -364,13 +297,9 @@ fn etcd_request(operation: &Operation) -> Option<String> {
 
 /// The parts of a transaction, if it is one.
 fn transaction(text: &mut String, operation: &Operation) -> bool {
-    let asked_or_answered = match &operation.ending {
-        Ending::Returned { value, .. } if !value.is_nil() => value,
-        _ => &operation.argument,
-    };
-    let Some(parts) = asked_or_answered.as_list() else { return false };
-    let is_one = &*operation.function == "txn" || !parts.is_empty() && parts.iter().all(objects::is_part);
-    if !is_one {
+    let value = objects::returned(operation).filter(|value| !value.is_nil()).unwrap_or(&operation.argument);
+    let Some(parts) = value.as_list() else { return false };
+    if &*operation.function != "txn" && !objects::has_parts(value) {
         return false;
     }
     if parts.is_empty() {
@@ -382,8 +311,7 @@ fn transaction(text: &mut String, operation: &Operation) -> bool {
             // The function and the key are names; values are told apart by how they are written.
             word.as_name().filter(|_| place < 2).map_or_else(|| word.to_string(), str::to_owned)
         });
-        let words: Vec<String> = words.collect();
-        let _ = write!(text, "{before}{}", words.join(" "));
+        let _ = write!(text, "{before}{}", joined(words, " "));
     }
     true
 }
@@ -407,21 +335,6 @@ fn single(text: &mut String, operation: &Operation, parts: Parts<'_>) {
 
 fn short(value: &Datum) -> String {
     cut(&value.to_string(), VALUE_CHARACTERS_MAX)
-}
-
-/// As much of a text as fits.
-fn cut(text: &str, characters_max: usize) -> String {
-    if text.chars().count() <= characters_max {
-        return text.to_owned();
-    }
-    text.chars().take(characters_max.saturating_sub(1)).chain(['…']).collect()
-}
-
-fn paragraph(text: &mut String, sentence: &str, indent: &str, columns: usize) {
-    for line in wrapped(sentence, columns, indent) {
-        text.push_str(&line);
-        text.push('\n');
-    }
 }
 
 /// A sentence in lines of at most `columns` characters, all but the first indented. A longer word

@@ -5,15 +5,15 @@
 //! store.
 
 use super::{Answer, Explained};
-use crate::format::objects::is_question;
-use crate::format::{Ending, Log, Object, Operation, Other};
+use crate::format::objects::{has_failed, is_question, returned};
+use crate::format::{Log, Object, Operation, Other};
 use crate::model::{Finding, Model};
 
 /// Keeps only the verdicts that also hold for another course of events.
 pub(super) fn keep_common(answer: &mut Answer, second: &Answer, other: &Other) {
     for Explained { judgement, core } in &mut answer.findings {
         // Models that ignore real time do not depend on its order.
-        if other.is_of_time && !speaks_of_time(judgement.model) {
+        if other.is_of_time && !depends_on_time(judgement.model) {
             continue;
         }
         let found = second.findings.iter().find(|explained| explained.judgement.model == judgement.model);
@@ -28,14 +28,11 @@ pub(super) fn keep_common(answer: &mut Answer, second: &Answer, other: &Other) {
     }
 }
 
-fn speaks_of_time(model: Model) -> bool {
+fn depends_on_time(model: Model) -> bool {
+    use Model::{Eventual, Linearizable, StalenessTime, StalenessVersions, StrictSerializable};
     matches!(
         model,
-        Model::Linearizable
-            | Model::StrictSerializable
-            | Model::StalenessVersions { .. }
-            | Model::StalenessTime { .. }
-            | Model::Eventual { .. }
+        Linearizable | StrictSerializable | StalenessVersions { .. } | StalenessTime { .. } | Eventual { .. }
     )
 }
 
@@ -49,25 +46,20 @@ pub(super) fn withdraw_vacuous(log: &Log, answer: &mut Answer) {
     if !answer.findings.iter().any(is_kept) {
         return;
     }
-    let (mut answered, mut failed, mut questions, mut told) = (0, 0, 0, 0);
-    for operation in &log.operations {
-        let is_answered = matches!(operation.ending, Ending::Returned { .. });
-        // A failed operation did not happen and returned nothing.
-        let has_failed = matches!(operation.ending, Ending::Failed { .. });
-        let is_telling = is_telling(answer.object, operation) && !has_failed;
-        answered += usize::from(is_answered);
-        failed += usize::from(has_failed);
-        questions += usize::from(is_telling);
-        told += usize::from(is_answered && is_telling);
-    }
+    let count =
+        |is_counted: &dyn Fn(&Operation) -> bool| log.operations.iter().filter(|it| is_counted(it)).count();
+    let (answered, failed) = (count(&|it| returned(it).is_some()), count(&has_failed));
+    // A failed operation did not happen and returned nothing.
+    let reads = count(&|it| can_be_wrong(answer.object, it) && !has_failed(it));
+    let results = count(&|it| can_be_wrong(answer.object, it) && returned(it).is_some());
     let all = log.operations.len();
     // A failure is a response too, but if every operation failed nothing is known.
     let reason = if answered == 0 || (answered + failed) * ANSWERED_ONE_IN < all {
         format!("of {all} operations {} answered, and so little breaks no model", were(answered))
-    } else if told * ANSWERED_ONE_IN * ANSWERED_ONE_IN < questions {
+    } else if results * ANSWERED_ONE_IN * ANSWERED_ONE_IN < reads {
         format!(
-            "of {questions} operations that ask for something {} answered, and the others break no model",
-            were(told)
+            "of {reads} operations with a result {} answered, and the others break no model",
+            were(results)
         )
     } else {
         if answered * ANSWERED_ONE_IN < all {
@@ -75,7 +67,7 @@ pub(super) fn withdraw_vacuous(log: &Log, answer: &mut Answer) {
                 .assumptions
                 .push(format!("Only {answered} of {all} operations succeeded: that says little."));
         }
-        if questions == 0 {
+        if reads == 0 {
             answer.assumptions.push(
                 "Nothing was read, so no answer could have been wrong: whatever the store did, this is kept."
                     .to_owned(),
@@ -97,7 +89,7 @@ fn were(count: usize) -> String {
 }
 
 /// Whether the operation returns something that can be wrong.
-fn is_telling(object: Object, operation: &Operation) -> bool {
+fn can_be_wrong(object: Object, operation: &Operation) -> bool {
     match object {
         Object::ListAppend | Object::ReadWrite => {
             let parts = operation.argument.as_list().unwrap_or_default();

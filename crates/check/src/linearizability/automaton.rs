@@ -13,12 +13,9 @@
 //! in use. Actions beyond the first [`TABLE_ACTIONS_MAX`] are dropped when nothing in flight needs
 //! them. The table has a fixed maximum size.
 
-use std::hash::Hash;
-
 use crate::hashing::hash_of;
+use crate::numbering::Numbering;
 use crate::specification::{Effect, Specification};
-
-use super::search::Scope;
 
 /// Actions that are stored permanently and have a column in the table.
 const TABLE_ACTIONS_MAX: usize = 512;
@@ -26,15 +23,15 @@ const TABLE_ACTIONS_MAX: usize = 512;
 const TABLE_STATES_MAX: usize = 2_048;
 /// The initial capacity of the table, so that it does not have to grow for a short history.
 const TABLE_CELLS_FIRST: usize = 512;
-/// How many hash table places are probed for an action.
+/// How many cells of the hash table are probed for an action.
 const PROBES_MAX: usize = 16;
 /// With fewer states than this, none is dropped.
 const STATES_KEPT_MAX: usize = 4_096;
 
 /// No number, or an illegal step.
-pub(super) const NONE: u32 = u32::MAX;
+const NONE: u32 = u32::MAX;
 /// A step that has not been computed.
-const UNASKED: u32 = u32::MAX - 1;
+const UNKNOWN: u32 = u32::MAX - 1;
 /// A legal step whose next state has not been computed.
 const LEGAL: u32 = u32::MAX - 2;
 
@@ -68,7 +65,7 @@ pub(super) trait Automaton {
     fn objection(&self, state: u32, action: u32) -> String;
 }
 
-/// An operation with its output, whoever invoked it.
+/// An operation with its output, without its client.
 #[derive(Clone, Debug)]
 struct Action<I, O> {
     input: I,
@@ -85,12 +82,12 @@ pub(super) struct TransitionTable<S: Specification> {
     spec: S,
     /// Whether all operations concern one part of the object.
     is_partition: bool,
-    states: Interned<S::State>,
+    states: Numbering<S::State>,
     states_max: usize,
     /// Actions that are stored permanently.
     actions: Vec<Action<S::Input, S::Output>>,
-    /// Their numbers by their hash; 0 is an empty place and 1 the first action.
-    places: Vec<u32>,
+    /// Their numbers by their hash; 0 is an empty cell and 1 the first action.
+    cells: Vec<u32>,
     /// Actions that are numbered only while they are in flight, from [`TABLE_ACTIONS_MAX`].
     passing: Vec<Option<Action<S::Input, S::Output>>>,
     free: Vec<u32>,
@@ -103,16 +100,16 @@ pub(super) struct TransitionTable<S: Specification> {
 
 impl<S: Specification> TransitionTable<S> {
     /// The table for operations that concern the whole object, or one part of it.
-    pub fn new(spec: S, scope: &Scope) -> Self {
-        let mut states = Interned::default();
+    pub fn new(spec: S, is_partition: bool) -> Self {
+        let mut states = Numbering::default();
         states.number(spec.initial());
         Self {
             spec,
-            is_partition: matches!(scope, Scope::Partition(_)),
+            is_partition,
             states,
             states_max: STATES_KEPT_MAX,
             actions: Vec::new(),
-            places: vec![0; TABLE_ACTIONS_MAX * 2],
+            cells: vec![0; TABLE_ACTIONS_MAX * 2],
             passing: Vec::new(),
             free: Vec::new(),
             are_kept: false,
@@ -126,9 +123,9 @@ impl<S: Specification> TransitionTable<S> {
         let hash = hash_of(input);
         let mut vacant = None;
         for probe in 0..PROBES_MAX {
-            let place = (hash as usize + probe) & (self.places.len() - 1);
-            let Some(number) = self.places[place].checked_sub(1) else {
-                vacant = Some(place);
+            let cell = (hash as usize + probe) & (self.cells.len() - 1);
+            let Some(number) = self.cells[cell].checked_sub(1) else {
+                vacant = Some(cell);
                 break;
             };
             let known = self.known(number);
@@ -143,9 +140,9 @@ impl<S: Specification> TransitionTable<S> {
         };
         let action = Action { input: input.clone(), output: output.cloned(), effect, hash, leads_to: NONE };
         match vacant {
-            Some(place) if self.actions.len() < TABLE_ACTIONS_MAX => {
+            Some(cell) if self.actions.len() < TABLE_ACTIONS_MAX => {
                 self.actions.push(action);
-                self.places[place] = self.actions.len() as u32;
+                self.cells[cell] = self.actions.len() as u32;
                 self.add_column();
                 self.actions.len() as u32 - 1
             }
@@ -178,7 +175,7 @@ impl<S: Specification> TransitionTable<S> {
     }
 
     pub fn state(&self, number: u32) -> &S::State {
-        self.states.value(number)
+        &self.states.values()[number as usize]
     }
 
     /// Looks a step up in the table.
@@ -186,14 +183,14 @@ impl<S: Specification> TransitionTable<S> {
     fn look_up(&self, state: u32, action: u32) -> u32 {
         let (row, column) = (state as usize, action as usize);
         if column >= self.columns || row >= TABLE_STATES_MAX {
-            return UNASKED;
+            return UNKNOWN;
         }
-        self.table.get(row * self.columns + column).copied().unwrap_or(UNASKED)
+        self.table.get(row * self.columns + column).copied().unwrap_or(UNKNOWN)
     }
 
     #[cold]
     fn find_target(&mut self, action: u32) -> u32 {
-        let after = self.ask(0, action).expect("an overwrite is legal in every state");
+        let after = self.compute(0, action).expect("an overwrite is legal in every state");
         let known = match self.actions.get_mut(action as usize) {
             Some(action) => Some(action),
             None => self.passing[action as usize - TABLE_ACTIONS_MAX].as_mut(),
@@ -203,9 +200,9 @@ impl<S: Specification> TransitionTable<S> {
     }
 
     #[inline(never)]
-    fn ask(&mut self, state: u32, action: u32) -> Option<u32> {
+    fn compute(&mut self, state: u32, action: u32) -> Option<u32> {
         let Action { input, output, effect, .. } = self.known(action);
-        let (before, output) = (self.states.value(state), output.as_ref());
+        let (before, output) = (self.state(state), output.as_ref());
         let number = if *effect == Effect::ReadOnly {
             let is_legal = self.spec.is_legal(before, input, output);
             // A read-only operation leaves the state as it is.
@@ -220,11 +217,11 @@ impl<S: Specification> TransitionTable<S> {
     }
 
     #[inline(never)]
-    fn ask_whether_legal(&mut self, state: u32, action: u32) -> bool {
+    fn compute_legality(&mut self, state: u32, action: u32) -> bool {
         let Action { input, output, .. } = self.known(action);
-        let Some(is_legal) = self.spec.is_legal(self.states.value(state), input, output.as_ref()) else {
+        let Some(is_legal) = self.spec.is_legal(self.state(state), input, output.as_ref()) else {
             // A full step costs no more and yields the next state as well.
-            return self.ask(state, action).is_some();
+            return self.compute(state, action).is_some();
         };
         self.note(state, action, if is_legal { LEGAL } else { NONE });
         is_legal
@@ -236,7 +233,7 @@ impl<S: Specification> TransitionTable<S> {
         if column < TABLE_ACTIONS_MAX && row < TABLE_STATES_MAX {
             let cell = row * self.columns + column;
             if self.table.len() <= cell {
-                self.table.resize((row + 1) * self.columns, UNASKED);
+                self.table.resize((row + 1) * self.columns, UNKNOWN);
             }
             self.table[cell] = number;
         }
@@ -253,7 +250,7 @@ impl<S: Specification> TransitionTable<S> {
 impl<S: Specification> Automaton for TransitionTable<S> {
     fn step(&mut self, state: u32, action: u32) -> Option<u32> {
         match self.look_up(state, action) {
-            UNASKED | LEGAL => self.ask(state, action),
+            UNKNOWN | LEGAL => self.compute(state, action),
             NONE => None,
             known => Some(known),
         }
@@ -261,7 +258,7 @@ impl<S: Specification> Automaton for TransitionTable<S> {
 
     fn is_legal(&mut self, state: u32, action: u32) -> bool {
         match self.look_up(state, action) {
-            UNASKED => self.ask_whether_legal(state, action),
+            UNKNOWN => self.compute_legality(state, action),
             known => known != NONE,
         }
     }
@@ -302,19 +299,19 @@ impl<S: Specification> Automaton for TransitionTable<S> {
     }
 
     fn is_full(&self) -> bool {
-        self.states.values.len() >= self.states_max
+        self.states.values().len() >= self.states_max
     }
 
     fn collect(&mut self, used: &mut dyn Iterator<Item = &mut u32>) {
-        let mut states = Interned::default();
+        let mut states = Numbering::default();
         for number in used {
-            *number = states.number(self.states.value(*number).clone());
+            *number = states.number(self.state(*number).clone());
         }
         // State 0 must exist, since the targets of overwrites are computed from it.
-        if states.values.is_empty() {
+        if states.values().is_empty() {
             states.number(self.spec.initial());
         }
-        self.states_max = STATES_KEPT_MAX.max(states.values.len() * 2);
+        self.states_max = STATES_KEPT_MAX.max(states.values().len() * 2);
         self.states = states;
         self.table.clear();
         for action in self.actions.iter_mut().chain(self.passing.iter_mut().flatten()) {
@@ -335,57 +332,5 @@ impl<S: Specification> Automaton for TransitionTable<S> {
         let Action { input, output, .. } = self.known(action);
         let objection = |output| self.spec.objection(self.state(state), input, output);
         output.as_ref().map_or_else(String::new, objection)
-    }
-}
-
-/// Values by number, each once.
-#[derive(Clone, Debug)]
-struct Interned<T> {
-    values: Vec<(u64, T)>,
-    /// Numbers by hash, a power of two of them; 0 is an empty place and 1 the first value.
-    places: Vec<u32>,
-}
-
-impl<T> Default for Interned<T> {
-    fn default() -> Self {
-        Self { values: Vec::new(), places: vec![0; 16] }
-    }
-}
-
-impl<T: Eq + Hash> Interned<T> {
-    pub fn value(&self, number: u32) -> &T {
-        &self.values[number as usize].1
-    }
-
-    pub fn number(&mut self, value: T) -> u32 {
-        let hash = hash_of(&value);
-        let mut place = hash as usize & (self.places.len() - 1);
-        while let Some(number) = self.places[place].checked_sub(1) {
-            let (other, known) = &self.values[number as usize];
-            if *other == hash && *known == value {
-                return number;
-            }
-            place = (place + 1) & (self.places.len() - 1);
-        }
-        self.values.push((hash, value));
-        let number = u32::try_from(self.values.len()).expect("fewer states than 2^32 fit into memory");
-        self.places[place] = number;
-        if self.values.len() * 2 > self.places.len() {
-            self.grow();
-        }
-        number - 1
-    }
-
-    fn grow(&mut self) {
-        let len = self.places.len() * 2;
-        self.places.clear();
-        self.places.resize(len, 0);
-        for (index, (hash, _)) in self.values.iter().enumerate() {
-            let mut place = *hash as usize & (len - 1);
-            while self.places[place] != 0 {
-                place = (place + 1) & (len - 1);
-            }
-            self.places[place] = index as u32 + 1;
-        }
     }
 }

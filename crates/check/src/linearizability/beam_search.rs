@@ -17,30 +17,19 @@
 use crate::history::Event;
 use crate::verdict::{Unknown, Verdict};
 
-use super::Limits;
 use super::checker::{Checker, Progress, RELAXED_CONFIGURATIONS_MAX, Stop};
-
-/// The cost of a used open overwrite, relative to other open operations, one for each beam search.
-pub(super) const OVERWRITE_COSTS: [u32; 4] = [6, 1, 3, 16];
+use super::limits::Limits;
 
 /// When a beam search ends.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BeamLimits {
     /// The greatest width.
-    width_max: usize,
+    pub width_max: usize,
     /// The most configurations within one return.
-    configurations_max: usize,
-    steps_max: u64,
+    pub configurations_max: usize,
+    pub steps_max: u64,
 }
 
-impl BeamLimits {
-    /// The limits before conflict learning.
-    pub const FIRST: Self = Self { width_max: 64, configurations_max: 1_024, steps_max: 20_000 };
-}
-
-/// The greatest limit of steps, and the share of all steps.
-const STEPS_MAX: u64 = 20_000_000;
-const STEPS_SHARE: u64 = 4 * OVERWRITE_COSTS.len() as u64;
 /// Events between two points to which the search can backtrack.
 const TRAIL_SPACING: usize = 64;
 /// The most such points.
@@ -54,31 +43,7 @@ const RELAXED_STEPS_MIN_LAST: u64 = 200_000;
 /// It is tried after so many deaths at one place.
 const RELAXED_DEATHS_MIN: u32 = 2;
 
-/// A search under the relaxed condition.
-struct Relaxed<'a> {
-    progress: Progress<'a>,
-    /// Whether it can decide nothing more.
-    is_over: bool,
-}
-
-impl<'a> Relaxed<'a> {
-    fn from(frontier: &Progress<'a>) -> Self {
-        let mut progress = frontier.clone();
-        progress.search.relax();
-        Self { progress, is_over: false }
-    }
-}
-
 impl<'a> Checker<'a> {
-    /// The limits of all beam searches but the first.
-    pub(super) fn beam_limits(&self) -> BeamLimits {
-        BeamLimits {
-            width_max: self.widths.beam_max,
-            configurations_max: self.limits.configurations_max,
-            steps_max: (self.limits.steps_max / STEPS_SHARE).min(STEPS_MAX),
-        }
-    }
-
     /// Searches from a complete frontier. The verdict, if the beam reaches the end or the relaxed
     /// condition is refuted.
     pub(super) fn beam_search(
@@ -88,13 +53,17 @@ impl<'a> Checker<'a> {
         overwrite_cost: u32,
         limits: BeamLimits,
     ) -> Option<Verdict> {
-        let steps_max = frontier.search.steps().saturating_add(limits.steps_max);
         let mut beam = frontier.clone();
-        beam.search.set_limits(Limits { configurations_max: limits.configurations_max, ..self.limits });
+        beam.search.meter.limits = Limits { configurations_max: limits.configurations_max, ..self.limits };
         let mut trail = vec![beam.clone()];
         let mut width = self.widths.beam;
         let (mut deaths_here, mut furthest) = (0, 0);
-        let (mut relaxed, mut relaxed_at) = (Relaxed::from(frontier), 0);
+        let mut relaxed = frontier.clone();
+        relaxed.search.relax();
+        let (mut relaxed, mut relaxed_at) = (Some(relaxed), 0);
+        // All searches count their steps together, so that one limit covers them.
+        let steps = &mut frontier.search.meter.steps;
+        let steps_max = steps.saturating_add(limits.steps_max);
         loop {
             match self.advance(&mut beam, events, width) {
                 Stop::Done => return Some(Verdict::Linearizable),
@@ -102,25 +71,24 @@ impl<'a> Checker<'a> {
                     return Some(unknown);
                 }
                 Stop::Ended(_) => {
-                    frontier.search.set_steps(beam.search.steps());
+                    *steps = beam.search.meter.steps;
                     deaths_here += 1;
                     furthest = furthest.max(beam.position);
                     width *= self.widths.factor;
-                    let is_last = width > limits.width_max || frontier.search.steps() > steps_max;
-                    if is_last || (deaths_here >= RELAXED_DEATHS_MIN && frontier.search.steps() >= relaxed_at)
-                    {
+                    let is_last = width > limits.width_max || *steps > steps_max;
+                    if is_last || (deaths_here >= RELAXED_DEATHS_MIN && *steps >= relaxed_at) {
                         let steps_min = if is_last { RELAXED_STEPS_MIN_LAST } else { RELAXED_STEPS_MIN };
-                        if let Some(violation) = self.refute(&mut relaxed, frontier, events, steps_min) {
+                        if let Some(violation) = self.refute(&mut relaxed, steps, events, steps_min) {
                             return Some(violation);
                         }
-                        relaxed_at = frontier.search.steps() * RELAXED_STEPS_FACTOR;
+                        relaxed_at = *steps * RELAXED_STEPS_FACTOR;
                     }
                     if is_last {
                         return None;
                     }
                     trail.truncate(trail.len().saturating_sub(1 << deaths_here).max(1));
                     beam = trail.last().expect("the first point stays").clone();
-                    beam.search.set_steps(frontier.search.steps());
+                    beam.search.meter.steps = *steps;
                     beam.search.narrow(width, overwrite_cost);
                 }
                 Stop::TooWide => {
@@ -134,40 +102,38 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Continues under the relaxed condition within a limit of steps. A violation, if one is found.
+    /// Continues under the relaxed condition within a limit of steps, and returns a violation if it
+    /// finds one. The relaxed search is dropped when it can decide nothing more.
     fn refute(
         &self,
-        relaxed: &mut Relaxed<'a>,
-        frontier: &mut Progress<'a>,
+        relaxed: &mut Option<Progress<'a>>,
+        steps: &mut u64,
         events: &[Event],
         steps_min: u64,
     ) -> Option<Verdict> {
-        let steps = frontier.search.steps();
-        let steps_max = steps + steps_min.max(steps * RELAXED_STEPS_FACTOR);
-        let search = &mut relaxed.progress.search;
-        search.set_steps(steps);
+        let mut progress = relaxed.take()?;
+        let more = steps_min.max(*steps * RELAXED_STEPS_FACTOR);
+        let steps_max = *steps + more;
+        progress.search.meter.steps = *steps;
         // Repeated operations can lead to ever new states, so a single return may not take more
         // than twice the limit.
-        search.set_limits(Limits {
-            steps_max: (steps_max + (steps_max - steps)).min(self.limits.steps_max),
+        progress.search.meter.limits = Limits {
+            steps_max: (steps_max + more).min(self.limits.steps_max),
             configurations_max: self.limits.configurations_max.min(RELAXED_CONFIGURATIONS_MAX),
-        });
-        let verdict = loop {
-            if relaxed.is_over {
-                break None;
-            }
-            // A few events at a time, to check the steps in between.
-            let until = events.len().min(relaxed.progress.position + TRAIL_SPACING);
-            match self.advance(&mut relaxed.progress, &events[..until], RELAXED_CONFIGURATIONS_MAX) {
-                Stop::Ended(violation @ Verdict::Violation(_)) => break Some(violation),
-                Stop::Ended(_) | Stop::TooWide => relaxed.is_over = true,
-                Stop::Done if until == events.len() => relaxed.is_over = true,
-                Stop::Done if relaxed.progress.search.steps() >= steps_max => break None,
-                Stop::Done => {}
-            }
         };
-        frontier.search.set_steps(relaxed.progress.search.steps());
-        verdict
+        while *steps < steps_max {
+            // A few events at a time, to check the steps in between.
+            let until = events.len().min(progress.position + TRAIL_SPACING);
+            let stop = self.advance(&mut progress, &events[..until], RELAXED_CONFIGURATIONS_MAX);
+            *steps = progress.search.meter.steps;
+            match stop {
+                Stop::Ended(violation @ Verdict::Violation(_)) => return Some(violation),
+                Stop::Done if until < events.len() => {}
+                _ => return None,
+            }
+        }
+        *relaxed = Some(progress);
+        None
     }
 }
 
@@ -179,10 +145,6 @@ fn leave_point<'a>(trail: &mut Vec<Progress<'a>>, beam: &Progress<'a>) {
     }
     trail.push(beam.clone());
     if trail.len() > TRAIL_POINTS_MAX {
-        let mut index = 0;
-        trail.retain(|_| {
-            index += 1;
-            index % 2 == 1
-        });
+        *trail = trail.drain(..).step_by(2).collect();
     }
 }

@@ -1,8 +1,6 @@
 //! Configurations, and which of them dominate others.
 
-use std::hash::Hash;
-
-use crate::hashing::hash_of;
+use crate::specification::Effect;
 
 use super::mask::Mask;
 
@@ -21,26 +19,52 @@ pub(super) struct Configuration<M> {
 /// The operations in flight by what they do.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Kinds<M> {
-    /// Change nothing.
+    /// The operations that change nothing.
     pub read_only: M,
-    /// Blind writes that return.
-    pub overwrite: M,
-    /// Blind writes, whether they return or not.
+    /// The blind writes, whether they return or not.
     pub blind: M,
-    /// Neither reads nor blind writes, whether they return or not.
+    /// All other operations, whether they return or not.
     pub general: M,
-    /// Never return.
-    pub unknown: M,
+    /// The operations that never return.
+    pub open: M,
+}
+
+impl<M: Mask> Kinds<M> {
+    pub fn of_effect(&mut self, effect: Effect) -> &mut M {
+        match effect {
+            Effect::ReadOnly => &mut self.read_only,
+            Effect::Overwrite => &mut self.blind,
+            Effect::General => &mut self.general,
+        }
+    }
+
+    /// The blind writes that return.
+    pub fn overwrites(&self) -> M {
+        self.blind.without(&self.open)
+    }
+
+    pub fn widened<N: Mask>(&self) -> Kinds<N> {
+        let [read_only, blind, general, open] =
+            [&self.read_only, &self.blind, &self.general, &self.open].map(M::widened);
+        Kinds { read_only, blind, general, open }
+    }
 }
 
 impl<M: Mask> Configuration<M> {
     /// Whether an overwrite in flight has neither taken effect nor could be hidden before the last
     /// overwrite.
     pub fn has_unhideable(&self, kinds: &Kinds<M>) -> bool {
-        let words = kinds.overwrite.words(&self.used);
-        (0..words).any(|index| {
-            kinds.overwrite.word(index) & !self.used.word(index) & !self.hideable.word(index) != 0
-        })
+        !kinds.overwrites().without(&self.used).without(&self.hideable).is_empty()
+    }
+
+    /// Whether the operation in `slot` may return: it has taken effect, or it was in flight at the
+    /// last overwrite, which hid it (rule 2).
+    pub fn explains(&self, slot: usize) -> bool {
+        self.used.contains(slot) || self.hideable.contains(slot)
+    }
+
+    pub fn widened<N: Mask>(&self) -> Configuration<N> {
+        Configuration { used: self.used.widened(), hideable: self.hideable.widened(), state: self.state }
     }
 
     /// The same without the operation in `slot`, which is over.
@@ -64,12 +88,13 @@ impl<M: Mask> Configuration<M> {
         (0..words).all(|index| {
             let (used, other_used) = (self.used.word(index), other.used.word(index));
             let (hideable, other_hideable) = (self.hideable.word(index), other.hideable.word(index));
-            let (read_only, overwrite) = (kinds.read_only.word(index), kinds.overwrite.word(index));
+            let open = kinds.open.word(index);
+            let overwrite = kinds.blind.word(index) & !open;
             let only_here = used & !other_used;
             let only_there = other_used & !used;
             let left_there = overwrite & !used & (other_used | other_hideable) & !hideable;
-            let wrong_there = only_there & !(overwrite | kinds.unknown.word(index));
-            (only_here & !read_only) | wrong_there | left_there == 0
+            let wrong_there = only_there & !(overwrite | open);
+            (only_here & !kinds.read_only.word(index)) | wrong_there | left_there == 0
         })
     }
 
@@ -79,11 +104,11 @@ impl<M: Mask> Configuration<M> {
     pub fn cost(&self, kinds: &Kinds<M>, overwrite_cost: u32) -> (u32, u32) {
         let (mut spent, mut settled) = (0, 0);
         for index in 0..self.used.words(&self.hideable) {
-            let unknown = kinds.unknown.word(index);
-            let used = self.used.word(index) & unknown;
+            let open = kinds.open.word(index);
+            let used = self.used.word(index) & open;
             let overwrites = (used & kinds.blind.word(index)).count_ones();
             spent += used.count_ones() - overwrites + overwrites * overwrite_cost;
-            settled += ((self.used.word(index) & !unknown) | self.hideable.word(index)).count_ones();
+            settled += ((self.used.word(index) & !open) | self.hideable.word(index)).count_ones();
         }
         (spent, u32::MAX - settled)
     }
@@ -128,11 +153,8 @@ fn reduce_few<M: Mask>(configurations: &mut Vec<Configuration<M>>, kinds: &Kinds
 
 fn reduce_many<M: Mask>(configurations: &mut Vec<Configuration<M>>, kinds: &Kinds<M>) {
     // Equal states are adjacent, and those with the fewest used operations come first.
-    let mut order: Vec<(u32, u32, u32)> = configurations
-        .iter()
-        .enumerate()
-        .map(|(index, configuration)| (configuration.state, configuration.used.count(), index as u32))
-        .collect();
+    let rank = |(each, index): (&Configuration<M>, u32)| (each.state, each.used.count(), index);
+    let mut order: Vec<(u32, u32, u32)> = configurations.iter().zip(0..).map(rank).collect();
     order.sort_unstable();
     let mut superfluous = vec![false; configurations.len()];
     for (position, &(state, _, index)) in order.iter().enumerate() {
@@ -156,113 +178,6 @@ fn reduce_many<M: Mask>(configurations: &mut Vec<Configuration<M>>, kinds: &Kind
             }
         }
     }
-    let mut index = 0;
-    configurations.retain(|_| {
-        index += 1;
-        !superfluous[index - 1]
-    });
-}
-
-/// A set of configurations in insertion order.
-#[derive(Clone, Debug)]
-pub(super) struct ConfigurationSet<M> {
-    list: Vec<Configuration<M>>,
-    /// An open-addressing hash table over the list, used once the list is long. 0 is an empty
-    /// place.
-    places: Vec<u32>,
-    is_hashed: bool,
-}
-
-/// Lists up to this length are searched linearly.
-const LOOKED_THROUGH_MAX: usize = 12;
-
-impl<M> Default for ConfigurationSet<M> {
-    fn default() -> Self {
-        Self { list: Vec::new(), places: Vec::new(), is_hashed: false }
-    }
-}
-
-impl<M: Mask> ConfigurationSet<M> {
-    pub fn clear(&mut self) {
-        self.list.clear();
-        self.is_hashed = false;
-    }
-
-    pub fn len(&self) -> usize {
-        self.list.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
-    }
-
-    pub fn get(&self, index: usize) -> &Configuration<M> {
-        &self.list[index]
-    }
-
-    /// The configurations, leaving the set empty and the other list in its place.
-    pub fn swap(&mut self, list: &mut Vec<Configuration<M>>) {
-        list.clear();
-        std::mem::swap(&mut self.list, list);
-        self.is_hashed = false;
-    }
-
-    /// Adds a configuration that is known to be new.
-    #[inline]
-    pub fn push(&mut self, configuration: Configuration<M>) {
-        if self.is_hashed || self.list.len() >= LOOKED_THROUGH_MAX {
-            self.insert(configuration);
-        } else {
-            self.list.push(configuration);
-        }
-    }
-
-    /// Whether it is new.
-    #[inline]
-    pub fn insert(&mut self, configuration: Configuration<M>) -> bool {
-        if !self.is_hashed {
-            if self.list.contains(&configuration) {
-                return false;
-            }
-            self.list.push(configuration);
-            if self.list.len() > LOOKED_THROUGH_MAX {
-                self.hash_all();
-            }
-            return true;
-        }
-        let place = self.place(&configuration);
-        if self.places[place] != 0 {
-            return false;
-        }
-        self.list.push(configuration);
-        self.places[place] = self.list.len() as u32;
-        if self.list.len() * 2 > self.places.len() {
-            self.hash_all();
-        }
-        true
-    }
-
-    /// Where it is, or would be.
-    fn place(&self, configuration: &Configuration<M>) -> usize {
-        let last = self.places.len() - 1;
-        let mut place = hash_of(configuration) as usize & last;
-        while let Some(index) = self.places[place].checked_sub(1)
-            && self.list[index as usize] != *configuration
-        {
-            place = (place + 1) & last;
-        }
-        place
-    }
-
-    #[cold]
-    fn hash_all(&mut self) {
-        let len = (self.list.len() * 4).next_power_of_two();
-        self.places.clear();
-        self.places.resize(len, 0);
-        self.is_hashed = true;
-        for index in 0..self.list.len() {
-            let place = self.place(&self.list[index]);
-            self.places[place] = index as u32 + 1;
-        }
-    }
+    let mut superfluous = superfluous.into_iter();
+    configurations.retain(|_| superfluous.next() == Some(false));
 }

@@ -1,6 +1,8 @@
 //! The configurations that are explored to explain one return.
 
-use super::configuration::{Configuration, ConfigurationSet, Kinds};
+use crate::numbering::Numbering;
+
+use super::configuration::{Configuration, Kinds};
 use super::mask::Mask;
 
 /// A new configuration is compared with at most so many others in the same state.
@@ -11,36 +13,26 @@ const NONE: u32 = u32::MAX;
 
 /// Configurations in the order of their discovery. A configuration that an earlier one dominates is
 /// not added. Earlier ones have linearized fewer operations, so dominated ones tend to come later.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Explored<M> {
-    configurations: ConfigurationSet<M>,
+    configurations: Numbering<Configuration<M>>,
     /// For each configuration, the previous one with the same state.
     before: Vec<u32>,
     /// By state: the latest configuration.
     last: Vec<u32>,
 }
 
-impl<M> Default for Explored<M> {
-    fn default() -> Self {
-        Self { configurations: ConfigurationSet::default(), before: Vec::new(), last: Vec::new() }
-    }
-}
-
 impl<M: Mask> Explored<M> {
     pub fn clear(&mut self) {
-        for index in 0..self.configurations.len() {
-            self.last[self.configurations.get(index).state as usize] = NONE;
+        for configuration in self.configurations.values() {
+            self.last[configuration.state as usize] = NONE;
         }
         self.configurations.clear();
         self.before.clear();
     }
 
-    pub fn len(&self) -> usize {
-        self.configurations.len()
-    }
-
-    pub fn get(&self, index: usize) -> &Configuration<M> {
-        self.configurations.get(index)
+    pub fn all(&self) -> &[Configuration<M>] {
+        self.configurations.values()
     }
 
     /// Adds a configuration of the frontier, in which no two are equal.
@@ -56,13 +48,13 @@ impl<M: Mask> Explored<M> {
         let mut compared = 0;
         let mut other = self.last.get(state as usize).copied().unwrap_or(NONE);
         while other != NONE && compared < COMPARED_MAX {
-            if self.configurations.get(other as usize).dominates(&configuration, kinds) {
+            if self.all()[other as usize].dominates(&configuration, kinds) {
                 return;
             }
             other = self.before[other as usize];
             compared += 1;
         }
-        if self.configurations.insert(configuration) {
+        if self.configurations.number(configuration) as usize == self.before.len() {
             self.link(state);
         }
     }

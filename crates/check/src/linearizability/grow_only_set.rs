@@ -17,88 +17,10 @@
 //! contradict each other. A search would have to keep every set of additions in flight, and copy
 //! the set for each of them.
 
-use std::collections::HashMap;
-
-use crate::history::{Event, History, OperationId};
-use crate::specification::{Growth, Specification};
+use crate::hashing::FastMap;
+use crate::history::{Event, OperationId};
+use crate::specification::{Growth, HistoryOf, Specification};
 use crate::verdict::Possibility;
-
-use super::zones::Found;
-
-/// The verdict on one part of the object; nothing if there are operations other than additions and
-/// reads of all elements.
-pub(super) fn decide<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-) -> Option<Found> {
-    let set = GrowOnlySet::new(spec, history, events)?;
-    Some(Found::by_bisection(events.len(), |len| set.conflict(len).is_none()))
-}
-
-/// The operations whose responses make the events impossible, whatever the others did. Nothing if
-/// the events are possible, or not decided here.
-pub(super) fn conflict<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-) -> Option<Vec<usize>> {
-    let (Conflict { mut operations, .. }, set) = found(spec, history, events)?;
-    operations.iter_mut().for_each(|operation| *operation = set.spans[*operation].operation);
-    operations.sort_unstable();
-    operations.dedup();
-    Some(operations)
-}
-
-/// The conflict of the last event, in the words of a violation.
-pub(super) fn objection<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-) -> Option<Possibility> {
-    let (Conflict { reason, operations }, set) = found(spec, history, events)?;
-    let named = |place: usize| {
-        let index = set.spans[operations[place]].operation;
-        let operation = &history.operations()[index];
-        let text = spec.describe_operation(&operation.input, operation.output());
-        (OperationId(index as u64), format!("`{text}`"))
-    };
-    let (state, taken_effect, objection) = match reason {
-        Reason::Missing => {
-            let (id, text) = named(0);
-            (format!("any after {text}"), vec![id], "it would have shown what that added")
-        }
-        Reason::TooEarly => {
-            let (_, text) = named(1);
-            (format!("any before {text}"), Vec::new(), "it would not have shown what that added")
-        }
-        Reason::Unknown => {
-            ("any that was possible".to_owned(), Vec::new(), "it would not have shown what nobody had added")
-        }
-        Reason::Shrunk => {
-            let (id, text) = named(0);
-            (format!("any after {text}"), vec![id], "it would have shown all that this showed")
-        }
-        Reason::Disordered => {
-            let (id, text) = named(1);
-            (
-                format!("any after {text}"),
-                vec![id],
-                "it would have shown what had been added before that, too",
-            )
-        }
-    };
-    Some(Possibility { state, taken_effect, objection: objection.to_owned() })
-}
-
-fn found<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-) -> Option<(Conflict, GrowOnlySet)> {
-    let set = GrowOnlySet::new(spec, history, events)?;
-    Some((set.conflict(events.len())?, set))
-}
 
 /// The position of an event that never happens.
 const NEVER: usize = usize::MAX;
@@ -113,16 +35,34 @@ struct Span {
 }
 
 /// The operations on a grow-only set.
-struct GrowOnlySet {
+pub(super) struct GrowOnlySet {
     spans: Vec<Span>,
     elements: usize,
 }
 
-/// Why events are impossible, and the indices of the spans that show it.
+/// Why events are impossible, and the operations whose responses show it, whatever the others did.
 #[derive(Debug)]
-struct Conflict {
+pub(super) struct Conflict {
     reason: Reason,
-    operations: Vec<usize>,
+    pub operations: Vec<usize>,
+}
+
+impl Conflict {
+    /// The conflict in the words of a violation. `describe` puts an operation into words.
+    pub fn objection(&self, describe: &dyn Fn(usize) -> String) -> Possibility {
+        let any = |when: &str, index: usize| format!("any {when} `{}`", describe(self.operations[index]));
+        let after = |index: usize| (any("after", index), vec![OperationId(self.operations[index] as u64)]);
+        let ((state, taken_effect), objection) = match self.reason {
+            Reason::Missing => (after(0), "it would have shown the element that was added"),
+            Reason::TooEarly => ((any("before", 1), Vec::new()), "it would not have shown that element"),
+            Reason::Unknown => {
+                (("any that was possible".to_owned(), Vec::new()), "it would have shown only added elements")
+            }
+            Reason::Shrunk => (after(0), "it would have shown all elements of that read"),
+            Reason::Disordered => (after(1), "it would also have shown the elements added before"),
+        };
+        Possibility { state, taken_effect, objection: objection.to_owned() }
+    }
 }
 
 /// The kinds of conflicts.
@@ -142,64 +82,45 @@ enum Reason {
 }
 
 impl GrowOnlySet {
-    fn new<S: Specification>(
-        spec: &S,
-        history: &History<S::Input, S::Output>,
-        events: &[Event],
-    ) -> Option<Self> {
+    /// The operations of one part of the object; nothing if there are others than additions and reads
+    /// of all elements.
+    pub fn new<S: Specification>(spec: &S, history: &HistoryOf<S>, events: &[Event]) -> Option<Self> {
         // Most objects are not grow-only sets, which the first operation already shows.
-        let first = history.operations().get(
-            events
-                .iter()
-                .map(|event| match *event {
-                    Event::Invoked(index) | Event::Returned(index) => index,
-                })
-                .next()?,
-        )?;
-        spec.growth(&[(&first.input, first.output())])?;
-        let mut span_of: HashMap<usize, usize> = HashMap::new();
-        let mut ends = Vec::with_capacity(events.len().div_ceil(2));
-        for (place, event) in events.iter().enumerate() {
-            match *event {
-                Event::Invoked(index) => {
-                    span_of.insert(index, ends.len());
-                    ends.push((index, place + 1, NEVER));
-                }
-                Event::Returned(index) => ends[span_of[&index]].2 = place + 1,
+        spec.growth(&[history.action(events.first()?.operation())])?;
+        let (mut spans, mut span_of) = (Vec::<Span>::new(), FastMap::<usize, usize>::default());
+        for (event, position) in events.iter().zip(1..) {
+            let operation = event.operation();
+            if let Some(span) = span_of.insert(operation, spans.len()) {
+                spans[span].returned = position;
+            } else {
+                spans.push(Span { operation, growth: Growth::Nothing, invoked: position, returned: NEVER });
             }
         }
-        let operation = |&(index, ..): &(usize, usize, usize)| {
-            let operation = &history.operations()[index];
-            (&operation.input, operation.output())
-        };
-        let operations: Vec<_> = ends.iter().map(operation).collect();
-        let growth = spec.growth(&operations)?;
-        assert_eq!(growth.len(), ends.len(), "expected to be told of each operation what it does");
-        let elements = growth.iter().map(|growth| match growth {
-            Growth::Adds(element) => element + 1,
-            Growth::Shows(elements) => elements.iter().max().map_or(0, |element| element + 1),
-            Growth::Nothing => 0,
+        let growth = spec.growth(&Vec::from_iter(spans.iter().map(|span| history.action(span.operation))))?;
+        assert_eq!(growth.len(), spans.len(), "expected the growth of each operation");
+        let greatest = growth.iter().filter_map(|growth| match growth {
+            Growth::Adds(element) => Some(element),
+            Growth::Shows(elements) => elements.iter().max(),
+            Growth::Nothing => None,
         });
-        let elements = elements.max().unwrap_or_default();
-        let spans = ends.into_iter().zip(growth);
-        let spans = spans.map(|((operation, invoked, returned), growth)| Span {
-            operation,
-            growth,
-            invoked,
-            returned,
-        });
-        Some(Self { spans: spans.collect(), elements })
+        let elements = greatest.max().map_or(0, |greatest| greatest + 1);
+        spans.iter_mut().zip(growth).for_each(|(span, growth)| span.growth = growth);
+        Some(Self { spans, elements })
     }
 
     /// What makes the first `len` events impossible.
-    fn conflict(&self, len: usize) -> Option<Conflict> {
-        let conflict =
-            |reason, operations: &[usize]| Some(Conflict { reason, operations: operations.to_vec() });
+    pub fn conflict(&self, len: usize) -> Option<Conflict> {
+        let conflict = |reason, spans: &[usize]| {
+            Some(Conflict {
+                reason,
+                operations: spans.iter().map(|&span| self.spans[span].operation).collect(),
+            })
+        };
         let within = || self.spans.iter().enumerate().take_while(move |(_, span)| span.invoked <= len);
         let mut reads: Vec<(usize, &[usize])> = within()
             .filter(|(_, span)| span.returned <= len)
-            .filter_map(|(place, span)| match &span.growth {
-                Growth::Shows(elements) => Some((place, elements.as_slice())),
+            .filter_map(|(index, span)| match &span.growth {
+                Growth::Shows(elements) => Some((index, elements.as_slice())),
                 _ => None,
             })
             .collect();
@@ -212,7 +133,9 @@ impl GrowOnlySet {
             let known = elements.iter().filter(|element| first_shown[**element] != NEVER).count();
             let before = rank.checked_sub(1).map(|before| reads[before]);
             if let Some((other, _)) = before.filter(|(_, shown)| known != shown.len()) {
-                return conflict(Reason::Shrunk, &in_order_of_returns(&self.spans, other, *read));
+                let mut both = [other, *read];
+                both.sort_by_key(|&span| self.spans[span].returned);
+                return conflict(Reason::Shrunk, &both);
             }
             let stage = match before {
                 Some((_, shown)) if shown.len() == elements.len() => stages[rank - 1],
@@ -223,27 +146,24 @@ impl GrowOnlySet {
                 first_shown[*element] = first_shown[*element].min(rank);
             }
         }
-        let mut stage_of_read: HashMap<usize, usize> = HashMap::with_capacity(reads.len());
-        stage_of_read.extend(reads.iter().zip(&stages).map(|((read, _), stage)| (*read, *stage)));
+        let stage_of_read: FastMap<usize, usize> =
+            reads.iter().map(|(read, _)| *read).zip(stages.iter().copied()).collect();
         let mut is_added = vec![false; self.elements];
-        let stage = |place: usize, span: &Span| match span.growth {
+        let stage = |index: usize, span: &Span| match span.growth {
             Growth::Adds(element) => match first_shown[element] {
                 // It was not observed and may not have happened.
                 NEVER if span.returned > len => None,
                 NEVER => Some(2 * reads.len() + 2),
                 rank => Some(stages[rank] - 1),
             },
-            _ => stage_of_read.get(&place).copied(),
+            _ => stage_of_read.get(&index).copied(),
         };
         // An operation that returned earlier must not have a later stage.
-        let mut returns: Vec<(usize, usize)> = within()
-            .filter(|(_, span)| span.returned <= len)
-            .map(|(place, span)| (span.returned, place))
-            .collect();
+        let mut returns: Vec<(usize, usize)> = within().map(|(index, span)| (span.returned, index)).collect();
         returns.sort_unstable();
         let mut returns = returns.into_iter().peekable();
         let mut latest: Option<(usize, usize)> = None;
-        for (place, span) in within() {
+        for (index, span) in within() {
             while let Some((_, over)) = returns.next_if(|(returned, _)| *returned < span.invoked) {
                 let over = stage(over, &self.spans[over]).map(|stage| (stage, over));
                 latest = latest.max(over);
@@ -251,16 +171,16 @@ impl GrowOnlySet {
             if let Growth::Adds(element) = span.growth {
                 is_added[element] = true;
             }
-            let Some(own) = stage(place, span) else { continue };
+            let Some(own) = stage(index, span) else { continue };
             let Some((_, over)) = latest.filter(|(stage, _)| *stage > own) else { continue };
             return match (&self.spans[over].growth, &span.growth) {
                 (Growth::Adds(_), Growth::Adds(element)) => {
                     let (witness, _) = reads[first_shown[*element]];
-                    conflict(Reason::Disordered, &[over, place, witness])
+                    conflict(Reason::Disordered, &[over, index, witness])
                 }
-                (Growth::Adds(_), _) => conflict(Reason::Missing, &[over, place]),
-                (_, Growth::Adds(_)) => conflict(Reason::TooEarly, &[over, place]),
-                _ => conflict(Reason::Shrunk, &[over, place]),
+                (Growth::Adds(_), _) => conflict(Reason::Missing, &[over, index]),
+                (_, Growth::Adds(_)) => conflict(Reason::TooEarly, &[over, index]),
+                _ => conflict(Reason::Shrunk, &[over, index]),
             };
         }
         let unknown = reads.iter().find(|(_, elements)| elements.iter().any(|element| !is_added[*element]));
@@ -268,91 +188,29 @@ impl GrowOnlySet {
     }
 }
 
-/// Two operations, the one that returned first in front.
-fn in_order_of_returns(spans: &[Span], one: usize, other: usize) -> [usize; 2] {
-    if spans[one].returned < spans[other].returned { [one, other] } else { [other, one] }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-    use std::time::Duration;
 
-    use super::super::checker::Checker;
-    use super::super::problem::HistoryProblem;
-    use super::super::search::Scope;
-    use super::super::{Limits, brute_force};
-    use super::*;
-    use crate::generate::Random;
-    use crate::history::{Client, Operation};
+    use super::super::random_histories::{agree, chaos};
     use crate::specification::{Set, SetInput, SetOutput};
-
-    /// Random additions and reads at random times; most of these histories are impossible.
-    fn chaos(random: &mut Random) -> History<SetInput<u64>, SetOutput<u64>> {
-        let clients = 2 + random.below(3);
-        let mut free_at = vec![0; clients as usize];
-        let additions = 1 + random.below(4);
-        let operations = (0..2 + random.below(5)).map(|number| {
-            let client = random.below(clients);
-            let from = free_at[client as usize] + random.below(6);
-            let to = from + 1 + random.below(10);
-            free_at[client as usize] = to + 1;
-            let at = |tick| Duration::from_micros(tick * 10 + client);
-            let input = if number < additions { SetInput::Add(number) } else { SetInput::Elements };
-            if random.below(6) == 0 {
-                return Operation::open(Client(client), at(from), input);
-            }
-            let output = match input {
-                SetInput::Elements => {
-                    // Mostly all up to one, sometimes one more or less; now and then what nobody
-                    // adds.
-                    let mut shown: BTreeSet<u64> = (0..random.below(additions + 1)).collect();
-                    if random.below(3) == 0 {
-                        let other = random.below(additions + number % 2);
-                        if !shown.remove(&other) {
-                            shown.insert(other);
-                        }
-                    }
-                    SetOutput::Elements(shown)
-                }
-                _ => SetOutput::Changed(true),
-            };
-            Operation::returned(Client(client), at(from), at(to), input, output)
-        });
-        History::from_operations(operations.collect()).expect("a client waits for its answer")
-    }
 
     #[test]
     fn the_stages_say_what_the_definition_says_and_find_the_return_that_the_search_finds() {
-        let spec = Set::default();
-        let mut random = Random::new(1);
-        let (mut kept, mut broken) = (0, 0);
-        for number in 0..60_000 {
-            let history = chaos(&mut random);
-            let found = decide(&spec, &history, history.events()).expect("each element is added once");
-            let is_kept = found == Found::Linearizable;
-            assert_eq!(is_kept, brute_force::is_linearizable(&spec, &history), "{number}: {history:?}");
-            *(if is_kept { &mut kept } else { &mut broken }) += 1;
-            let Found::Impossible(place) = found else { continue };
-            let Event::Returned(last) = history.events()[place] else {
-                panic!("{number}: expected a return at {place} of {history:?}")
-            };
-            // The operations that are named are impossible whatever the others did.
-            let core = conflict(&spec, &history, &history.events()[..=place]).expect("it is impossible");
-            assert!(core.contains(&last) && core.len() <= 3, "{number}: {core:?} in {history:?}");
-            let is_weak: Vec<bool> = (0..history.len()).map(|index| !core.contains(&index)).collect();
-            let weaker = history.without_answers(&is_weak);
-            assert!(!brute_force::is_linearizable(&spec, &weaker), "{number}: {core:?} in {history:?}");
-            if number % 10 == 0 {
-                let problem = HistoryProblem::new(&spec, &history);
-                let checker = Checker::new(&problem, Limits::default(), None);
-                let searched = checker.search(history.events(), &Scope::Whole);
-                let searched = searched.violation().expect("it is impossible");
-                if !searched.even_if_repeated {
-                    assert_eq!(searched.operation.id.0 as usize, last, "{number}: {history:?}");
+        agree(&Set::default(), 3, |random| {
+            let additions = 1 + random.below(4);
+            chaos(random, |random, number| {
+                if number < additions {
+                    return (SetInput::Add(number), SetOutput::Changed(true));
                 }
-            }
-        }
-        assert!(kept > 5_000 && broken > 5_000, "both must be exercised: {kept} kept, {broken} broken");
+                // A read shows the first elements; some have one more or less, or one that nobody adds.
+                let mut shown: BTreeSet<u64> = (0..random.below(additions + 1)).collect();
+                let other = random.below(additions + number % 2);
+                if random.below(3) == 0 && !shown.remove(&other) {
+                    shown.insert(other);
+                }
+                (SetInput::Elements, SetOutput::Elements(shown))
+            })
+        });
     }
 }

@@ -47,7 +47,7 @@
 //! Open operations stay in flight until they have taken effect in every configuration, and multiply
 //! the configurations. If there are too many, a beam search looks for one explanation, a relaxed
 //! condition for a refutation, and a depth-first search that learns from conflicts for either
-//! (`checker`). Only then are more configurations kept.
+//! (`strategy`). Only then are more configurations kept.
 //!
 //! # Guarantees and limits
 //!
@@ -60,109 +60,146 @@
 //! Left out: several threads for one part. ([`judge`](crate::judge) finds a set of operations
 //! smaller than the prefix that is already impossible.)
 
-mod any_width;
 mod automaton;
 mod beam_search;
 pub mod brute_force;
 mod checker;
 mod configuration;
 mod conflict_learning;
-mod explain;
 mod explored;
+mod flight;
+mod frontier;
 mod grow_only_set;
+mod limits;
 mod mask;
 mod online;
-mod parallel;
 mod problem;
+#[cfg(test)]
+mod random_histories;
 mod reachable_states;
 mod search;
+mod strategy;
 mod suffix_refutation;
+mod transition;
 mod witness;
 mod zones;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::history::{Event, History};
-use crate::specification::Specification;
-use crate::verdict::{Unknown, Verdict};
+use crate::history::Event;
+use crate::specification::{HistoryOf, Specification};
+use crate::verdict::Verdict;
 
 use checker::Checker;
+pub use limits::{Effort, Limits, TimeLimit};
 pub use online::{Online, OnlineError};
-pub use parallel::{Effort, check_with};
-pub(crate) use parallel::{conflict, is_refuted};
-use problem::HistoryProblem;
-use search::Scope;
+use problem::{HistoryProblem, Problem};
 pub(crate) use suffix_refutation::Suffix;
 pub use witness::{Witness, WitnessLimits, witness};
 
-/// What a check may cost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// How often the specification may be asked to make a step. Time is proportional to it.
-    pub steps_max: u64,
-    /// How many configurations may be possible at once, or be visited to explain one return. Memory
-    /// is proportional to it.
-    pub configurations_max: usize,
-}
-
-impl Default for Limits {
-    /// A few seconds and some hundred megabytes, for small states.
-    fn default() -> Self {
-        Self { steps_max: 200_000_000, configurations_max: 1_000_000 }
-    }
-}
-
-/// A limit on time, kept by a clock of the caller's: this crate has none.
-#[derive(Clone, Copy)]
-pub struct TimeLimit<'a> {
-    /// The longest time.
-    pub time_max: Duration,
-    /// How long the check has lasted. It is asked now and then.
-    pub elapsed: &'a (dyn Fn() -> Duration + Sync),
-}
-
 /// Checks a history with the default limits.
-pub fn check<S: Specification>(spec: &S, history: &History<S::Input, S::Output>) -> Verdict {
+pub fn check<S: Specification>(spec: &S, history: &HistoryOf<S>) -> Verdict {
     check_within(spec, history, Limits::default())
 }
 
 /// Checks a history. The limits hold for each part of the object, where it is divided.
-pub fn check_within<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    limits: Limits,
-) -> Verdict {
-    let problem = HistoryProblem::new(spec, history);
-    let checker = Checker::new(&problem, limits, None);
-    let Some(parts) = divide(spec, history) else { return checker.check(history.events(), Scope::Whole) };
-    let mut unknown = None;
-    for (partition, events) in parts {
-        match checker.check(&events, Scope::Partition(format!("{partition:?}"))) {
-            Verdict::Linearizable => {}
-            Verdict::Unknown(reason) => unknown = unknown.or(Some(reason)),
-            violation @ Verdict::Violation(_) => return violation,
+pub fn check_within<S: Specification>(spec: &S, history: &HistoryOf<S>, limits: Limits) -> Verdict {
+    let (problem, parts) = (HistoryProblem::new(spec, history), divide(spec, history));
+    let effort = Effort { limits, ..Effort::default() };
+    combined(&mut parts.iter().map(|part| part.check(&problem, effort)))
+}
+
+/// Checks a history with the given effort. The verdict does not depend on the number of threads.
+pub fn check_with<S>(spec: &S, history: &HistoryOf<S>, effort: Effort<'_>) -> Verdict
+where
+    S: Specification<Input: Sync, Output: Sync> + Sync,
+{
+    check_in_parallel(&HistoryProblem::new(spec, history), &divide(spec, history), effort)
+}
+
+/// Linearizability is local, so the parts are independent.
+fn check_in_parallel(problem: &(dyn Problem + Sync), parts: &[Part<'_>], effort: Effort<'_>) -> Verdict {
+    // Start with the longest: if a long part started last, all other threads would wait for it.
+    let mut order: Vec<usize> = (0..parts.len()).collect();
+    order.sort_by_key(|&index| std::cmp::Reverse(parts[index].events.len()));
+    let (taken, broken) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
+    let verdicts: Vec<OnceLock<Verdict>> = vec![OnceLock::new(); parts.len()];
+    let work = || {
+        while let Some(&index) = order.get(taken.fetch_add(1, Ordering::Relaxed)) {
+            // A part after a broken one cannot be the first broken one.
+            if index < broken.load(Ordering::Relaxed)
+                && verdicts[index].get_or_init(|| parts[index].check(problem, effort)).is_violation()
+            {
+                broken.fetch_min(index, Ordering::Relaxed);
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 1..effort.threads.get().min(parts.len()) {
+            scope.spawn(work);
+        }
+        work();
+    });
+    combined(&mut verdicts.into_iter().filter_map(OnceLock::into_inner))
+}
+
+/// The verdict on the whole from those on its parts: the first violation, or else the first unknown.
+fn combined(verdicts: &mut dyn Iterator<Item = Verdict>) -> Verdict {
+    let mut whole = Verdict::Linearizable;
+    for verdict in verdicts {
+        if verdict.is_violation() {
+            return verdict;
+        } else if whole.is_linearizable() {
+            whole = verdict;
         }
     }
-    unknown.map_or(Verdict::Linearizable, Verdict::Unknown)
+    whole
 }
 
-/// The events of each part of the object, or nothing if some operation concerns more than one.
-fn divide<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-) -> Option<BTreeMap<S::Partition, Vec<Event>>> {
+/// The events of an independent part of an object, or of the whole.
+pub(crate) struct Part<'a> {
+    partition: Option<String>,
+    pub events: Cow<'a, [Event]>,
+}
+
+impl Part<'_> {
+    fn check(&self, problem: &dyn Problem, effort: Effort<'_>) -> Verdict {
+        Checker::new(problem, self.partition.as_deref(), effort).check(&self.events)
+    }
+}
+
+/// The parts of the object. The whole is the only part if some operation concerns more than one.
+pub(crate) fn divide<'a, S: Specification>(spec: &S, history: &'a HistoryOf<S>) -> Vec<Part<'a>> {
     let mut parts: BTreeMap<S::Partition, Vec<Event>> = BTreeMap::new();
-    for event in history.events() {
-        let (Event::Invoked(index) | Event::Returned(index)) = *event;
-        let partition = spec.partition(&history.operations()[index].input)?;
-        parts.entry(partition).or_default().push(*event);
+    for &event in history.events() {
+        let Some(partition) = spec.partition(history.action(event.operation()).0) else {
+            return vec![Part { partition: None, events: history.events().into() }];
+        };
+        parts.entry(partition).or_default().push(event);
     }
-    Some(parts)
+    let part =
+        |(name, events): (_, Vec<_>)| Part { partition: Some(format!("{name:?}")), events: events.into() };
+    parts.into_iter().map(part).collect()
 }
 
-impl From<Unknown> for Verdict {
-    fn from(unknown: Unknown) -> Self {
-        Self::Unknown(unknown)
-    }
+/// Whether a history of one part is impossible even if open operations may take effect any number
+/// of times. Then it is not linearizable; otherwise nothing is known.
+pub(crate) fn is_refuted<S: Specification>(spec: &S, history: &HistoryOf<S>, effort: Effort<'_>) -> bool {
+    Checker::new(&HistoryProblem::new(spec, history), Some(""), effort).is_refuted(history.events())
+}
+
+/// At most four operations whose returns make a history of one part impossible, whatever the others
+/// did. Only for reads and writes with unique values, and for grow-only sets.
+pub(crate) fn conflict<S: Specification>(spec: &S, history: &HistoryOf<S>) -> Option<Vec<usize>> {
+    let events = history.events();
+    let mut operations = match zones::Accesses::new(spec, history, events) {
+        Some(accesses) => accesses.culprits(events.len())?,
+        None => grow_only_set::GrowOnlySet::new(spec, history, events)?.conflict(events.len())?.operations,
+    };
+    operations.sort_unstable();
+    operations.dedup();
+    Some(operations)
 }

@@ -10,14 +10,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::history::{Client, OperationId};
+use crate::history::{Client, Event, OperationId, Waiting};
 use crate::specification::Specification;
 use crate::verdict::Verdict;
 
-use super::Limits;
-use super::any_width::AnyWidth;
 use super::automaton::TransitionTable;
-use super::search::{Label, NEVER, Scope};
+use super::flight::{Label, NEVER};
+use super::limits::Limits;
+use super::search::Search;
 
 /// An online check. Events must be added in real-time order.
 #[derive(Clone, Debug)]
@@ -25,15 +25,12 @@ pub struct Online<S: Specification + Clone> {
     spec: S,
     limits: Limits,
     /// One search, or one for each part of the object that has been touched.
-    searches: BTreeMap<Option<S::Partition>, (TransitionTable<S>, AnyWidth)>,
-    /// Operations whose end the searches have not processed.
+    searches: BTreeMap<Option<S::Partition>, (TransitionTable<S>, Search)>,
+    /// The operations that have events in the queue, or will have.
     operations: BTreeMap<OperationId, Tracked<S>>,
-    waiting_by_client: BTreeMap<Client, OperationId>,
-    queue: VecDeque<QueuedEvent>,
-    next_id: u64,
-    /// Numbers the events, to order the returns.
-    event_count: u64,
-    latest: Duration,
+    waiting: Waiting,
+    queue: VecDeque<Event>,
+    returned_count: usize,
     ending: Option<Verdict>,
 }
 
@@ -42,23 +39,6 @@ struct Tracked<S: Specification> {
     label: Label,
     input: S::Input,
     output: Option<S::Output>,
-    decided: Decision,
-    partition: Option<S::Partition>,
-    slot: Option<usize>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Decision {
-    Waiting,
-    Returned,
-    Abandoned,
-    Refused,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum QueuedEvent {
-    Invoked(OperationId),
-    Returned(OperationId),
 }
 
 /// An event that cannot have happened.
@@ -73,11 +53,9 @@ impl<S: Specification + Clone> Online<S> {
             limits,
             searches: BTreeMap::new(),
             operations: BTreeMap::new(),
-            waiting_by_client: BTreeMap::new(),
+            waiting: Waiting::default(),
             queue: VecDeque::new(),
-            next_id: 0,
-            event_count: 0,
-            latest: Duration::ZERO,
+            returned_count: 0,
             ending: None,
         }
     }
@@ -92,18 +70,10 @@ impl<S: Specification + Clone> Online<S> {
         at: Duration,
         input: S::Input,
     ) -> Result<OperationId, OnlineError> {
-        let id = OperationId(self.next_id);
-        if let Some(&first) = self.waiting_by_client.get(&client) {
-            return Err(OnlineError::Overlap { client, first, second: id, at });
-        }
-        self.advance(at)?;
-        self.next_id += 1;
-        self.waiting_by_client.insert(client, id);
-        let partition = self.spec.partition(&input);
+        let id = self.waiting.invoke(client, at)?;
         let label = Label { id, client, invoked: at, returned: None, deadline: NEVER };
-        let decided = Decision::Waiting;
-        self.operations.insert(id, Tracked { label, input, output: None, decided, partition, slot: None });
-        self.queue.push_back(QueuedEvent::Invoked(id));
+        self.operations.insert(id, Tracked { label, input, output: None });
+        self.queue.push_back(Event::Invoked(id.0 as usize));
         Ok(id)
     }
 
@@ -112,15 +82,12 @@ impl<S: Specification + Clone> Online<S> {
     /// # Errors
     /// The operation is not in flight, or time went back.
     pub fn complete(&mut self, id: OperationId, at: Duration, output: S::Output) -> Result<(), OnlineError> {
-        self.waiting(id)?;
-        self.advance(at)?;
-        self.event_count += 1;
-        let deadline = self.event_count;
-        let tracked = self.decide(id, Decision::Returned);
-        tracked.label.returned = Some(at);
-        tracked.label.deadline = deadline;
+        self.waiting.end(id, Some(at))?;
+        self.returned_count += 1;
+        let tracked = self.operations.get_mut(&id).expect("an operation in flight is tracked");
+        (tracked.label.returned, tracked.label.deadline) = (Some(at), self.returned_count);
         tracked.output = Some(output);
-        self.queue.push_back(QueuedEvent::Returned(id));
+        self.queue.push_back(Event::Returned(id.0 as usize));
         self.drain();
         Ok(())
     }
@@ -130,8 +97,7 @@ impl<S: Specification + Clone> Online<S> {
     /// # Errors
     /// The operation is not in flight.
     pub fn abandon(&mut self, id: OperationId) -> Result<(), OnlineError> {
-        self.waiting(id)?;
-        self.decide(id, Decision::Abandoned);
+        self.waiting.end(id, None)?;
         self.drain();
         Ok(())
     }
@@ -141,8 +107,8 @@ impl<S: Specification + Clone> Online<S> {
     /// # Errors
     /// The operation is not in flight.
     pub fn refuse(&mut self, id: OperationId) -> Result<(), OnlineError> {
-        self.waiting(id)?;
-        self.decide(id, Decision::Refused);
+        self.waiting.end(id, None)?;
+        self.operations.remove(&id);
         self.drain();
         Ok(())
     }
@@ -155,10 +121,7 @@ impl<S: Specification + Clone> Online<S> {
 
     /// Ends the run: what is still waiting for an answer is abandoned.
     pub fn finish(mut self) -> Verdict {
-        let waiting: Vec<OperationId> = self.waiting_by_client.values().copied().collect();
-        for id in waiting {
-            self.decide(id, Decision::Abandoned);
-        }
+        self.waiting = Waiting::default();
         self.drain();
         self.verdict()
     }
@@ -178,75 +141,33 @@ impl<S: Specification + Clone> Online<S> {
             .flat_map(|(automaton, search)| search.states().into_iter().map(|state| automaton.state(state)))
     }
 
-    fn waiting(&self, id: OperationId) -> Result<(), OnlineError> {
-        match self.operations.get(&id) {
-            Some(tracked) if tracked.decided == Decision::Waiting => Ok(()),
-            _ => Err(OnlineError::NotInFlight { operation: id }),
-        }
-    }
-
-    fn advance(&mut self, at: Duration) -> Result<(), OnlineError> {
-        if at < self.latest {
-            return Err(OnlineError::TimeWentBack { at, latest: self.latest });
-        }
-        self.latest = at;
-        Ok(())
-    }
-
-    fn decide(&mut self, id: OperationId, decision: Decision) -> &mut Tracked<S> {
-        let tracked = self.operations.get_mut(&id).expect("an operation that waits is tracked");
-        tracked.decided = decision;
-        self.waiting_by_client.remove(&tracked.label.client);
-        tracked
-    }
-
     /// Passes all events before the first undecided operation to the searches.
     fn drain(&mut self) {
-        while let Some(&event) = self.queue.front() {
-            let (QueuedEvent::Invoked(id) | QueuedEvent::Returned(id)) = event;
-            if self.operations[&id].decided == Decision::Waiting {
-                return;
+        let undecided = self.waiting.oldest().map(|id| id.0 as usize);
+        while let Some(event) = self.queue.pop_front_if(|event| Some(event.operation()) != undecided) {
+            let id = OperationId(event.operation() as u64);
+            // A refused operation is not tracked.
+            let Some(Tracked { label, input, output }) = self.operations.get(&id) else { continue };
+            // After the end nothing is checked, but events are still accepted.
+            if self.ending.is_none() {
+                let (automaton, search) =
+                    self.searches.entry(self.spec.partition(input)).or_insert_with_key(|part| {
+                        let name = part.as_ref().map(|part| format!("{part:?}"));
+                        (
+                            TransitionTable::new(self.spec.clone(), name.is_some()),
+                            Search::new(name, self.limits),
+                        )
+                    });
+                if let Event::Invoked(_) = event {
+                    let action = automaton.action(input, output.as_ref());
+                    search.invoke(automaton, *label, action);
+                } else {
+                    self.ending = search.explain_return(automaton, id, None).err();
+                }
             }
-            self.queue.pop_front();
-            let result = match event {
-                QueuedEvent::Invoked(_) => self.take_invocation(id),
-                QueuedEvent::Returned(_) => self.take_return(id),
-            };
-            if let Err(ending) = result {
-                self.ending = Some(ending);
+            if output.is_none() || event.returned().is_some() {
+                self.operations.remove(&id);
             }
         }
-    }
-
-    fn take_invocation(&mut self, id: OperationId) -> Result<(), Verdict> {
-        let tracked = self.operations.get_mut(&id).expect("a queued operation is tracked");
-        let decided = tracked.decided;
-        // After the end nothing is checked, but events are still accepted.
-        if decided != Decision::Refused && self.ending.is_none() {
-            let (automaton, search) = self.searches.entry(tracked.partition.clone()).or_insert_with(|| {
-                let scope = match &tracked.partition {
-                    Some(partition) => Scope::Partition(format!("{partition:?}")),
-                    None => Scope::Whole,
-                };
-                (TransitionTable::new(self.spec.clone(), &scope), AnyWidth::new(scope, self.limits))
-            });
-            let action = automaton.action(&tracked.input, tracked.output.as_ref());
-            tracked.slot = search.invoke(automaton, tracked.label, action);
-        }
-        if decided != Decision::Returned {
-            self.operations.remove(&id);
-        }
-        Ok(())
-    }
-
-    fn take_return(&mut self, id: OperationId) -> Result<(), Verdict> {
-        let tracked = self.operations.remove(&id).expect("a queued operation is tracked");
-        if self.ending.is_some() {
-            return Ok(());
-        }
-        let found = self.searches.get_mut(&tracked.partition);
-        let (automaton, search) = found.expect("its invocation made the search");
-        let slot = tracked.slot.expect("an operation that returns was given a slot");
-        search.explain_return(automaton, slot, &|_, _| None)
     }
 }

@@ -1,16 +1,17 @@
-//! What the searches ask about a history and the specification of its object.
+//! The interface between the searches and a typed history.
 //!
 //! Operations are named by their index, states and actions by number. So the searches are compiled
-//! once, and only what is asked here is compiled for each specification.
+//! once, and only this interface is compiled for each specification.
 
-use crate::history::{Event, History, OperationId, Outcome};
-use crate::specification::Specification;
-use crate::verdict::{Possibility, Violation};
+use crate::history::Event;
+use crate::specification::{Effect, HistoryOf, Specification};
+use crate::verdict::{CONCURRENT_SHOWN_MAX, POSSIBILITIES_SHOWN_MAX, Possibility, Violation};
 
 use super::automaton::{Automaton, TransitionTable};
-use super::search::{Label, NEVER, Scope};
-use super::zones::{self, Found};
-use super::{explain, grow_only_set, reachable_states};
+use super::flight::Label;
+use super::grow_only_set::GrowOnlySet;
+use super::reachable_states;
+use super::zones::Accesses;
 
 /// How many of the latest writes are considered as possible states if there are too many
 /// configurations to keep.
@@ -19,13 +20,13 @@ const STATES_TRIED_MAX: usize = 64;
 /// A history and the specification of its object.
 pub(super) trait Problem {
     /// The automaton of the object, or of one part of it.
-    fn automaton<'a>(&'a self, scope: &Scope) -> Box<dyn HistoryAutomaton<'a> + 'a>;
+    fn automaton<'a>(&'a self, is_partition: bool) -> Box<dyn HistoryAutomaton<'a> + 'a>;
 
     /// The client and the times of an operation.
     fn label(&self, index: usize) -> Label;
 
-    /// Decides histories that need no search.
-    fn decide_by_values(&self, events: &[Event]) -> Option<Found>;
+    /// If the events need no search: a function that decides their prefixes, by length.
+    fn prefix_check(&self, events: &[Event]) -> Option<Box<dyn Fn(usize) -> bool>>;
 
     /// The position of the first return that no reachable state explains.
     fn first_unreachable(&self, events: &[Event]) -> Option<usize>;
@@ -33,8 +34,9 @@ pub(super) trait Problem {
     /// Why a grow-only set is impossible.
     fn set_objection(&self, events: &[Event]) -> Option<Possibility>;
 
-    /// Why events that end with an impossible return have no explanation.
-    fn violation(&self, events: &[Event], scope: &Scope) -> Violation;
+    /// Why events that end with an impossible return have no explanation, if there are too many
+    /// configurations before it. Only their states are known, if anything.
+    fn violation(&self, events: &[Event]) -> Violation;
 }
 
 /// An automaton whose actions are the operations of a history.
@@ -47,49 +49,40 @@ pub(super) trait HistoryAutomaton<'a> {
     fn boxed_clone(&self) -> Box<dyn HistoryAutomaton<'a> + 'a>;
 }
 
+impl<'a> Clone for Box<dyn HistoryAutomaton<'a> + 'a> {
+    fn clone(&self) -> Self {
+        self.boxed_clone()
+    }
+}
+
 /// The problem of a typed history.
 pub(super) struct HistoryProblem<'a, S: Specification> {
     spec: &'a S,
-    history: &'a History<S::Input, S::Output>,
-    /// By operation: a number that orders the returns, or [`NEVER`].
-    deadlines: Vec<u64>,
+    history: &'a HistoryOf<S>,
+    positions: Vec<(usize, usize)>,
 }
 
 impl<'a, S: Specification> HistoryProblem<'a, S> {
-    pub fn new(spec: &'a S, history: &'a History<S::Input, S::Output>) -> Self {
-        let mut deadlines = vec![NEVER; history.len()];
-        for (position, event) in history.events().iter().enumerate() {
-            if let Event::Returned(index) = *event {
-                deadlines[index] = position as u64;
-            }
-        }
-        Self { spec, history, deadlines }
+    pub fn new(spec: &'a S, history: &'a HistoryOf<S>) -> Self {
+        Self { spec, history, positions: history.positions() }
     }
 }
 
 impl<S: Specification> Problem for HistoryProblem<'_, S> {
-    fn automaton<'a>(&'a self, scope: &Scope) -> Box<dyn HistoryAutomaton<'a> + 'a> {
-        Box::new(Operations { table: TransitionTable::new(self.spec, scope), history: self.history })
+    fn automaton<'a>(&'a self, is_partition: bool) -> Box<dyn HistoryAutomaton<'a> + 'a> {
+        Box::new(Operations { table: TransitionTable::new(self.spec, is_partition), history: self.history })
     }
 
     fn label(&self, index: usize) -> Label {
-        let operation = &self.history.operations()[index];
-        let returned = match operation.outcome {
-            Outcome::Returned { at, .. } => Some(at),
-            Outcome::Open => None,
-        };
-        Label {
-            id: OperationId(index as u64),
-            client: operation.client,
-            invoked: operation.invoked,
-            returned,
-            deadline: self.deadlines[index],
-        }
+        Label::new(index, &self.history.operations()[index], self.positions[index].1)
     }
 
-    fn decide_by_values(&self, events: &[Event]) -> Option<Found> {
-        zones::decide(self.spec, self.history, events)
-            .or_else(|| grow_only_set::decide(self.spec, self.history, events))
+    fn prefix_check(&self, events: &[Event]) -> Option<Box<dyn Fn(usize) -> bool>> {
+        if let Some(accesses) = Accesses::new(self.spec, self.history, events) {
+            return Some(Box::new(move |len| accesses.is_possible(len)));
+        }
+        let set = GrowOnlySet::new(self.spec, self.history, events)?;
+        Some(Box::new(move |len| set.conflict(len).is_none()))
     }
 
     fn first_unreachable(&self, events: &[Event]) -> Option<usize> {
@@ -97,19 +90,54 @@ impl<S: Specification> Problem for HistoryProblem<'_, S> {
     }
 
     fn set_objection(&self, events: &[Event]) -> Option<Possibility> {
-        grow_only_set::objection(self.spec, self.history, events)
+        let conflict = GrowOnlySet::new(self.spec, self.history, events)?.conflict(events.len())?;
+        Some(conflict.objection(&|index| describe(self.spec, self.history, index)))
     }
 
-    fn violation(&self, events: &[Event], scope: &Scope) -> Violation {
-        let states = zones::possible_states(self.spec, self.history, events, STATES_TRIED_MAX);
-        explain::without_configurations(self.spec, self.history, events, scope, &states)
+    fn violation(&self, events: &[Event]) -> Violation {
+        let (spec, history) = (self.spec, self.history);
+        let (last, before) = events.split_last().expect("the events end with a return");
+        let (input, output) = history.action(last.operation());
+        let accesses = Accesses::new(spec, history, before);
+        let writes = accesses.map(|all| all.last_writes(before.len(), STATES_TRIED_MAX)).unwrap_or_default();
+        let possibility = |write: &Option<usize>| {
+            let written = write.map(|write| history.action(write));
+            let state = written.and_then(|(input, output)| spec.step(&spec.initial(), input, output));
+            let state = state.unwrap_or_else(|| spec.initial());
+            let objection = output.map_or_else(String::new, |output| spec.objection(&state, input, output));
+            Possibility { state: spec.describe_state(&state), taken_effect: Vec::new(), objection }
+        };
+        let is_concurrent_writer = |&index: &usize| {
+            let (input, output) = history.action(index);
+            self.positions[index].1 > self.positions[last.operation()].1
+                && spec.effect_within_partition(input, output) != Effect::ReadOnly
+        };
+        let mut others: Vec<usize> =
+            before.iter().map(|event| event.operation()).filter(is_concurrent_writer).collect();
+        others.sort_unstable();
+        let summary = |index: usize| self.label(index).summary(&describe(spec, history, index));
+        Violation {
+            partition: None,
+            operation: summary(last.operation()),
+            explained_before: before.iter().filter_map(|event| event.returned()).count() as u64,
+            even_if_repeated: false,
+            possibilities: writes.iter().take(POSSIBILITIES_SHOWN_MAX).map(possibility).collect(),
+            possibilities_count: writes.len(),
+            concurrent: others.iter().copied().take(CONCURRENT_SHOWN_MAX).map(summary).collect(),
+            concurrent_count: others.len(),
+        }
     }
+}
+
+fn describe<S: Specification>(spec: &S, history: &HistoryOf<S>, index: usize) -> String {
+    let (input, output) = history.action(index);
+    spec.describe_operation(input, output)
 }
 
 /// The automaton of a specification with the operations of a history.
 struct Operations<'a, S: Specification> {
     table: TransitionTable<&'a S>,
-    history: &'a History<S::Input, S::Output>,
+    history: &'a HistoryOf<S>,
 }
 
 impl<'a, S: Specification> HistoryAutomaton<'a> for Operations<'a, S> {
@@ -118,8 +146,8 @@ impl<'a, S: Specification> HistoryAutomaton<'a> for Operations<'a, S> {
     }
 
     fn action(&mut self, index: usize) -> u32 {
-        let operation = &self.history.operations()[index];
-        self.table.action(&operation.input, operation.output())
+        let (input, output) = self.history.action(index);
+        self.table.action(input, output)
     }
 
     fn boxed_clone(&self) -> Box<dyn HistoryAutomaton<'a> + 'a> {

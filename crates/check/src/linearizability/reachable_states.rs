@@ -11,12 +11,9 @@
 //! in each state once. Objects with more states than [`STATES_MAX`] are left to the search, such as
 //! a store whose state is new after each change.
 
-use std::collections::HashMap;
-use std::hash::BuildHasherDefault;
-
-use crate::hashing::FastHasher;
-use crate::history::{Event, History};
-use crate::specification::{Effect, Specification};
+use crate::hashing::FastMap;
+use crate::history::Event;
+use crate::specification::{Effect, HistoryOf, Specification};
 
 /// The most states.
 const STATES_MAX: usize = 256;
@@ -27,21 +24,16 @@ const ACTIONS_MAX: usize = 256;
 /// if a limit was reached.
 pub(super) fn first_unreachable<S: Specification>(
     spec: &S,
-    history: &History<S::Input, S::Output>,
+    history: &HistoryOf<S>,
     events: &[Event],
 ) -> Option<usize> {
     let mut reachable = ReachableStates::new(spec);
-    for (place, event) in events.iter().enumerate() {
-        let (Event::Invoked(index) | Event::Returned(index)) = *event;
-        let operation = &history.operations()[index];
-        let action = (&operation.input, operation.output());
-        match *event {
-            Event::Invoked(_) => reachable.add(action),
-            Event::Returned(_) if reachable.explains(action) => {}
-            Event::Returned(_) => return Some(place),
-        }
-        if reachable.states.len() > STATES_MAX || reachable.actions.len() > ACTIONS_MAX {
-            return None;
+    for (position, event) in events.iter().enumerate() {
+        let (input, output) = history.action(event.operation());
+        if event.returned().is_none() {
+            reachable.add((input, output))?;
+        } else if reachable.states.iter().all(|state| spec.step(state, input, output).is_none()) {
+            return Some(position);
         }
     }
     None
@@ -49,17 +41,11 @@ pub(super) fn first_unreachable<S: Specification>(
 
 /// All states that the operations of a history can reach in any order, any number of times, with
 /// any output. Nothing if there are too many.
-pub(super) fn reachable_states<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-) -> Option<Vec<S::State>> {
+pub(super) fn reachable_states<S: Specification>(spec: &S, history: &HistoryOf<S>) -> Option<Vec<S::State>> {
     let mut reachable = ReachableStates::new(spec);
     for operation in history.operations() {
-        reachable.add((&operation.input, operation.output()));
-        reachable.add((&operation.input, None));
-        if reachable.states.len() > STATES_MAX || reachable.actions.len() > ACTIONS_MAX {
-            return None;
-        }
+        reachable.add((&operation.input, operation.output()))?;
+        reachable.add((&operation.input, None))?;
     }
     Some(reachable.states)
 }
@@ -74,22 +60,23 @@ struct ReachableStates<'a, S: Specification> {
     /// Distinct operations that may change the state.
     actions: Vec<Action<'a, S>>,
     /// All operations, by input.
-    known: HashMap<&'a S::Input, Vec<Option<&'a S::Output>>, BuildHasherDefault<FastHasher>>,
+    known: FastMap<&'a S::Input, Vec<Option<&'a S::Output>>>,
 }
 
 impl<'a, S: Specification> ReachableStates<'a, S> {
     fn new(spec: &'a S) -> Self {
-        Self { spec, states: vec![spec.initial()], actions: Vec::new(), known: HashMap::default() }
+        Self { spec, states: vec![spec.initial()], actions: Vec::new(), known: FastMap::default() }
     }
 
-    fn add(&mut self, action: Action<'a, S>) {
+    /// Adds an operation; returns nothing if a limit is reached.
+    fn add(&mut self, action: Action<'a, S>) -> Option<()> {
         let answers = self.known.entry(action.0).or_default();
         if answers.contains(&action.1) {
-            return;
+            return Some(());
         }
         answers.push(action.1);
         if self.spec.effect_within_partition(action.0, action.1) == Effect::ReadOnly {
-            return;
+            return Some(());
         }
         self.actions.push(action);
         let mut done = self.states.len();
@@ -102,6 +89,7 @@ impl<'a, S: Specification> ReachableStates<'a, S> {
             }
             done += 1;
         }
+        (self.states.len() <= STATES_MAX && self.actions.len() <= ACTIONS_MAX).then_some(())
     }
 
     fn step(&mut self, index: usize, (input, output): Action<'a, S>) {
@@ -110,10 +98,6 @@ impl<'a, S: Specification> ReachableStates<'a, S> {
         {
             self.states.push(after);
         }
-    }
-
-    fn explains(&self, (input, output): Action<'a, S>) -> bool {
-        self.states.iter().any(|state| self.spec.step(state, input, output).is_some())
     }
 }
 

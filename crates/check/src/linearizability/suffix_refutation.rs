@@ -18,28 +18,27 @@
 //!
 //! Objects with more states than `reachable_states` keeps are not handled.
 
-use crate::history::{Event, History, OperationId, Outcome};
-use crate::specification::{Effect, Specification};
-use crate::verdict::{Unknown, Verdict};
+use crate::history::{Event, OperationId};
+use crate::specification::{Effect, HistoryOf, Specification};
 
-use super::any_width::AnyWidth;
 use super::automaton::TransitionTable;
+use super::flight::{Label, NEVER};
+use super::limits::Effort;
 use super::reachable_states::reachable_states;
-use super::search::{Label, NEVER, Scope};
-use super::{Limits, TimeLimit};
+use super::search::Search;
 
 /// The suffix of a history of one part of an object.
 pub(crate) struct Suffix<'a, S: Specification> {
     spec: &'a S,
-    history: &'a History<S::Input, S::Output>,
+    history: &'a HistoryOf<S>,
     /// The events after the cut.
     events: &'a [Event],
     /// All reachable states.
     states: Vec<S::State>,
     /// By operation: a number that orders the returns, or [`NEVER`].
-    deadlines: Vec<u64>,
+    deadlines: Vec<usize>,
     /// By operation: where it was at the cut.
-    places: Vec<AtCut>,
+    at_cut: Vec<AtCut>,
 }
 
 /// Where an operation was at the cut.
@@ -62,121 +61,87 @@ const EITHER_MAX: usize = 5;
 
 impl<'a, S: Specification> Suffix<'a, S> {
     /// The last `events` events of the history; nothing if the object has too many states.
-    pub(crate) fn new(spec: &'a S, history: &'a History<S::Input, S::Output>, events: usize) -> Option<Self> {
+    pub(crate) fn new(spec: &'a S, history: &'a HistoryOf<S>, events: usize) -> Option<Self> {
         let states = reachable_states(spec, history)?;
         let (before, events) = history.events().split_at(history.events().len().saturating_sub(events));
-        let mut places = vec![AtCut::Ahead; history.len()];
+        let mut at_cut = vec![AtCut::Ahead; history.len()];
         for event in before {
             match *event {
-                Event::Invoked(index) => places[index] = AtCut::Unknown,
-                Event::Returned(index) => places[index] = AtCut::Past,
+                Event::Invoked(index) => at_cut[index] = AtCut::Unknown,
+                Event::Returned(index) => at_cut[index] = AtCut::Past,
             }
         }
         let mut deadlines = vec![NEVER; history.len()];
         let mut either = 0;
-        for (place, event) in events.iter().enumerate() {
+        for (position, event) in events.iter().enumerate() {
             let Event::Returned(index) = *event else { continue };
-            deadlines[index] = place as u64;
-            if places[index] != AtCut::Unknown {
+            deadlines[index] = position;
+            if at_cut[index] != AtCut::Unknown {
                 continue;
             }
-            let operation = &history.operations()[index];
-            match spec.effect_within_partition(&operation.input, operation.output()) {
-                Effect::Overwrite => places[index] = AtCut::Here,
+            let (input, output) = history.action(index);
+            match spec.effect_within_partition(input, output) {
+                Effect::Overwrite => at_cut[index] = AtCut::Here,
                 Effect::General if either < EITHER_MAX => {
                     either += 1;
-                    places[index] = AtCut::Here;
+                    at_cut[index] = AtCut::Here;
                 }
                 Effect::General | Effect::ReadOnly => {}
             }
         }
-        Some(Self { spec, history, events, states, deadlines, places })
+        Some(Self { spec, history, events, states, deadlines, at_cut })
     }
 
     /// Whether an operation was over at the cut.
     pub(crate) fn is_past(&self, index: usize) -> bool {
-        self.places[index] == AtCut::Past
+        self.at_cut[index] == AtCut::Past
     }
 
     /// The operations whose returns are checked, in the order of these returns.
     pub(crate) fn returned(&self) -> impl Iterator<Item = usize> {
-        self.events.iter().filter_map(|event| match *event {
-            Event::Returned(index) if self.places[index] != AtCut::Unknown => Some(index),
-            _ => None,
-        })
+        self.events
+            .iter()
+            .filter_map(|event| event.returned())
+            .filter(|&index| self.at_cut[index] != AtCut::Unknown)
     }
 
     /// Whether the suffix is impossible if the kinds of the operations in `still_possible` may
     /// still take effect, and weak operations of the suffix as well. `false` proves nothing, and is
     /// also returned when a limit is reached.
-    pub(crate) fn is_refuted(
-        &self,
-        still_possible: &[usize],
-        is_weak: impl Fn(usize) -> bool,
-        limits: Limits,
-        time: Option<TimeLimit<'_>>,
-    ) -> bool {
-        let interrupt = |operations_returned, open| {
-            let TimeLimit { time_max, elapsed } = time?;
-            (elapsed() > time_max).then_some(Unknown::Time { time_max, operations_returned, open })
-        };
-        let scope = Scope::Partition(String::new());
-        let mut automaton = TransitionTable::new(self.spec, &scope);
-        let mut search = AnyWidth::new(scope, limits);
-        search.relax();
-        let mut in_flight: Vec<(usize, usize)> = Vec::new();
-        let returns = |index: usize| self.places[index] != AtCut::Unknown && !is_weak(index);
-        for index in (0..self.places.len()).filter(|&index| self.places[index] == AtCut::Here) {
-            let deadline = if is_weak(index) { NEVER } else { self.deadlines[index] };
-            in_flight
-                .extend(self.invoke(&mut automaton, &mut search, index, deadline).map(|slot| (index, slot)));
-        }
+    pub(crate) fn is_refuted(&self, still_possible: &[usize], is_weak: &[bool], effort: Effort<'_>) -> bool {
+        let mut automaton = TransitionTable::new(self.spec, true);
         let states: Vec<u32> = self.states.iter().map(|state| automaton.number(state.clone())).collect();
+        let mut search = Search::new(None, effort.limits);
+        search.relax();
+        // An operation that never returns has no output.
+        let invoke =
+            |automaton: &mut TransitionTable<&S>, search: &mut Search, index: usize, is_open: bool| {
+                let deadline = if is_open { NEVER } else { self.deadlines[index] };
+                let operation = &self.history.operations()[index];
+                let action =
+                    automaton.action(&operation.input, operation.output().filter(|_| deadline != NEVER));
+                search.invoke(automaton, Label::new(index, operation, deadline), action);
+            };
+        let those = |wanted| (0..self.at_cut.len()).filter(move |&index| self.at_cut[index] == wanted);
+        those(AtCut::Here).for_each(|index| invoke(&mut automaton, &mut search, index, is_weak[index]));
         search.start_from(&states);
-        let unknown = (0..self.places.len()).filter(|&index| self.places[index] == AtCut::Unknown);
-        for index in unknown.chain(still_possible.iter().copied()) {
-            self.invoke(&mut automaton, &mut search, index, NEVER);
+        for index in those(AtCut::Unknown).chain(still_possible.iter().copied()) {
+            invoke(&mut automaton, &mut search, index, true);
         }
         for event in self.events {
             match *event {
-                Event::Invoked(index) => {
-                    let deadline = if is_weak(index) { NEVER } else { self.deadlines[index] };
-                    let slot = self.invoke(&mut automaton, &mut search, index, deadline);
-                    in_flight.extend(slot.map(|slot| (index, slot)));
-                }
-                Event::Returned(index) if returns(index) => {
-                    let place = in_flight.iter().position(|(other, _)| *other == index);
-                    let place = place.expect("what returns was invoked, or under way at the cut");
-                    let (_, slot) = in_flight.swap_remove(place);
-                    match search.explain_return(&mut automaton, slot, &interrupt) {
-                        Ok(()) => {}
-                        Err(Verdict::Violation(_)) => return true,
-                        Err(_) => return false,
+                Event::Invoked(index) => invoke(&mut automaton, &mut search, index, is_weak[index]),
+                Event::Returned(index) if self.at_cut[index] == AtCut::Unknown || is_weak[index] => {}
+                Event::Returned(index) => {
+                    if let Err(verdict) =
+                        search.explain_return(&mut automaton, OperationId(index as u64), effort.time)
+                    {
+                        return verdict.is_violation();
                     }
                 }
-                Event::Returned(_) => {}
             }
         }
         false
-    }
-
-    /// Invokes an operation, without its output if it never returns.
-    fn invoke(
-        &self,
-        automaton: &mut TransitionTable<&'a S>,
-        search: &mut AnyWidth,
-        index: usize,
-        deadline: u64,
-    ) -> Option<usize> {
-        let operation = &self.history.operations()[index];
-        let (returned, output) = match &operation.outcome {
-            Outcome::Returned { at, output } if deadline != NEVER => (Some(*at), Some(output)),
-            _ => (None, None),
-        };
-        let (id, client, invoked) = (OperationId(index as u64), operation.client, operation.invoked);
-        let label = Label { id, client, invoked, returned, deadline };
-        let action = automaton.action(&operation.input, output);
-        search.invoke(automaton, label, action)
     }
 }
 
@@ -193,7 +158,7 @@ mod tests {
     fn what_is_refuted_at_its_end_is_impossible_as_a_whole() {
         let spec = CasRegister { initial: 0 };
         let mut random = Random::new(7);
-        let (mut refuted, mut impossible) = (0, 0);
+        let mut refuted = 0;
         for seed in 0..20_000 {
             let shape = Shape { seed, clients: 3, operations: 8, lost_per_mille: 150 };
             let history = generate::cas_register(shape, 2);
@@ -212,13 +177,12 @@ mod tests {
             }
             let still_possible: Vec<usize> =
                 (0..history.len()).filter(|&index| suffix.is_past(index) && is_weak[index]).collect();
-            if suffix.is_refuted(&still_possible, |index| is_weak[index], Limits::default(), None) {
+            if suffix.is_refuted(&still_possible, &is_weak, Effort::default()) {
                 refuted += 1;
                 let weaker = history.without_answers(&is_weak);
                 assert!(!brute_force::is_linearizable(&spec, &weaker), "seed {seed}: {history:?}");
             }
-            impossible += usize::from(!brute_force::is_linearizable(&spec, &history));
         }
-        assert!(refuted > 500, "{refuted} refuted of {impossible} that are impossible");
+        assert!(refuted > 500, "only {refuted} were refuted");
     }
 }

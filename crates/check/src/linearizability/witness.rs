@@ -19,10 +19,10 @@
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::rc::Rc;
 
-use crate::history::{Event, History};
-use crate::specification::{Effect, Specification};
+use crate::history::Event;
+use crate::specification::{Effect, HistoryOf, Specification};
 
-use super::TimeLimit;
+use super::limits::TimeLimit;
 
 /// How far the search goes.
 #[derive(Clone, Copy, Debug)]
@@ -54,23 +54,27 @@ pub struct Witness {
 /// it.
 pub fn witness<S: Specification>(
     spec: &S,
-    history: &History<S::Input, S::Output>,
+    history: &HistoryOf<S>,
     events: &[Event],
     limits: WitnessLimits,
     time: Option<TimeLimit<'_>>,
 ) -> Option<Witness> {
-    let is_late = || time.is_some_and(|TimeLimit { time_max, elapsed }| elapsed() > time_max);
-    let mut width = WIDTH_FIRST;
-    let mut steps_left = limits.steps_max;
+    let is_late = || time.is_some_and(|time| time.is_over());
+    let mut actions: Vec<_> = history.operations().iter().map(|operation| (&operation.input, None)).collect();
+    events
+        .iter()
+        .filter_map(|event| event.returned())
+        .for_each(|index| actions[index] = history.action(index));
+    let effects =
+        actions.iter().map(|(input, output)| spec.effect_within_partition(input, *output)).collect();
+    let (width, steps_left) = (WIDTH_FIRST, limits.steps_max);
+    let mut pass = Pass { spec, events, actions, effects, width, steps_left, in_flight: Vec::new() };
     loop {
-        let mut pass = Pass::new(spec, history, events, width, steps_left);
         if let Some(order) = pass.run(&is_late) {
-            return is_right(spec, history, events, &order)
-                .then_some(Witness { order, events: events.len() });
+            return pass.is_right(&order).then_some(Witness { order, events: events.len() });
         }
-        steps_left = pass.steps_left;
-        width *= WIDTH_GROWTH;
-        if steps_left == 0 || width > limits.worlds_max || is_late() {
+        pass.width *= WIDTH_GROWTH;
+        if pass.steps_left == 0 || pass.width > limits.worlds_max || is_late() {
             return None;
         }
     }
@@ -81,51 +85,6 @@ const EVENTS_PER_LOOK: usize = 16;
 /// The number of candidates in the first pass, and its growth from pass to pass.
 const WIDTH_FIRST: usize = 4;
 const WIDTH_GROWTH: usize = 8;
-
-/// Whether an order explains the events: every response is correct, and no operation precedes one
-/// that returned before its invocation.
-fn is_right<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-    order: &[usize],
-) -> bool {
-    let mut position = vec![usize::MAX; history.len()];
-    let mut state = spec.initial();
-    let returns = returns_within(history.len(), events);
-    for (place, &index) in order.iter().enumerate() {
-        let operation = &history.operations()[index];
-        let output = operation.output().filter(|_| returns[index]);
-        let Some(after) = spec.step(&state, &operation.input, output) else { return false };
-        state = after;
-        position[index] = place;
-    }
-    // Everything that has returned must precede everything that is invoked later.
-    let mut returned_last = None;
-    for event in events {
-        match *event {
-            Event::Returned(index) if position[index] == usize::MAX => return false,
-            Event::Returned(index) => returned_last = returned_last.max(Some(position[index])),
-            Event::Invoked(index) => {
-                if position[index] != usize::MAX && Some(position[index]) < returned_last {
-                    return false;
-                }
-            }
-        }
-    }
-    true
-}
-
-/// Which of so many operations return within the events.
-fn returns_within(count: usize, events: &[Event]) -> Vec<bool> {
-    let mut returns = vec![false; count];
-    for event in events {
-        if let Event::Returned(index) = *event {
-            returns[index] = true;
-        }
-    }
-    returns
-}
 
 /// The steps that led to a candidate, the last one first.
 #[derive(Debug)]
@@ -139,11 +98,8 @@ struct Past {
 impl Drop for Past {
     fn drop(&mut self) {
         let mut next = self.before.take();
-        while let Some(past) = next {
-            match Rc::try_unwrap(past) {
-                Ok(mut past) => next = past.before.take(),
-                Err(_) => break,
-            }
+        while let Some(mut past) = next.and_then(Rc::into_inner) {
+            next = past.before.take();
         }
     }
 }
@@ -162,55 +118,54 @@ struct Candidate<T> {
 
 struct Pass<'a, S: Specification> {
     spec: &'a S,
-    history: &'a History<S::Input, S::Output>,
     events: &'a [Event],
+    /// By operation: its input, its output if it returns within the events, and its effect.
+    actions: Vec<(&'a S::Input, Option<&'a S::Output>)>,
+    effects: Vec<Effect>,
     width: usize,
     steps_left: u64,
     /// Operations in flight, with the number of the event that invoked them.
     in_flight: Vec<(usize, usize)>,
-    /// Which operations return within the events.
-    returns: Vec<bool>,
-    effects: Vec<Effect>,
 }
 
-impl<'a, S: Specification> Pass<'a, S> {
-    fn new(
-        spec: &'a S,
-        history: &'a History<S::Input, S::Output>,
-        events: &'a [Event],
-        width: usize,
-        steps_left: u64,
-    ) -> Self {
-        let returns = returns_within(history.len(), events);
-        let effect = |(index, operation): (usize, &crate::history::Operation<S::Input, S::Output>)| {
-            let output = operation.output().filter(|_| returns[index]);
-            spec.effect_within_partition(&operation.input, output)
+impl<S: Specification> Pass<'_, S> {
+    fn step(&self, state: &S::State, index: usize) -> Option<S::State> {
+        let (input, output) = self.actions[index];
+        self.spec.step(state, input, output)
+    }
+
+    /// Whether an order explains the events: every response is correct, and no operation precedes
+    /// one that returned before its invocation.
+    fn is_right(&self, order: &[usize]) -> bool {
+        let mut positions = vec![None; self.actions.len()];
+        order.iter().enumerate().for_each(|(position, &index)| positions[index] = Some(position));
+        let mut returned_last = None;
+        let is_in_time = |event: &Event| match *event {
+            Event::Invoked(index) => positions[index].is_none() || positions[index] >= returned_last,
+            Event::Returned(index) => {
+                returned_last = returned_last.max(positions[index]);
+                positions[index].is_some()
+            }
         };
-        let effects = history.operations().iter().enumerate().map(effect).collect();
-        Self { spec, history, events, width, steps_left, in_flight: Vec::new(), returns, effects }
+        let last_state = order.iter().try_fold(self.spec.initial(), |state, &index| self.step(&state, index));
+        last_state.is_some() && self.events.iter().all(is_in_time)
     }
 
     fn run(&mut self, is_late: &dyn Fn() -> bool) -> Option<Vec<usize>> {
-        let first = Candidate {
-            state: self.spec.initial(),
-            placed: BTreeSet::new(),
-            overwritten_at: None,
-            past: None,
-        };
-        let mut candidates = vec![first];
+        self.in_flight.clear();
+        let state = self.spec.initial();
+        let mut candidates =
+            vec![Candidate { state, placed: BTreeSet::new(), overwritten_at: None, past: None }];
         for (number, event) in self.events.iter().enumerate() {
             match *event {
+                Event::Invoked(index) if self.effects[index] != Effect::ReadOnly => {
+                    self.in_flight.push((index, number))
+                }
+                // A read without a response says nothing.
+                Event::Invoked(index) if self.actions[index].1.is_none() => {}
                 Event::Invoked(index) => {
-                    let is_idle = !self.returns[index] && self.effects[index] == Effect::ReadOnly;
-                    if is_idle {
-                        continue;
-                    }
                     self.in_flight.push((index, number));
-                    if self.effects[index] == Effect::ReadOnly {
-                        for candidate in &mut candidates {
-                            self.place_reads(candidate);
-                        }
-                    }
+                    candidates.iter_mut().for_each(|candidate| self.place_reads(candidate));
                 }
                 Event::Returned(index) => {
                     candidates = self.explain(candidates, index, number);
@@ -276,10 +231,8 @@ impl<'a, S: Specification> Pass<'a, S> {
             return None;
         }
         self.steps_left -= 1;
-        let operation = &self.history.operations()[index];
-        let output = operation.output().filter(|_| self.returns[index]);
-        let state = self.spec.step(&candidate.state, &operation.input, output)?;
-        if !self.returns[index] && state == candidate.state {
+        let state = self.step(&candidate.state, index)?;
+        if self.actions[index].1.is_none() && state == candidate.state {
             return None;
         }
         let mut placed = candidate.placed.clone();
@@ -302,8 +255,7 @@ impl<'a, S: Specification> Pass<'a, S> {
                 continue;
             }
             self.steps_left -= 1;
-            let operation = &self.history.operations()[index];
-            if self.spec.step(&candidate.state, &operation.input, operation.output()).is_some() {
+            if self.step(&candidate.state, index).is_some() {
                 candidate.placed.insert(index);
                 let past = Past { before: candidate.past.take(), operation: index, is_hidden: false };
                 candidate.past = Some(Rc::new(past));
@@ -325,14 +277,10 @@ impl<'a, S: Specification> Pass<'a, S> {
 
     /// The order that led to a candidate.
     fn order(&self, candidate: &Candidate<S::State>) -> Vec<usize> {
-        let mut past = Vec::new();
-        let mut next = candidate.past.as_ref();
-        while let Some(step) = next {
-            past.push((step.operation, step.is_hidden));
-            next = step.before.as_ref();
-        }
+        let past: Vec<&Past> =
+            std::iter::successors(candidate.past.as_deref(), |past| past.before.as_deref()).collect();
         let mut order: Vec<usize> = Vec::with_capacity(past.len());
-        for (operation, is_hidden) in past.into_iter().rev() {
+        for &Past { operation, is_hidden, .. } in past.into_iter().rev() {
             if !is_hidden {
                 order.push(operation);
                 continue;

@@ -18,133 +18,12 @@
 //! The verdict, and the shortest impossible prefix, by bisection. A search would have to keep all
 //! orders of concurrent writes until a read distinguishes them.
 //!
-//! And the reason: at most four operations, at the ends of two conflicting zones ([`conflict`]).
+//! And the reason: at most four operations, at the ends of two conflicting zones ([`Accesses::culprits`]).
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
-
-use crate::history::{Event, History};
-use crate::specification::{Access, Effect, Specification};
-
-/// The result of a check that needs no search.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Found {
-    /// An order exists.
-    Linearizable,
-    /// The return at this place among the events is the first that is impossible.
-    Impossible(usize),
-}
-
-impl Found {
-    /// Finds the shortest impossible prefix of `len` events by bisection: every extension of an
-    /// impossible prefix is impossible.
-    pub fn by_bisection(len: usize, is_possible: impl Fn(usize) -> bool) -> Self {
-        if is_possible(len) {
-            return Self::Linearizable;
-        }
-        let (mut possible, mut impossible) = (0, len);
-        while impossible - possible > 1 {
-            let middle = possible.midpoint(impossible);
-            *(if is_possible(middle) { &mut possible } else { &mut impossible }) = middle;
-        }
-        Self::Impossible(possible)
-    }
-}
-
-/// The verdict on one part of the object. Nothing if there are operations other than reads and
-/// writes, or if some value was written twice.
-pub(super) fn decide<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-) -> Option<Found> {
-    let accesses = Accesses::new(spec, history, events)?;
-    Some(Found::by_bisection(events.len(), |len| accesses.is_possible(len)))
-}
-
-/// The operations whose returns make the events impossible, whatever the others did: those at the
-/// ends of two conflicting zones, or a read that returned before its write was invoked. Nothing if
-/// the events are possible, or not decided here.
-pub(super) fn conflict<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-) -> Option<Vec<usize>> {
-    let accesses = Accesses::new(spec, history, events)?;
-    let conflict = accesses.conflict(events.len())?;
-    // One operation at each end of a zone is enough.
-    let mut ends = Vec::new();
-    for cluster in conflict {
-        let mut at = |is_end: &dyn Fn(&Span) -> bool| {
-            let span = accesses.spans.iter().filter(|span| span.cluster == cluster.number);
-            ends.extend(
-                span.filter(|span| span.returned != NEVER && is_end(span)).map(|span| span.operation).take(1),
-            );
-        };
-        at(&|span| span.returned == cluster.first_end);
-        at(&|span| span.invoked == cluster.last_begin);
-    }
-    ends.sort_unstable();
-    ends.dedup();
-    Some(ends)
-}
-
-/// The states that were possible at the last of `events`, an impossible return: each that a read at
-/// that time could have returned, the newest first. Only the latest `candidates_max` writes are
-/// considered.
-pub(super) fn possible_states<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-    candidates_max: usize,
-) -> Vec<S::State> {
-    let Some((_, before)) = events.split_last() else { return Vec::new() };
-    let Some(mut accesses) = Accesses::new(spec, history, before) else { return Vec::new() };
-    let now = events.len();
-    let mut is_possible = |cluster| {
-        let operation = usize::MAX;
-        accesses.spans.push(Span { operation, cluster, is_write: false, invoked: now, returned: now + 1 });
-        let is_possible = accesses.is_possible(now + 1);
-        accesses.spans.pop();
-        is_possible
-    };
-    let written: Vec<(S::State, u32)> = written(spec, history, before, candidates_max);
-    let mut states: Vec<S::State> =
-        written.into_iter().filter(|(_, cluster)| is_possible(*cluster)).map(|(state, _)| state).collect();
-    if is_possible(FIRST) {
-        states.push(spec.initial());
-    }
-    states
-}
-
-/// The latest writes, the newest first, each with its cluster.
-fn written<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    events: &[Event],
-    count_max: usize,
-) -> Vec<(S::State, u32)> {
-    let mut clusters: HashMap<S::State, u32> = HashMap::from([(spec.initial(), FIRST)]);
-    let mut written = Vec::new();
-    for event in events {
-        let Event::Invoked(index) = *event else { continue };
-        let operation = &history.operations()[index];
-        let (input, output) = (&operation.input, operation.output());
-        if output.is_none() && spec.effect_within_partition(input, output) == Effect::ReadOnly {
-            continue;
-        }
-        let Some(access) = spec.access(input, output) else { continue };
-        let (Access::Read(value) | Access::Write(value)) = &access;
-        let next = clusters.len() as u32;
-        let cluster = *clusters.entry(value.clone()).or_insert(next);
-        if let Access::Write(value) = access {
-            written.push((value, cluster));
-        }
-    }
-    written.reverse();
-    written.truncate(count_max);
-    written
-}
+use crate::hashing::FastMap;
+use crate::history::Event;
+use crate::numbering::Numbering;
+use crate::specification::{Access, Effect, HistoryOf, Specification};
 
 /// The position of an event that never happens.
 const NEVER: usize = usize::MAX;
@@ -160,7 +39,7 @@ struct Span {
 }
 
 /// The reads and writes that constrain the order.
-struct Accesses {
+pub(super) struct Accesses {
     spans: Vec<Span>,
     clusters: usize,
 }
@@ -169,53 +48,74 @@ struct Accesses {
 const FIRST: u32 = 0;
 
 impl Accesses {
-    fn new<S: Specification>(
-        spec: &S,
-        history: &History<S::Input, S::Output>,
-        events: &[Event],
-    ) -> Option<Self> {
-        let mut numbers: HashMap<S::State, u32> = HashMap::from([(spec.initial(), FIRST)]);
+    /// The accesses of one part of the object. Nothing if there are operations other than reads and
+    /// writes, or if some value was written twice.
+    pub fn new<S: Specification>(spec: &S, history: &HistoryOf<S>, events: &[Event]) -> Option<Self> {
+        let mut values = Numbering::default();
+        values.number(spec.initial());
         let mut is_written = vec![true];
-        let mut spans = Vec::with_capacity(events.len() / 2);
-        let mut span_of: HashMap<usize, usize> = HashMap::new();
-        for (place, event) in events.iter().enumerate() {
-            let index = match *event {
-                Event::Invoked(index) => index,
-                Event::Returned(index) => {
-                    if let Some(span) = span_of.remove(&index) {
-                        let span: &mut Span = &mut spans[span];
-                        span.returned = place + 1;
-                    }
-                    continue;
-                }
-            };
-            let operation = &history.operations()[index];
-            let (input, output) = (&operation.input, operation.output());
+        let mut spans: Vec<Span> = Vec::with_capacity(events.len() / 2);
+        let mut span_of: FastMap<usize, usize> = FastMap::default();
+        for (event, position) in events.iter().zip(1..) {
+            let operation = event.operation();
+            if let Some(span) = span_of.remove(&operation) {
+                spans[span].returned = position;
+                continue;
+            }
+            let (input, output) = history.action(operation);
             if output.is_none() && spec.effect_within_partition(input, output) == Effect::ReadOnly {
                 continue;
             }
-            let (value, is_write) = match spec.access(input, output)? {
-                Access::Read(value) => (value, false),
-                Access::Write(value) => (value, true),
+            let (cluster, is_write) = match spec.access(input, output)? {
+                Access::Read(value) => (values.number(value), false),
+                Access::Write(value) => (values.number(value), true),
             };
-            let cluster = match numbers.entry(value) {
-                Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(vacant) => {
-                    is_written.push(false);
-                    *vacant.insert(is_written.len() as u32 - 1)
-                }
-            };
+            is_written.resize(values.values().len(), false);
             if is_write && std::mem::replace(&mut is_written[cluster as usize], true) {
                 return None;
             }
-            span_of.insert(index, spans.len());
-            spans.push(Span { operation: index, cluster, is_write, invoked: place + 1, returned: NEVER });
+            span_of.insert(operation, spans.len());
+            spans.push(Span { operation, cluster, is_write, invoked: position, returned: NEVER });
         }
         Some(Self { spans, clusters: is_written.len() })
     }
 
+    /// The operations whose returns make the first `len` events impossible, whatever the others did:
+    /// those at the ends of two conflicting zones, or a read that returned before its write was
+    /// invoked.
+    pub fn culprits(&self, len: usize) -> Option<Vec<usize>> {
+        let ends = |cluster: Cluster| {
+            let mut spans =
+                self.spans.iter().filter(|span| span.cluster == cluster.number && span.returned != NEVER);
+            let first = spans.clone().find(|span| span.returned == cluster.first_end);
+            [first, spans.find(|span| span.invoked == cluster.last_begin)]
+        };
+        Some(self.conflict(len)?.into_iter().flat_map(ends).flatten().map(|span| span.operation).collect())
+    }
+
+    /// The writes whose value a read after all `len` events could return, the newest first, and last
+    /// `None` for the initial value. Only the latest `tried_max` writes are considered.
+    pub fn last_writes(mut self, len: usize, tried_max: usize) -> Vec<Option<usize>> {
+        let writes = self.spans.iter().rev().filter(|span| span.is_write).take(tried_max);
+        let mut tried: Vec<_> = writes.map(|span| (Some(span.operation), span.cluster)).collect();
+        tried.push((None, FIRST));
+        tried.retain(|&(_, cluster)| {
+            self.spans.push(Span {
+                operation: NEVER,
+                cluster,
+                is_write: false,
+                invoked: len + 1,
+                returned: len + 2,
+            });
+            let is_possible = self.is_possible(len + 2);
+            self.spans.pop();
+            is_possible
+        });
+        tried.into_iter().map(|(write, _)| write).collect()
+    }
+
     /// Whether the first `len` events are possible.
-    fn is_possible(&self, len: usize) -> bool {
+    pub fn is_possible(&self, len: usize) -> bool {
         self.conflict(len).is_none()
     }
 
@@ -241,7 +141,8 @@ impl Accesses {
 
     /// The clusters that certainly took effect within the first `len` events.
     fn clusters(&self, len: usize) -> Vec<Cluster> {
-        let mut clusters: Vec<Cluster> = (0..self.clusters as u32).map(Cluster::new).collect();
+        let unseen = |number| Cluster { number, written: NEVER, first_end: NEVER, last_begin: 0 };
+        let mut clusters: Vec<Cluster> = (0..self.clusters as u32).map(unseen).collect();
         clusters[FIRST as usize] = Cluster { number: FIRST, written: 0, first_end: 0, last_begin: 0 };
         for span in self.spans.iter().take_while(|span| span.invoked <= len) {
             let cluster = &mut clusters[span.cluster as usize];
@@ -272,144 +173,73 @@ struct Cluster {
     last_begin: usize,
 }
 
-impl Cluster {
-    fn new(number: u32) -> Self {
-        Self { number, written: NEVER, first_end: NEVER, last_begin: 0 }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use super::super::checker::Checker;
-    use super::super::problem::HistoryProblem;
-    use super::super::search::Scope;
-    use super::super::{Limits, brute_force, check};
+    use super::super::brute_force;
+    use super::super::random_histories::{agree, chaos, decide};
     use super::*;
     use crate::generate::Random;
-    use crate::history::{Client, Operation};
-    use crate::specification::{Register, RegisterInput, RegisterOutput};
+    use crate::history::{Client, History, Operation};
+    use crate::specification::Register;
+    use crate::specification::RegisterInput::{Read, Write};
+    use crate::specification::RegisterOutput::{Value, Written};
 
-    /// Random operations at random times; most of these histories are impossible.
-    fn chaos(random: &mut Random) -> History<RegisterInput<u64>, RegisterOutput<u64>> {
-        let clients = 2 + random.below(3);
-        let mut free_at = vec![0; clients as usize];
+    const SPEC: Register<u64> = Register { initial: 0 };
+
+    /// Some reads return a value that nobody wrote.
+    fn generate(random: &mut Random) -> HistoryOf<Register<u64>> {
         let writes = 1 + random.below(3);
-        let operations = (0..3 + random.below(5)).map(|number| {
-            let client = random.below(clients);
-            let from = free_at[client as usize] + random.below(6);
-            let to = from + 1 + random.below(10);
-            free_at[client as usize] = to + 1;
-            let at = |tick| Duration::from_micros(tick * 10 + client);
-            let input = if number < writes { RegisterInput::Write(number + 1) } else { RegisterInput::Read };
-            if random.below(6) == 0 {
-                return Operation::open(Client(client), at(from), input);
-            }
-            let output = match input {
-                RegisterInput::Write(_) => RegisterOutput::Written,
-                // Sometimes a value that nobody wrote.
-                RegisterInput::Read => RegisterOutput::Value(random.below(writes + 1 + number % 2)),
-            };
-            Operation::returned(Client(client), at(from), at(to), input, output)
-        });
-        History::from_operations(operations.collect()).expect("a client waits for its answer")
+        chaos(random, |random, number| {
+            let seen = random.below(writes + 1 + number % 2);
+            if number < writes { (Write(number + 1), Written) } else { (Read, Value(seen)) }
+        })
     }
 
     #[test]
     fn the_zones_say_what_the_definition_says_and_find_the_return_that_the_search_finds() {
-        let spec = Register { initial: 0 };
-        let mut random = Random::new(1);
-        let (mut kept, mut broken) = (0, 0);
-        for number in 0..100_000 {
-            let history = chaos(&mut random);
-            let found = decide(&spec, &history, history.events());
-            let found = found.expect("no value is written twice");
-            let is_kept = found == Found::Linearizable;
-            assert_eq!(is_kept, brute_force::is_linearizable(&spec, &history), "{number}: {history:?}");
-            *(if is_kept { &mut kept } else { &mut broken }) += 1;
-            if number % 10 == 0 {
-                let problem = HistoryProblem::new(&spec, &history);
-                let checker = Checker::new(&problem, Limits::default(), None);
-                let searched = checker.search(history.events(), &Scope::Whole);
-                let verdict = check(&spec, &history);
-                assert_eq!(verdict.is_linearizable(), searched.is_linearizable(), "{number}: {history:?}");
-                if let Some(searched) = searched.violation().filter(|found| !found.even_if_repeated) {
-                    assert_eq!(verdict.violation(), Some(searched), "{number}: {history:?}");
-                }
-            }
-        }
-        assert!(kept > 10_000 && broken > 10_000, "both must be exercised: {kept} kept, {broken} broken");
-    }
-
-    /// The history up to a return, which is left out, with a read of `value` after everything else.
-    fn with_a_read_at_the_end(
-        history: &History<RegisterInput<u64>, RegisterOutput<u64>>,
-        place: usize,
-        value: u64,
-    ) -> History<RegisterInput<u64>, RegisterOutput<u64>> {
-        let Event::Returned(target) = history.events()[place] else { panic!("a return is impossible") };
-        let before = &history.events()[..place];
-        let mut operations = Vec::new();
-        for event in before {
-            let Event::Invoked(index) = *event else { continue };
-            let operation = &history.operations()[index];
-            if index == target {
-                continue;
-            }
-            let has_returned = before.contains(&Event::Returned(index));
-            operations.push(match has_returned {
-                true => operation.clone(),
-                false => Operation::open(operation.client, operation.invoked, operation.input),
-            });
-        }
-        let late = |seconds| Duration::from_secs(seconds);
-        operations.push(Operation::returned(
-            Client(99),
-            late(1),
-            late(2),
-            RegisterInput::Read,
-            RegisterOutput::Value(value),
-        ));
-        History::from_operations(operations).expect("a part of a history is one")
+        agree(&SPEC, 4, generate);
     }
 
     #[test]
-    fn the_states_that_are_told_are_those_that_a_read_could_have_returned() {
-        let spec = Register { initial: 0 };
-        let mut random = Random::new(2);
-        let mut told = 0;
-        for number in 0..5_000 {
-            let history = chaos(&mut random);
-            let Some(Found::Impossible(place)) = decide(&spec, &history, history.events()) else { continue };
-            let states = possible_states(&spec, &history, &history.events()[..=place], 8);
-            told += states.len();
+    fn the_last_writes_are_those_that_a_read_could_have_returned() {
+        let (mut random, mut count) = (Random::new(2), 0);
+        for _ in 0..5_000 {
+            let history = generate(&mut random);
+            let Some(position) = decide(&SPEC, &history) else { continue };
+            let before = &history.events()[..position];
+            let writes = Accesses::new(&SPEC, &history, before).unwrap().last_writes(position, 8);
+            count += writes.len();
+            let is_late: Vec<bool> =
+                history.positions().iter().map(|(_, returned)| *returned >= position).collect();
+            let mut prefix = history.without_answers(&is_late).operations().to_vec();
+            let mut positions = history.positions().into_iter();
+            prefix.retain(|_| positions.next().is_some_and(|(invoked, _)| invoked < position));
             for value in 0..5 {
-                let with_read = with_a_read_at_the_end(&history, place, value);
-                let is_possible = brute_force::is_linearizable(&spec, &with_read);
-                assert_eq!(states.contains(&value), is_possible, "{number}: {value} in {history:?}");
+                let late = Duration::from_secs;
+                let read = Operation::returned(Client(99), late(1), late(2), Read, Value(value));
+                let with_read = History::from_operations([&prefix[..], &[read]].concat()).unwrap();
+                // The operation at index `i` writes `i + 1`.
+                let is_named = writes.contains(&(value as usize).checked_sub(1));
+                assert_eq!(
+                    is_named,
+                    brute_force::is_linearizable(&SPEC, &with_read),
+                    "{value} in {history:?}"
+                );
             }
         }
-        assert!(told > 2_000, "{told} states were told");
+        assert!(count > 2_000, "only {count} writes were named");
     }
 
     #[test]
     fn a_value_that_is_written_twice_is_left_to_the_search() {
-        let write = |client, from, value| {
-            let at = Duration::from_micros;
-            Operation::returned(
-                Client(client),
-                at(from),
-                at(from + 5),
-                RegisterInput::Write(value),
-                RegisterOutput::Written,
-            )
-        };
-        for (values, is_decided) in [([1, 2], true), ([1, 1], false), ([1, 0], false)] {
-            let operations = vec![write(1, 0, values[0]), write(2, 1, values[1])];
-            let history = History::from_operations(operations).unwrap();
-            let found = decide(&Register { initial: 0 }, &history, history.events());
-            assert_eq!(found.is_some(), is_decided, "{values:?}");
+        let at = Duration::from_micros;
+        let write =
+            |client, value| Operation::returned(Client(client), at(client), at(5), Write(value), Written);
+        for (second, is_decided) in [(2, true), (1, false), (0, false)] {
+            let history = History::from_operations(vec![write(1, 1), write(2, second)]).unwrap();
+            assert_eq!(Accesses::new(&SPEC, &history, history.events()).is_some(), is_decided, "{second}");
         }
     }
 }

@@ -50,6 +50,13 @@ pub struct Breach {
     pub steps: Vec<Step>,
 }
 
+impl Breach {
+    /// A breach that has only a sentence.
+    pub(crate) fn plain(sentence: String) -> Self {
+        Self { anomaly: None, sentence, witness: Vec::new(), steps: Vec::new() }
+    }
+}
+
 /// What the literature calls an anomaly: `WriteCORead`, `G-single-realtime`,
 /// `G-nonadjacent (long fork)`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -110,6 +117,11 @@ impl Judgement {
     /// Whether the history was shown to break the model.
     pub fn is_broken(&self) -> bool {
         matches!(self.finding, Finding::Broken(_))
+    }
+
+    /// Whether no answer was found.
+    pub fn is_unknown(&self) -> bool {
+        matches!(self.finding, Finding::Unknown { .. })
     }
 
     /// Why the model is broken, if it is.

@@ -27,7 +27,7 @@ impl Summary {
         let (kept, broken) = (models(Judgement::is_kept), models(Judgement::is_broken));
         let strongest_kept = extremes(&kept, |model, other| other.implies(model));
         let weakest_broken = extremes(&broken, |model, other| model.implies(other));
-        let unknown = models(|judgement| !judgement.is_kept() && !judgement.is_broken());
+        let unknown = models(Judgement::is_unknown);
         Self { judgements, strongest_kept, weakest_broken, unknown }
     }
 
@@ -65,7 +65,7 @@ pub(crate) fn judge_each(
     }
     // A later verdict may settle an earlier unknown.
     for index in 0..judged.len() {
-        if matches!(judged[index].finding, Finding::Unknown { .. })
+        if judged[index].is_unknown()
             && let Some(finding) = implied(judged[index].model, &judged)
         {
             judged[index].finding = finding;
@@ -97,14 +97,9 @@ impl fmt::Display for Summary {
             ("Weakest broken", &self.weakest_broken),
             ("Unknown", &self.unknown),
         ];
-        let mut first = true;
-        for (head, models) in lines {
-            if !models.is_empty() {
-                write!(f, "{}{head}: {}.", if first { "" } else { "\n" }, list(models))?;
-                first = false;
-            }
-        }
-        Ok(())
+        let lines = lines.iter().filter(|(_, models)| !models.is_empty());
+        let lines: Vec<String> = lines.map(|(head, models)| format!("{head}: {}.", list(models))).collect();
+        f.write_str(&lines.join("\n"))
     }
 }
 
@@ -114,8 +109,7 @@ mod tests {
     use crate::model::Breach;
 
     fn broken(model: Model) -> Judgement {
-        let breach = Breach { anomaly: None, sentence: "so".into(), witness: Vec::new(), steps: Vec::new() };
-        Judgement::broken(model, breach)
+        Judgement::broken(model, Breach::plain("so".into()))
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! The picture as an HTML page: one file with style, program and data that loads nothing else.
 
-use std::fmt::Write as _;
+use std::fmt::Display;
+use std::time::Duration;
 
 use super::picture::{Kind, Picture};
-use crate::format::json::write_string;
+use crate::format::json::Quoted;
+use crate::words::joined;
 
 const STYLE: &str = include_str!("page.css");
 const PROGRAM: &str = include_str!("page.js");
@@ -12,10 +14,8 @@ const BODY: &str = include_str!("page.html");
 /// Makes the page. Its content security policy allows its own style and program, and nothing
 /// external.
 pub fn html(picture: &Picture) -> String {
-    let mut data = String::new();
-    write_data(&mut data, picture);
     // In a script, `<` could end the script or start a comment.
-    let data = data.replace('<', "\\u003c");
+    let data = data(picture).replace('<', "\\u003c");
     let (title, verdict) = (escaped(&picture.title), escaped(&picture.verdict));
     let mut page =
         String::with_capacity(data.len() + BODY.len() + STYLE.len() + PROGRAM.len() + verdict.len());
@@ -39,75 +39,46 @@ pub fn html(picture: &Picture) -> String {
 }
 
 /// Stored by column, so that a hundred thousand operations take a few megabytes.
-fn write_data(text: &mut String, picture: &Picture) {
-    text.push_str("{\"lanes\":");
-    strings(text, picture.lanes.iter().map(|lane| lane.clients.join(", ")));
-    let _ = write!(text, ",\"width\":{:.0}", picture.width);
-    numbers(text, "lane", picture.bars.iter().map(|bar| bar.lane as f64));
-    numbers(text, "from", picture.bars.iter().map(|bar| bar.from));
-    numbers(text, "to", picture.bars.iter().map(|bar| bar.to));
-    numbers(text, "point", picture.bars.iter().map(|bar| bar.point.unwrap_or(-1.0)));
-    numbers(text, "line", picture.bars.iter().map(|bar| bar.line as f64));
-    numbers(
-        text,
-        "kind",
-        picture.bars.iter().map(|bar| match bar.kind {
-            Kind::Returned => 0.0,
-            Kind::Failed => 1.0,
-            Kind::Open => 2.0,
-        }),
-    );
-    numbers(
-        text,
-        "invoked",
-        picture.bars.iter().map(|bar| bar.invoked.map_or(-1.0, |at| at.as_secs_f64() * 1e6)),
-    );
-    numbers(text, "took", picture.bars.iter().map(|bar| bar.took.map_or(-1.0, |at| at.as_secs_f64() * 1e6)));
-    text.push_str(",\"client\":");
-    strings(text, picture.bars.iter().map(|bar| bar.client.clone()));
-    text.push_str(",\"label\":");
-    strings(text, picture.bars.iter().map(|bar| bar.label.clone()));
-    numbers(text, "problems", picture.problems.iter().map(|problem| problem.bar as f64));
-    text.push_str(",\"why\":");
-    strings(text, picture.problems.iter().map(|problem| problem.why.clone()));
-    text.push_str(",\"mark\":");
-    write_string(text, picture.mark);
-    numbers(text, "core", picture.core.iter().map(|index| *index as f64));
-    text.push_str(",\"orders\":[");
-    for (index, order) in picture.orders.iter().enumerate() {
-        text.push_str(if index == 0 { "" } else { "," });
-        list(text, order.iter().map(|index| *index as f64));
-    }
-    text.push(']');
-    numbers(text, "bandFrom", picture.bands.iter().map(|band| band.from));
-    numbers(text, "bandTo", picture.bands.iter().map(|band| band.to));
-    text.push_str(",\"bandWhat\":");
-    strings(text, picture.bands.iter().map(|band| band.what.clone()));
-    text.push('}');
+fn data(picture: &Picture) -> String {
+    let Picture { lanes, bars, bands, problems, .. } = picture;
+    let micros = |time: Option<Duration>| time.map_or(-1.0, |time| time.as_secs_f64() * 1e6);
+    let kind = |kind| match kind {
+        Kind::Returned => 0,
+        Kind::Failed => 1,
+        Kind::Open => 2,
+    };
+    let members = [
+        ("lanes", list(lanes, |lane| Quoted(&lane.clients.join(", ")).to_string())),
+        ("width", format!("{:.0}", picture.width)),
+        ("lane", list(bars, |bar| bar.lane)),
+        ("from", list(bars, |bar| tenths(bar.from))),
+        ("to", list(bars, |bar| tenths(bar.to))),
+        ("point", list(bars, |bar| tenths(bar.point.unwrap_or(-1.0)))),
+        ("line", list(bars, |bar| bar.line)),
+        ("kind", list(bars, |bar| kind(bar.kind))),
+        ("invoked", list(bars, |bar| tenths(micros(bar.invoked)))),
+        ("took", list(bars, |bar| tenths(micros(bar.took)))),
+        ("client", list(bars, |bar| Quoted(&bar.client))),
+        ("label", list(bars, |bar| Quoted(&bar.label))),
+        ("problems", list(problems, |problem| problem.bar)),
+        ("why", list(problems, |problem| Quoted(&problem.why))),
+        ("mark", Quoted(picture.mark).to_string()),
+        ("core", list(&picture.core, |bar| bar)),
+        ("orders", list(&picture.orders, |order| list(order, |bar| bar))),
+        ("bandFrom", list(bands, |band| tenths(band.from))),
+        ("bandTo", list(bands, |band| tenths(band.to))),
+        ("bandWhat", list(bands, |band| Quoted(&band.what))),
+    ];
+    format!("{{{}}}", joined(members.iter().map(|(name, value)| format!("\"{name}\":{value}")), ","))
 }
 
-fn strings(text: &mut String, values: impl Iterator<Item = String>) {
-    text.push('[');
-    for (index, value) in values.enumerate() {
-        text.push_str(if index == 0 { "" } else { "," });
-        write_string(text, &value);
-    }
-    text.push(']');
+/// An array of JSON with one value of each item.
+fn list<'a, T, V: Display>(items: &'a [T], value: impl Fn(&'a T) -> V) -> String {
+    format!("[{}]", joined(items.iter().map(&value), ","))
 }
 
-fn numbers(text: &mut String, name: &str, values: impl Iterator<Item = f64>) {
-    let _ = write!(text, ",\"{name}\":");
-    list(text, values);
-}
-
-fn list(text: &mut String, values: impl Iterator<Item = f64>) {
-    text.push('[');
-    for (index, value) in values.enumerate() {
-        text.push_str(if index == 0 { "" } else { "," });
-        let tenths = (value * 10.0).round() / 10.0;
-        let _ = write!(text, "{tenths}");
-    }
-    text.push(']');
+fn tenths(value: f64) -> f64 {
+    (value * 10.0).round() / 10.0
 }
 
 fn escaped(text: &str) -> String {

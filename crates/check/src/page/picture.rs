@@ -8,8 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::format::objects::Keying;
-use crate::format::{Ending, Log};
+use crate::format::{End, Ending, Log, Operation};
 use crate::history::Client;
 use crate::judge::{Answer, describe, named};
 
@@ -57,9 +56,9 @@ pub struct Lane {
 /// An operation.
 #[derive(Clone, Debug)]
 pub struct Bar {
-    /// In which lane.
+    /// The index of its lane.
     pub lane: usize,
-    /// Whose.
+    /// The name of its client.
     pub client: String,
     /// Where it was invoked.
     pub from: f64,
@@ -117,16 +116,17 @@ impl Picture {
     /// Lays a log out, with what was found about it.
     pub fn new(log: &Log, answer: &Answer, title: &str, verdict: &str) -> Self {
         let lane_of = lanes(log);
-        let mut layout = Layout::new(log, answer.keying, &lane_of);
-        layout.place();
+        let labels: Vec<String> =
+            log.operations.iter().map(|operation| describe(operation, answer.keying)).collect();
+        let layout = Layout::new(log, &labels, &lane_of);
         let end = layout.positions.last().copied().unwrap_or_default() + GAP;
         let width = layout.lane_ends.iter().fold(end, |width, lane_end| width.max(*lane_end + GAP));
         let points = points(log, answer, &layout);
-        let mut lanes = vec![Lane { clients: Vec::new() }; lane_of.values().max().map_or(0, |last| last + 1)];
+        let mut lanes = vec![Lane { clients: Vec::new() }; layout.lane_ends.len()];
         for (&client, &lane) in &lane_of {
             lanes[lane].clients.push(log.client_name(client));
         }
-        let bars = log.operations.iter().enumerate().map(|(index, operation)| {
+        let bars = log.operations.iter().zip(labels).enumerate().map(|(index, (operation, label))| {
             let (kind, ended) = match &operation.ending {
                 Ending::Returned { at, .. } => (Kind::Returned, Some(*at)),
                 Ending::Failed { at, .. } => (Kind::Failed, Some(*at)),
@@ -137,7 +137,7 @@ impl Picture {
                 client: log.client_name(operation.client),
                 from: layout.from[index],
                 to: layout.to[index],
-                label: describe(operation, answer.keying),
+                label,
                 kind,
                 point: points[index],
                 line: operation.place.line,
@@ -220,87 +220,62 @@ fn lanes(log: &Log) -> BTreeMap<Client, usize> {
     lane_of
 }
 
-/// Positions under way.
-struct Layout<'a> {
-    log: &'a Log,
-    keying: Keying,
-    lane_of: &'a BTreeMap<Client, usize>,
+/// The positions of the ends of operations.
+struct Layout {
     /// By rank.
     positions: Vec<f64>,
     /// By operation.
     from: Vec<f64>,
     to: Vec<f64>,
-    /// By operation, the rank of its invocation and of its end.
-    ranks: Vec<(usize, Option<usize>)>,
     /// By lane, where its last bar ends.
     lane_ends: Vec<f64>,
 }
 
-impl<'a> Layout<'a> {
-    fn new(log: &'a Log, keying: Keying, lane_of: &'a BTreeMap<Client, usize>) -> Self {
-        let count = log.operations.len();
-        let lanes = lane_of.values().max().map_or(0, |last| last + 1);
-        Self {
-            log,
-            keying,
-            lane_of,
-            positions: Vec::with_capacity(count * 2),
-            from: vec![0.0; count],
-            to: vec![0.0; count],
-            ranks: vec![(0, None); count],
-            lane_ends: vec![0.0; lanes],
-        }
-    }
-
-    fn place(&mut self) {
-        let mut latest = 0.0;
-        for end in self.log.ends() {
-            let operation = &self.log.operations[end.operation];
-            let lane = self.lane_of[&operation.client];
-            let is_open = matches!(operation.ending, Ending::Unknown { .. });
-            let rank = self.positions.len();
-            let mut at = latest + GAP;
-            if end.is_invocation {
-                at = f64::max(at, self.lane_ends[lane] + LANE_GAP);
-                self.from[end.operation] = at;
-                self.ranks[end.operation].0 = rank;
-                if is_open {
-                    self.to[end.operation] = at + text_width(operation, self.keying);
-                    self.lane_ends[lane] = self.to[end.operation];
+impl Layout {
+    fn new(log: &Log, labels: &[String], lane_of: &BTreeMap<Client, usize>) -> Self {
+        let (mut from, mut to) = (vec![0.0; labels.len()], vec![0.0; labels.len()]);
+        let mut lane_ends = vec![0.0; lane_of.values().max().map_or(0, |last| last + 1)];
+        let mut positions: Vec<f64> = Vec::with_capacity(labels.len() * 2);
+        for End { operation: index, is_invocation, .. } in log.ends() {
+            let operation = &log.operations[index];
+            let lane_end = &mut lane_ends[lane_of[&operation.client]];
+            let width =
+                labels[index].chars().count().min(LABEL_CHARACTERS_MAX) as f64 * CHARACTER_WIDTH + PADDING;
+            let mut at = positions.last().unwrap_or(&0.0) + GAP;
+            if is_invocation {
+                at = at.max(*lane_end + LANE_GAP);
+                from[index] = at;
+                if is_open(operation) {
+                    (to[index], *lane_end) = (at + width, at + width);
                 }
-            } else if !is_open {
-                at = f64::max(at, self.from[end.operation] + text_width(operation, self.keying));
-                self.to[end.operation] = at;
-                self.lane_ends[lane] = at;
-                self.ranks[end.operation].1 = Some(rank);
+            } else if !is_open(operation) {
+                at = at.max(from[index] + width);
+                (to[index], *lane_end) = (at, at);
             }
-            self.positions.push(at);
-            latest = at;
+            positions.push(at);
         }
+        Self { positions, from, to, lane_ends }
     }
 }
 
-fn text_width(operation: &crate::format::Operation, keying: Keying) -> f64 {
-    let characters = describe(operation, keying).chars().count().min(LABEL_CHARACTERS_MAX);
-    characters as f64 * CHARACTER_WIDTH + PADDING
+fn is_open(operation: &Operation) -> bool {
+    matches!(operation.ending, Ending::Unknown { .. })
 }
 
 /// Where each operation takes effect. Within an order it is the middle between the earliest point
 /// that the previous operation allows and the latest one that the next operation allows.
-fn points(log: &Log, answer: &Answer, layout: &Layout<'_>) -> Vec<Option<f64>> {
+fn points(log: &Log, answer: &Answer, layout: &Layout) -> Vec<Option<f64>> {
     let mut points = vec![None; log.operations.len()];
     for order in &answer.orders {
         let mut earliest = 0.0;
-        let first: Vec<f64> = order
-            .iter()
-            .map(|&index| {
-                earliest = f64::max(earliest, layout.from[index]);
-                earliest
-            })
-            .collect();
+        let not_earlier = |&index: &usize| {
+            earliest = f64::max(earliest, layout.from[index]);
+            earliest
+        };
+        let first: Vec<f64> = order.iter().map(not_earlier).collect();
         let mut latest = f64::MAX;
         for (place, &index) in order.iter().enumerate().rev() {
-            let is_open = layout.ranks[index].1.is_none();
+            let is_open = is_open(&log.operations[index]);
             // An operation without an end takes effect as late as possible.
             let own_end = if is_open { f64::max(first[place], layout.to[index]) } else { layout.to[index] };
             latest = f64::min(latest, own_end);
@@ -310,7 +285,7 @@ fn points(log: &Log, answer: &Answer, layout: &Layout<'_>) -> Vec<Option<f64>> {
     points
 }
 
-fn bands(log: &Log, layout: &Layout<'_>, width: f64) -> Vec<Band> {
+fn bands(log: &Log, layout: &Layout, width: f64) -> Vec<Band> {
     let times: Vec<Duration> = log.ends().map(|end| end.at).collect();
     let at = |time: Duration| {
         let rank = times.partition_point(|at| *at < time);

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::picture::{Bar, CHARACTER_WIDTH, Kind, Picture};
+use crate::words::cut;
 
 /// More bars than this are not drawn.
 const BARS_MAX: usize = 120;
@@ -42,12 +43,13 @@ pub fn svg(picture: &Picture) -> String {
         height + below,
         escaped(&picture.title)
     );
-    let cut = if shown.len() < picture.bars.len() {
-        format!(" · operations {} to {}", from + 1, to)
-    } else {
-        String::new()
-    };
-    let _ = writeln!(text, "<text x=\"8\" y=\"18\">{}{cut}</text>", escaped(&picture.title));
+    let range = (shown.len() < picture.bars.len()).then(|| format!(" · operations {} to {to}", from + 1));
+    let _ = writeln!(
+        text,
+        "<text x=\"8\" y=\"18\">{}{}</text>",
+        escaped(&picture.title),
+        range.unwrap_or_default()
+    );
     for (number, line) in sentence.iter().enumerate() {
         let y = 36.0 + TEXT_LINE * number as f64;
         let _ = writeln!(text, "<text class=\"quiet\" x=\"8\" y=\"{y:.0}\">{}</text>", escaped(line));
@@ -109,9 +111,8 @@ fn draw(text: &mut String, picture: &Picture, index: usize, bar: &Bar, x: &impl 
     let core = if picture.core.contains(&index) { " core" } else { "" };
     let top = HEAD + bar.lane as f64 * LANE + (LANE - BAR) / 2.0;
     let (from, to) = (x(bar.from), x(bar.to));
-    let edge = bar.kind == Kind::Open;
-    // What is open has no right edge.
-    let path = if edge {
+    // An open operation has no right edge.
+    let path = if bar.kind == Kind::Open {
         format!("M{to:.1} {top:.1}H{from:.1}v{BAR}H{to:.1}")
     } else {
         format!("M{from:.1} {top:.1}H{to:.1}v{BAR}H{from:.1}z")
@@ -124,13 +125,8 @@ fn draw(text: &mut String, picture: &Picture, index: usize, bar: &Bar, x: &impl 
         bar.line
     );
     if let Some(point) = bar.point {
-        let _ = write!(
-            text,
-            "<path class=\"point\" d=\"M{:.1} {:.1}v9m0 {}v9\"/>",
-            x(point),
-            top - 4.0,
-            BAR - 10.0
-        );
+        let (x, y, gap) = (x(point), top - 4.0, BAR - 10.0);
+        let _ = write!(text, "<path class=\"point\" d=\"M{x:.1} {y:.1}v9m0 {gap}v9\"/>");
     }
     let label = fitting(&bar.label, bar.to - bar.from - 8.0);
     let _ =
@@ -139,25 +135,11 @@ fn draw(text: &mut String, picture: &Picture, index: usize, bar: &Bar, x: &impl 
 
 /// As much of a text as fits into a width.
 fn fitting(text: &str, width: f64) -> String {
-    let room = (width / CHARACTER_WIDTH) as usize;
-    if text.chars().count() <= room {
-        return text.to_owned();
-    }
-    text.chars().take(room.saturating_sub(1)).chain(['…']).collect()
+    cut(text, (width / CHARACTER_WIDTH) as usize)
 }
 
 fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        match character {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            // Characters that XML does not allow are replaced.
-            character if character < ' ' => escaped.push('\u{fffd}'),
-            character => escaped.push(character),
-        }
-    }
-    escaped
+    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
+    // XML does not allow control characters.
+    text.replace(|character| character < ' ', "\u{fffd}")
 }

@@ -187,8 +187,7 @@ impl Argument<'_, '_, '_, '_> {
 
     fn say(&mut self, text: String, operations: &[u32]) {
         self.witness.extend(operations);
-        let operations = operations.iter().map(|&operation| self.id(operation)).collect();
-        self.steps.push(Step { text, operations });
+        self.steps.push(self.orders.graph.trace.step(text, operations));
     }
 
     fn id(&self, operation: u32) -> OperationId {

@@ -62,14 +62,12 @@ pub(super) fn history<'t, 'h>(
     let mut operations: Vec<Option<Operation<_, _>>> = (0..trace.len()).map(|_| None).collect();
     for access in &trace.accesses {
         let value = Named { number: access.value, is_key: false, trace };
-        let (input, output) = match access.is_write {
-            true => (RegisterInput::Write(value), RegisterOutput::Written),
-            false => (RegisterInput::Read, RegisterOutput::Value(value)),
+        let (input, output) = if access.is_write {
+            (RegisterInput::Write(value), RegisterOutput::Written)
+        } else {
+            (RegisterInput::Read, RegisterOutput::Value(value))
         };
-        let outcome = match access.returned {
-            Some(at) => Outcome::Returned { at, output },
-            None => Outcome::Open,
-        };
+        let outcome = access.returned.map_or(Outcome::Open, |at| Outcome::Returned { at, output });
         debug_assert!(access.is_write || access.returned.is_some() == (access.value != NO_VALUE));
         let key = Named { number: access.key, is_key: true, trace };
         let client = trace.sessions[access.session as usize];

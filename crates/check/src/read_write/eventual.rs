@@ -13,10 +13,11 @@
 //! One walk over the history decides it. If the quiet period extends past the end of the history,
 //! the model is kept.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::trace::{Access, INITIAL_VALUE, NO_VALUE, Trace};
-use crate::model::{Breach, Finding, Step};
+use crate::model::{Breach, Finding};
 
 /// Decides eventual convergence. If values repeat, a write without a response is assumed to end
 /// with the last read of its value, which may hide a breach but never invents one.
@@ -64,7 +65,7 @@ struct End {
 
 fn ends_of_writing(trace: &Trace<'_>) -> Vec<End> {
     let mut ends = vec![End::default(); trace.keys_count];
-    let mut unanswered = std::collections::BTreeSet::new();
+    let mut unanswered = BTreeSet::new();
     let mut initial_written = vec![false; trace.keys_count];
     let extend = |access: &Access, index: u32, ends: &mut Vec<End>| {
         let end = &mut ends[access.key as usize];
@@ -82,7 +83,7 @@ fn ends_of_writing(trace: &Trace<'_>) -> Vec<End> {
         extend(access, index as u32, &mut ends);
     }
     if !unanswered.is_empty() {
-        let mut seen = std::collections::BTreeSet::new();
+        let mut seen = BTreeSet::new();
         // If others wrote the same value, any read of it may be the first of this write.
         let is_repeated = repeated_values(trace);
         for (index, access) in trace.accesses.iter().enumerate().filter(|(_, access)| !access.is_write) {
@@ -98,57 +99,42 @@ fn ends_of_writing(trace: &Trace<'_>) -> Vec<End> {
     ends
 }
 
-fn repeated_values(trace: &Trace<'_>) -> std::collections::BTreeSet<(u32, u32)> {
-    let mut once = std::collections::BTreeSet::new();
+fn repeated_values(trace: &Trace<'_>) -> BTreeSet<(u32, u32)> {
+    let mut once = BTreeSet::new();
     let writes = trace.accesses.iter().filter(|access| access.is_write);
     writes.map(|access| (access.key, access.value)).filter(|pair| !once.insert(*pair)).collect()
 }
 
 fn forgotten(trace: &Trace<'_>, read: u32, write: u32, quiet: Duration) -> Breach {
+    let (id, written, access) = (trace.id(read), trace.id(write), trace.access(read));
+    let (of_key, value) = (trace.of_key(access.key), trace.value_text(access.value));
     let sentence = format!(
-        "{} returned the first value{}, {}, though all writes had ended {quiet:?} before and {} was acknowledged",
-        trace.id(read),
-        trace.of_key(trace.access(read).key),
-        trace.value_text(trace.access(read).value),
-        trace.id(write)
+        "{id} returned the first value{of_key}, {value}, though all writes had ended {quiet:?} before and {written} \
+         was acknowledged"
     );
     let at = trace.access(write).returned.unwrap_or_default();
-    let text = format!(
-        "{} ended at {at:?}, {} began at {:?}.",
-        trace.id(write),
-        trace.id(read),
-        trace.access(read).invoked
-    );
+    let step =
+        trace.step(format!("{written} ended at {at:?}, {id} began at {:?}.", access.invoked), &[write, read]);
     Breach {
         anomaly: None,
         sentence,
         witness: vec![trace.summary(write), trace.summary(read)],
-        steps: vec![Step { text, operations: vec![trace.id(write), trace.id(read)] }],
+        steps: vec![step],
     }
 }
 
 fn disagree(trace: &Trace<'_>, first: u32, second: u32, end: &End, quiet: Duration) -> Breach {
-    let value = |read: u32| trace.value_text(trace.access(read).value);
+    let [one, other] = [first, second].map(|read| trace.value_text(trace.access(read).value));
+    let (ids, of_key) = ([first, second].map(|read| trace.id(read)), trace.of_key(trace.access(first).key));
     let sentence = format!(
-        "{} returned {} and {} {}{}, though all writes had ended {quiet:?} before",
-        trace.id(first),
-        value(first),
-        trace.id(second),
-        value(second),
-        trace.of_key(trace.access(first).key),
+        "{} returned {one} and {} {other}{of_key}, though all writes had ended {quiet:?} before",
+        ids[0], ids[1]
     );
-    let mut steps = Vec::new();
-    let mut witness = Vec::new();
-    if let Some(at) = end.at {
-        let (text, last) =
-            (format!("The writing ended with {} at {at:?}.", trace.id(end.last)), trace.id(end.last));
-        steps.push(Step { text, operations: vec![last] });
-        witness.push(trace.summary(end.last));
-    }
-    for read in [first, second] {
-        let text = format!("{} began at {:?}.", trace.id(read), trace.access(read).invoked);
-        steps.push(Step { text, operations: vec![trace.id(read)] });
-        witness.push(trace.summary(read));
-    }
+    let ended =
+        end.at.map(|at| (end.last, format!("The writing ended with {} at {at:?}.", trace.id(end.last))));
+    let began = |read: u32| (read, format!("{} began at {:?}.", trace.id(read), trace.access(read).invoked));
+    let facts = ended.into_iter().chain([first, second].map(began));
+    let (witness, steps) =
+        facts.map(|(index, text)| (trace.summary(index), trace.step(text, &[index]))).unzip();
     Breach { anomaly: None, sentence, witness, steps }
 }

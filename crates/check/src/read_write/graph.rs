@@ -9,8 +9,9 @@
 //! prefix in the past. So the order of two operations is one comparison, and a clock has one number
 //! per chain.
 
-use super::reads_from::{Grouped, INITIAL, NONE, grouped};
+use super::reads_from::{INITIAL, NONE};
 use super::trace::Trace;
+use crate::groups::Groups;
 
 /// The most numbers in the clocks of one check: a gigabyte.
 const CLOCK_NUMBERS_MAX: usize = 1 << 28;
@@ -31,9 +32,9 @@ pub(super) struct Graph<'t, 'h> {
     /// For each write, its slot: the numbered pair of its key and its chain.
     pub(super) slot_of: Vec<u32>,
     /// The writes of each slot, in the order of the chain.
-    slot_writes: Grouped,
+    slot_writes: Groups,
     /// The slots of each key.
-    slots_of_key: Grouped,
+    slots_of_key: Groups,
     /// The chain of each slot.
     pub(super) slot_chain: Vec<u32>,
 }
@@ -58,8 +59,8 @@ impl<'t, 'h> Graph<'t, 'h> {
             parent: vec![NONE; count],
             source: vec![NONE; count],
             slot_of: vec![NONE; count],
-            slot_writes: Grouped::default(),
-            slots_of_key: Grouped::default(),
+            slot_writes: Groups::default(),
+            slots_of_key: Groups::default(),
             slot_chain: Vec::new(),
         };
         for (index, access) in trace.accesses.iter().enumerate() {
@@ -113,9 +114,9 @@ impl<'t, 'h> Graph<'t, 'h> {
                 pairs.push((latest.1, operation));
             }
         }
-        self.slot_writes = grouped(slot_keys.len(), pairs.iter().copied());
+        self.slot_writes = Groups::new(slot_keys.len(), pairs.iter().copied());
         let slots = slot_keys.iter().enumerate().map(|(slot, &key)| (key, slot as u32));
-        self.slots_of_key = grouped(self.trace.keys_count, slots);
+        self.slots_of_key = Groups::new(self.trace.keys_count, slots);
     }
 
     /// Number of chains: of the numbers of a clock.
@@ -124,11 +125,11 @@ impl<'t, 'h> Graph<'t, 'h> {
     }
 
     pub(super) fn slots_of(&self, key: u32) -> &[u32] {
-        self.slots_of_key.of(key)
+        self.slots_of_key.get(key)
     }
 
     pub(super) fn writes_of_slot(&self, slot: u32) -> &[u32] {
-        self.slot_writes.of(slot)
+        self.slot_writes.get(slot)
     }
 
     pub(super) fn key(&self, operation: u32) -> u32 {
@@ -176,7 +177,7 @@ impl<'t, 'h> Graph<'t, 'h> {
     }
 
     /// The last reader in each chain of each version; its other readers precede it.
-    pub(super) fn last_readers(&self) -> Grouped {
+    pub(super) fn last_readers(&self) -> Groups {
         let versions = self.trace.len() + self.trace.keys_count;
         let mut latest_chain = vec![NONE; versions];
         let mut readers = Vec::new();
@@ -189,7 +190,7 @@ impl<'t, 'h> Graph<'t, 'h> {
                 }
             }
         }
-        grouped(versions, readers.iter().copied())
+        Groups::new(versions, readers.iter().copied())
     }
 
     /// Whether a clock has the operation in its past.
@@ -233,14 +234,10 @@ impl Clocks {
     /// Adds the past of one operation to that of another; whether that changed it.
     pub(super) fn raise(&mut self, operation: u32, to: u32) -> bool {
         let width = self.width;
-        let (own, other) = (operation as usize * width, to as usize * width);
-        let (before, after) = self.numbers.split_at_mut(own.max(other));
-        let (own, other) = match own < other {
-            true => (&mut before[own..own + width], &after[..width]),
-            false => (&mut after[..width], &before[other..other + width]),
-        };
+        let row = |operation: u32| operation as usize * width..(operation as usize + 1) * width;
+        let [own, other] = self.numbers.get_disjoint_mut([row(operation), row(to)]).expect("two operations");
         let mut is_changed = false;
-        for (own, &number) in own.iter_mut().zip(other) {
+        for (own, &number) in own.iter_mut().zip(&*other) {
             is_changed |= *own < number;
             *own = (*own).max(number);
         }

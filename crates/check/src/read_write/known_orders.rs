@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::graph::Graph;
-use super::reads_from::{NONE, grouped};
+use super::reads_from::NONE;
+use crate::groups::Groups;
 use crate::model::Breach;
 
 /// The orders that are known.
@@ -107,7 +108,7 @@ impl<'g, 't, 'h> KnownOrders<'g, 't, 'h> {
         let pairs = all
             .clone()
             .flat_map(|operation| self.before(operation, NONE).map(move |(before, _)| (before, operation)));
-        let after = grouped(count, pairs.clone());
+        let after = Groups::new(count, pairs.clone());
         let mut waits_for = vec![0_u32; count];
         pairs.for_each(|(_, operation)| waits_for[operation as usize] += 1);
         let mut free: BinaryHeap<Reverse<u32>> =
@@ -115,7 +116,7 @@ impl<'g, 't, 'h> KnownOrders<'g, 't, 'h> {
         let mut order = Vec::with_capacity(count);
         while let Some(Reverse(operation)) = free.pop() {
             order.push(operation);
-            for &next in after.of(operation) {
+            for &next in after.get(operation) {
                 waits_for[next as usize] -= 1;
                 if waits_for[next as usize] == 0 {
                     free.push(Reverse(next));

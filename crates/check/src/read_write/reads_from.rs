@@ -13,7 +13,8 @@
 //! 4. Otherwise the answer is unknown, with the number of reads that have several candidates.
 
 use super::trace::{INITIAL_VALUE, NO_VALUE, Trace};
-use crate::model::{Breach, Finding, Step};
+use crate::groups::Groups;
+use crate::model::{Breach, Finding};
 
 /// No write or no read.
 pub(super) const NONE: u32 = u32::MAX;
@@ -38,20 +39,27 @@ pub(super) struct Sources {
 
 impl Sources {
     pub(super) fn new(trace: &Trace<'_>) -> Self {
-        let writes = Writes::new(trace);
+        // The writes of each key, by value. Two stable counting sorts take linear time, unlike a
+        // comparison sort.
+        let writes = trace.accesses.iter().zip(0..).filter(|(access, _)| access.is_write);
+        let by_value = Groups::new(trace.values_count, writes.map(|(access, index)| (access.value, index)));
+        let with_key = |&index: &u32| (trace.access(index).key, (trace.access(index).value, index));
+        let writes = Groups::new(trace.keys_count, by_value.items().iter().map(with_key));
         let mut sources = Self { settled: vec![NONE; trace.len()], unsettled: Vec::new(), thin_air: None };
         for (index, access) in trace.accesses.iter().enumerate() {
             if access.is_write || access.value == NO_VALUE {
                 continue;
             }
-            let candidates = writes.of(access.key, access.value);
+            let of_key = writes.get(access.key);
+            let later = &of_key[of_key.partition_point(|(value, _)| *value < access.value)..];
+            let candidates = &later[..later.iter().take_while(|(value, _)| *value == access.value).count()];
             match (candidates, access.value == INITIAL_VALUE) {
                 ([], true) => sources.settled[index] = INITIAL,
                 ([], false) => sources.thin_air = sources.thin_air.or(Some(index as u32)),
-                (&[only], false) => sources.settled[index] = only,
+                (&[(_, only)], false) => sources.settled[index] = only,
                 (several, initial) => {
-                    let mut candidates = several.to_vec();
-                    candidates.extend(initial.then_some(INITIAL));
+                    let candidates =
+                        several.iter().map(|(_, write)| *write).chain(initial.then_some(INITIAL)).collect();
                     sources.unsettled.push((index as u32, candidates));
                 }
             }
@@ -75,16 +83,10 @@ impl Sources {
         let access = trace.access(read);
         let value = trace.value_text(access.value);
         let sentence = format!("{} returned {value}, which nobody wrote", trace.id(read));
-        let step = Step {
-            text: format!("No write{} has the value {value}, nor is it the first.", trace.of_key(access.key)),
-            operations: vec![trace.id(read)],
-        };
-        Some(Breach {
-            anomaly: Some("ThinAirRead".into()),
-            sentence,
-            witness: vec![trace.summary(read)],
-            steps: vec![step],
-        })
+        let text =
+            format!("No write{} has the value {value}, nor is it the first.", trace.of_key(access.key));
+        let (witness, steps) = (vec![trace.summary(read)], vec![trace.step(text, &[read])]);
+        Some(Breach { anomaly: Some("ThinAirRead".into()), sentence, witness, steps })
     }
 
     /// The sources that a correct store would most likely have used.
@@ -156,66 +158,4 @@ pub(super) fn judge(
         breach.sentence
     );
     Finding::Broken(breach)
-}
-
-/// The writes of each value of each key.
-struct Writes {
-    /// By key, value, and place in the trace.
-    sorted: Vec<(u32, u32)>,
-    indices: Vec<u32>,
-    /// Where the accesses of each key begin in the two lists.
-    starts: Vec<u32>,
-}
-
-impl Writes {
-    fn new(trace: &Trace<'_>) -> Self {
-        // Two stable counting sorts, by value and then by key, take linear time, unlike a
-        // comparison sort.
-        let writes = (0..trace.len() as u32).filter(|&index| trace.access(index).is_write);
-        let by_value = grouped(trace.values_count, writes.map(|index| (trace.access(index).value, index)));
-        let by_key = by_value.items.into_iter().map(|index| (trace.access(index).key, index));
-        let Grouped { starts, items: indices } = grouped(trace.keys_count, by_key);
-        let pair = |&index: &u32| (trace.access(index).key, trace.access(index).value);
-        Self { sorted: indices.iter().map(pair).collect(), indices, starts }
-    }
-
-    fn of(&self, key: u32, value: u32) -> &[u32] {
-        let (from, to) = (self.starts[key as usize] as usize, self.starts[key as usize + 1] as usize);
-        let begin = from + self.sorted[from..to].partition_point(|pair| pair.1 < value);
-        let end = begin + self.sorted[begin..to].iter().take_while(|pair| pair.1 == value).count();
-        &self.indices[begin..end]
-    }
-}
-
-/// Grouped items: those of group `g` are `items[starts[g]..starts[g + 1]]`, in their original
-/// order.
-#[derive(Default)]
-pub(super) struct Grouped {
-    pub(super) starts: Vec<u32>,
-    pub(super) items: Vec<u32>,
-}
-
-impl Grouped {
-    pub(super) fn of(&self, group: u32) -> &[u32] {
-        &self.items[self.starts[group as usize] as usize..self.starts[group as usize + 1] as usize]
-    }
-}
-
-pub(super) fn grouped(groups: usize, pairs: impl Iterator<Item = (u32, u32)> + Clone) -> Grouped {
-    let mut starts = vec![0_u32; groups + 1];
-    let mut count = 0;
-    for (group, _) in pairs.clone() {
-        starts[group as usize + 1] += 1;
-        count += 1;
-    }
-    for group in 0..groups {
-        starts[group + 1] += starts[group];
-    }
-    let mut next = starts.clone();
-    let mut items = vec![0; count];
-    for (group, item) in pairs {
-        items[next[group as usize] as usize] = item;
-        next[group as usize] += 1;
-    }
-    Grouped { starts, items }
 }

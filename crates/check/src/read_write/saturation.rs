@@ -38,7 +38,8 @@
 
 use super::graph::{Clocks, Graph};
 use super::known_orders::{KnownOrders, Observers, Rule};
-use super::reads_from::{Grouped, NONE};
+use super::reads_from::NONE;
+use crate::groups::Groups;
 use crate::linearizability::Effort;
 use crate::model::{Breach, Finding, Model};
 
@@ -87,7 +88,7 @@ fn each_session(model: Model, graph: &Graph<'_, '_>, effort: Effort<'_>) -> Resu
         graph.chains[*chain as usize].iter().any(|&operation| graph.source[operation as usize] != NONE)
     };
     for chain in (0..graph.width() as u32).filter(is_reader) {
-        if effort.time.is_some_and(|time| (time.elapsed)() > time.time_max) {
+        if effort.time.is_some_and(|time| time.is_over()) {
             let reason = format!("the time limit was reached after {chain} of {} sessions", graph.width());
             return Err(Finding::Unknown { reason });
         }
@@ -128,7 +129,7 @@ struct Saturation<'g, 't, 'h> {
     together: Together,
     clocks: Clocks,
     /// With one order for all: the last readers of each version.
-    last_readers: Option<Grouped>,
+    last_readers: Option<Groups>,
 }
 
 impl<'g, 't, 'h> Saturation<'g, 't, 'h> {
@@ -219,7 +220,7 @@ impl<'g, 't, 'h> Saturation<'g, 't, 'h> {
         let overwritten = graph.slots_of(key).iter().filter_map(|&slot| graph.last_in(slot, &past));
         let mut is_changed = false;
         for &read in
-            overwritten.chain([graph.initial_version(key)]).flat_map(|version| last_readers.of(version))
+            overwritten.chain([graph.initial_version(key)]).flat_map(|version| last_readers.get(version))
         {
             // A read that follows the write will be found impossible by rule 1.
             if !graph.has(self.clocks.of(write), read) && !graph.has(self.clocks.of(read), write) {

@@ -18,8 +18,8 @@ use std::collections::HashSet;
 use std::hash::BuildHasherDefault;
 
 use super::graph::{Clocks, Graph};
-use super::reads_from::Grouped;
 use super::saturation::one_order;
+use crate::groups::Groups;
 use crate::hashing::FastHasher;
 use crate::linearizability::Effort;
 use crate::model::{Breach, Finding, Step};
@@ -48,7 +48,7 @@ struct Choice {
 struct Search<'g, 't, 'h> {
     graph: &'g Graph<'t, 'h>,
     clocks: Clocks,
-    last_readers: Grouped,
+    last_readers: Groups,
     frontier: Vec<u32>,
     /// The version that each key has.
     current: Vec<u32>,
@@ -116,7 +116,7 @@ impl<'g, 't, 'h> Search<'g, 't, 'h> {
         let own = self.graph.chain_of[operation as usize] as usize;
         let mut due = self.clocks.of(operation).iter().zip(&self.frontier).enumerate();
         due.all(|(chain, (due, reached))| due <= reached || chain == own)
-            && self.last_readers.of(current).iter().all(|&read| self.graph.has(&self.frontier, read))
+            && self.last_readers.get(current).iter().all(|&read| self.graph.has(&self.frontier, read))
     }
 
     fn take(&mut self, chain: u32, choice: &mut Choice) {
@@ -144,7 +144,7 @@ impl<'g, 't, 'h> Search<'g, 't, 'h> {
         while idle < width {
             idle += 1;
             while let Some(operation) = self.head(chain as u32)
-                && self.last_readers.of(operation).is_empty()
+                && self.last_readers.get(operation).is_empty()
                 && self.is_enabled(operation)
             {
                 self.take(chain as u32, choice);

@@ -4,13 +4,13 @@
 //! Accesses are in the order of their invocation, and each knows its session. Names are kept for
 //! verdicts.
 
-use std::collections::HashMap;
 use std::fmt::Debug;
-use std::hash::{BuildHasherDefault, Hash};
+use std::hash::Hash;
 use std::time::Duration;
 
-use crate::hashing::FastHasher;
-use crate::history::{Client, Event, History, OperationId, Outcome};
+use crate::history::{Client, Event, History, OperationId};
+use crate::model::Step;
+use crate::numbering::Numbering;
 use crate::specification::{At, RegisterInput, RegisterOutput};
 use crate::verdict::OperationSummary;
 
@@ -136,18 +136,15 @@ impl<'h> Trace<'h> {
                 key: keys.number(key),
                 value,
                 invoked: operation.invoked,
-                returned: match operation.outcome {
-                    Outcome::Returned { at, .. } => Some(at),
-                    Outcome::Open => None,
-                },
+                returned: operation.returned_at(),
                 invoked_rank: rank as u32,
                 returned_rank: u32::MAX,
             });
         }
-        let (keys, values) = (keys.all, values.all);
+        let (keys, values) = (keys.values().to_vec(), values.values().to_vec());
         Ok(Self {
             accesses,
-            sessions: sessions.all,
+            sessions: sessions.values().to_vec(),
             keys_count: keys.len(),
             values_count: values.len(),
             events: history.events(),
@@ -193,33 +190,12 @@ impl<'h> Trace<'h> {
         let value = self.value_text(access.value);
         let what = if access.is_write { format!("write {value}") } else { format!("read → {value}") };
         let key = (self.key_text)(access.key).map_or_else(String::new, |key| format!("{key}: "));
-        let until = access.returned.map_or_else(|| "never answered".to_owned(), |at| format!("to {at:?}"));
         let client = self.sessions[access.session as usize];
-        let id = access.operation;
-        OperationSummary {
-            id,
-            text: format!("{id} {key}{what} of {client} (from {:?}, {until})", access.invoked),
-        }
+        OperationSummary::new(access.operation, &(key + &what), client, access.invoked, access.returned)
     }
-}
 
-/// Numbers distinct things in the order of their first occurrence.
-struct Numbering<T> {
-    numbers: HashMap<T, u32, BuildHasherDefault<FastHasher>>,
-    all: Vec<T>,
-}
-
-impl<T> Default for Numbering<T> {
-    fn default() -> Self {
-        Self { numbers: HashMap::default(), all: Vec::new() }
-    }
-}
-
-impl<T: Copy + Eq + Hash> Numbering<T> {
-    fn number(&mut self, thing: T) -> u32 {
-        *self.numbers.entry(thing).or_insert_with(|| {
-            self.all.push(thing);
-            self.all.len() as u32 - 1
-        })
+    /// A step of an argument that these operations prove.
+    pub(crate) fn step(&self, text: String, operations: &[u32]) -> Step {
+        Step { text, operations: operations.iter().map(|&index| self.id(index)).collect() }
     }
 }

@@ -250,12 +250,12 @@ mod tests {
     use super::*;
     use crate::generate::{self, Shape};
     use crate::linearizability::check;
-    use crate::specification::{CasRegister, Counter, Entry, Keyed, Queue};
+    use crate::specification::{CasRegister, Counter, Entry, HistoryOf, Keyed, Queue};
 
     /// Correct histories, and ones in which two operations have each other's answers.
     fn verdicts_are_the_same<S: Erasable + Clone>(
         spec: &S,
-        generate: impl Fn(Shape) -> History<S::Input, S::Output>,
+        generate: impl Fn(Shape) -> HistoryOf<S>,
     ) -> usize {
         let mut broken = 0;
         for seed in 0..60 {

@@ -7,7 +7,6 @@
 //! uses. An expiry is a release by the holder, recorded by its observer or left open.
 
 use std::convert::Infallible;
-use std::fmt;
 
 use super::{Effect, Specification};
 
@@ -132,8 +131,8 @@ impl Specification for Lock {
                 format!("its token would have been larger than {}", state.token_max)
             }
             (LockInput::Acquire { .. }, None, _) => "it would have been given the lock".to_owned(),
-            (LockInput::Acquire { .. }, Some(holder), _) => format!("the lock was {}", Held(holder)),
-            (LockInput::Release { .. }, Some(holder), _) => format!("it was {}", Held(holder)),
+            (LockInput::Acquire { .. }, Some(holder), _) => format!("the lock was {}", held(holder)),
+            (LockInput::Release { .. }, Some(holder), _) => format!("it was {}", held(holder)),
             (LockInput::Release { .. }, None, _) => "nobody held the lock".to_owned(),
             (LockInput::Use { .. }, ..) => format!("the largest token that was used was {}", state.used_max),
         }
@@ -159,7 +158,7 @@ impl Specification for Lock {
     }
 
     fn describe_state(&self, state: &LockState) -> String {
-        let holder = state.holder.map_or_else(|| "free".to_owned(), |holder| Held(holder).to_string());
+        let holder = state.holder.map_or_else(|| "free".to_owned(), held);
         if (state.token_max, state.used_max) == (0, 0) {
             return holder;
         }
@@ -167,14 +166,7 @@ impl Specification for Lock {
     }
 }
 
-/// By whom a lock is held.
-struct Held(u64);
-
-impl fmt::Display for Held {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            ANYBODY => f.write_str("held"),
-            holder => write!(f, "held by {holder}"),
-        }
-    }
+/// Says who holds a lock.
+fn held(holder: u64) -> String {
+    if holder == ANYBODY { "held".to_owned() } else { format!("held by {holder}") }
 }

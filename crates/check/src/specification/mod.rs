@@ -84,6 +84,9 @@ pub struct Contradiction {
     pub needs_answers: bool,
 }
 
+/// A history of the object of a specification.
+pub type HistoryOf<S> = History<<S as Specification>::Input, <S as Specification>::Output>;
+
 /// A sequential specification.
 pub trait Specification {
     /// What a client sends.

@@ -19,78 +19,60 @@ use std::fmt;
 
 use super::operation::TransactionId;
 use crate::model::{AnomalyName, Model};
+use crate::named::named_enum;
 
-/// An anomaly, by its name in the literature.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Anomaly {
-    /// A read returned what nobody wrote.
-    GarbageRead,
-    /// A list that was read has one element twice.
-    DuplicateElements,
-    /// Two reads of one list are not prefixes of one another, so there is no version order.
-    IncompatibleOrder,
-    /// A committed transaction read what an aborted one wrote (Adya: G1a, aborted read).
-    G1a,
-    /// A committed write built on what an aborted one wrote.
-    DirtyUpdate,
-    /// A transaction read what another overwrote itself before it committed (Adya: G1b,
-    /// intermediate read).
-    G1b,
-    /// The versions of one key, each written by a transaction that had read the previous one, form
-    /// a cycle.
-    CyclicVersions,
-    /// Transactions overwrote one another's writes in a cycle (Adya: G0, dirty write).
-    G0,
-    /// Information flowed in a cycle (Adya: G1c).
-    G1c,
-    /// A transaction disagrees with itself: with what it wrote, or with what it read before
-    /// (Cerone: INT).
-    Internal,
-    /// A G-single in which a transaction saw a part of what another wrote (Bailis: fractured read).
-    FracturedRead,
-    /// Any other cycle with exactly one anti-dependency (Adya: G-single, read skew).
-    GSingle,
-    /// A G-single of two transactions that wrote one key, one of which had read it before the other
-    /// wrote (Berenson: P4).
-    LostUpdate,
-    /// Any other cycle with several anti-dependencies, no two of them in a row.
-    GNonadjacent,
-    /// A G-nonadjacent in which two that only read disagree in which of two writes came first
-    /// (Sovran: long fork).
-    LongFork,
-    /// A G2-item of two transactions that each wrote a key which the other one had read (Berenson:
-    /// A5B).
-    WriteSkew,
-    /// Any other cycle with two anti-dependencies in a row (Adya: G2-item).
-    G2Item,
-    /// No version order explains the reads, and no single cycle shows why: every order leads to
-    /// some cycle.
-    NoVersionOrder,
+named_enum! {
+    /// An anomaly, by its name in the literature.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Anomaly {
+        /// A read returned what nobody wrote.
+        GarbageRead = "garbage read",
+        /// A list that was read has one element twice.
+        DuplicateElements = "duplicate elements",
+        /// Two reads of one list are not prefixes of one another, so there is no version order.
+        IncompatibleOrder = "incompatible order",
+        /// A committed transaction read what an aborted one wrote (Adya: G1a, aborted read).
+        G1a = "G1a",
+        /// A committed write built on what an aborted one wrote.
+        DirtyUpdate = "dirty update",
+        /// A transaction read what another overwrote itself before it committed (Adya: G1b,
+        /// intermediate read).
+        G1b = "G1b",
+        /// The versions of one key, each written by a transaction that had read the previous one,
+        /// form a cycle.
+        CyclicVersions = "cyclic versions",
+        /// Transactions overwrote one another's writes in a cycle (Adya: G0, dirty write).
+        G0 = "G0",
+        /// Information flowed in a cycle (Adya: G1c).
+        G1c = "G1c",
+        /// A transaction disagrees with itself: with what it wrote, or with what it read before
+        /// (Cerone: INT).
+        Internal = "internal",
+        /// A G-single in which a transaction saw a part of what another wrote (Bailis: fractured
+        /// read).
+        FracturedRead = "fractured read",
+        /// Any other cycle with exactly one anti-dependency (Adya: G-single, read skew).
+        GSingle = "G-single",
+        /// A G-single of two transactions that wrote one key, one of which had read it before the
+        /// other wrote (Berenson: P4).
+        LostUpdate = "lost update",
+        /// Any other cycle with several anti-dependencies, no two of them in a row.
+        GNonadjacent = "G-nonadjacent",
+        /// A G-nonadjacent in which two that only read disagree in which of two writes came first
+        /// (Sovran: long fork).
+        LongFork = "long fork",
+        /// A G2-item of two transactions that each wrote a key which the other one had read
+        /// (Berenson: A5B).
+        WriteSkew = "write skew",
+        /// Any other cycle with two anti-dependencies in a row (Adya: G2-item).
+        G2Item = "G2-item",
+        /// No version order explains the reads, and no single cycle shows why: every order leads to
+        /// some cycle.
+        NoVersionOrder = "no version order",
+    }
 }
 
 impl Anomaly {
-    /// All of them.
-    pub const ALL: [Self; 18] = [
-        Self::GarbageRead,
-        Self::DuplicateElements,
-        Self::IncompatibleOrder,
-        Self::G1a,
-        Self::DirtyUpdate,
-        Self::G1b,
-        Self::CyclicVersions,
-        Self::G0,
-        Self::G1c,
-        Self::Internal,
-        Self::FracturedRead,
-        Self::GSingle,
-        Self::LostUpdate,
-        Self::GNonadjacent,
-        Self::LongFork,
-        Self::WriteSkew,
-        Self::G2Item,
-        Self::NoVersionOrder,
-    ];
-
     /// The class of its cycle. For an anomaly that is no special case, itself.
     pub fn class(self) -> Self {
         match self {
@@ -104,30 +86,6 @@ impl Anomaly {
     /// Its special name, if it is a special case of its class.
     pub fn special(self) -> Option<&'static str> {
         (self.class() != self).then(|| self.name())
-    }
-
-    /// Its most specific name in the literature.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::GarbageRead => "garbage read",
-            Self::DuplicateElements => "duplicate elements",
-            Self::IncompatibleOrder => "incompatible order",
-            Self::G1a => "G1a",
-            Self::DirtyUpdate => "dirty update",
-            Self::G1b => "G1b",
-            Self::CyclicVersions => "cyclic versions",
-            Self::G0 => "G0",
-            Self::G1c => "G1c",
-            Self::Internal => "internal",
-            Self::FracturedRead => "fractured read",
-            Self::GSingle => "G-single",
-            Self::LostUpdate => "lost update",
-            Self::GNonadjacent => "G-nonadjacent",
-            Self::LongFork => "long fork",
-            Self::WriteSkew => "write skew",
-            Self::G2Item => "G2-item",
-            Self::NoVersionOrder => "no version order",
-        }
     }
 
     /// What it means, as a clause.
@@ -173,31 +131,20 @@ pub enum Order {
     RealTime,
 }
 
-/// How one transaction comes before another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Dependency {
-    /// The second replaced what the first wrote (ww).
-    WriteWrite,
-    /// The second read what the first wrote (wr).
-    WriteRead,
-    /// The second replaced what the first read (rw, an anti-dependency).
-    ReadWrite,
-    /// The second followed the first in their session.
-    Process,
-    /// The first completed before the second was invoked.
-    RealTime,
-}
-
-impl Dependency {
-    /// The abbreviation of the literature.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::WriteWrite => "ww",
-            Self::WriteRead => "wr",
-            Self::ReadWrite => "rw",
-            Self::Process => "process",
-            Self::RealTime => "realtime",
-        }
+named_enum! {
+    /// How one transaction comes before another.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Dependency {
+        /// The second replaced what the first wrote (ww).
+        WriteWrite = "ww",
+        /// The second read what the first wrote (wr).
+        WriteRead = "wr",
+        /// The second replaced what the first read (rw, an anti-dependency).
+        ReadWrite = "rw",
+        /// The second followed the first in their session.
+        Process = "process",
+        /// The first completed before the second was invoked.
+        RealTime = "realtime",
     }
 }
 
@@ -212,6 +159,13 @@ pub struct Step {
     pub dependency: Dependency,
     /// The operations that prove it, in words.
     pub justification: String,
+}
+
+impl Step {
+    pub(super) fn sentence(&self) -> String {
+        let Self { from, to, dependency, justification } = self;
+        format!("{from} is before {to} ({}): {justification}.", dependency.name())
+    }
 }
 
 /// Transactions that show an anomaly.
@@ -257,8 +211,7 @@ impl fmt::Display for Witness {
             write!(f, "\n  {description}")?;
         }
         for step in &self.steps {
-            let Step { from, to, dependency, justification } = step;
-            write!(f, "\n- {from} is before {to} ({}): {justification}.", dependency.name())?;
+            write!(f, "\n- {}", step.sentence())?;
         }
         if let (Some(first), false) = (self.transactions.first(), self.steps.is_empty()) {
             write!(f, "\nSo {first} would be before itself.")?;

@@ -29,26 +29,18 @@ pub fn keeps(history: &History, model: Model) -> bool {
     let unknown: Vec<usize> =
         (0..all.len()).filter(|&index| all[index].header.status == Status::Unknown).collect();
     (0..1u32 << unknown.len()).any(|subset| {
-        let is_in = |index: usize| match all[index].header.status {
-            Status::Committed => true,
-            Status::Aborted => false,
-            Status::Unknown => {
-                let place = unknown.iter().position(|&other| other == index).expect("it was listed");
-                subset >> place & 1 == 1
-            }
+        let is_in = |&index: &usize| match unknown.binary_search(&index) {
+            Ok(bit) => subset >> bit & 1 == 1,
+            Err(_) => all[index].header.status == Status::Committed,
         };
-        let members: Vec<&Transaction> =
-            (0..all.len()).filter(|&index| is_in(index)).map(|index| &all[index]).collect();
+        let members: Vec<&Transaction> = (0..all.len()).filter(is_in).map(|index| &all[index]).collect();
         match model {
             Model::Serializable | Model::StrongSessionSerializable | Model::StrictSerializable => {
                 serial(&members, model, &mut Vec::new(), &State::new())
             }
             Model::SnapshotIsolation | Model::StrongSessionSnapshotIsolation => {
-                Snapshots { members: &members, model }.run(
-                    &mut vec![Phase::Waiting; members.len()],
-                    &State::new(),
-                    0,
-                )
+                let mut phases = vec![Phase::Waiting; members.len()];
+                Snapshots { members: &members, model }.run(&mut phases, &State::new(), 0)
             }
             Model::ReadCommitted | Model::ReadAtomic | Model::TransactionalCausal => {
                 axioms(&members, model, &mut Vec::new())
@@ -84,17 +76,24 @@ fn must_precede(members: &[&Transaction], earlier: usize, later: usize, model: M
     }
 }
 
+/// Changes what a key holds by an operation on it.
+fn apply(operation: &Operation, held: &mut Vec<Value>) {
+    match operation {
+        Operation::Append(_, value) => held.push(*value),
+        Operation::Write(_, value) => *held = vec![*value],
+        _ => {}
+    }
+}
+
 /// Runs a transaction on a state; `None` if it would have read something else.
 fn run(transaction: &Transaction, state: &State) -> Option<State> {
     let mut state = state.clone();
     for operation in &transaction.operations {
         let held = state.entry(operation.key()).or_default();
         match operation {
-            Operation::Append(_, value) => held.push(*value),
-            Operation::Write(_, value) => *held = vec![*value],
             Operation::ReadList(_, list) if held != list => return None,
             Operation::Read(_, value) if held.first() != value.as_ref() => return None,
-            _ => {}
+            _ => apply(operation, held),
         }
     }
     Some(state)
@@ -197,58 +196,45 @@ fn axioms(members: &[&Transaction], model: Model, order: &mut Vec<usize>) -> boo
     })
 }
 
-/// A read from others: the key and what was there before the transaction's own writes.
-fn outer_reads(transaction: &Transaction) -> Option<Vec<(Key, Vec<Value>)>> {
-    let mut reads: Vec<(Key, Vec<Value>)> = Vec::new();
-    let mut own: BTreeMap<Key, Vec<Value>> = BTreeMap::new();
-    let mut agrees = true;
+/// The reads from others, each with its key and what was there before the transaction's own writes;
+/// and whether the transaction agrees with itself.
+fn outer_reads(transaction: &Transaction) -> (Vec<(Key, Vec<Value>)>, bool) {
+    let (mut reads, mut own, mut agrees) = (Vec::new(), State::new(), true);
     for operation in &transaction.operations {
         let key = operation.key();
         let written = own.entry(key).or_default();
-        let outer = match operation {
-            Operation::Append(_, value) => {
-                written.push(*value);
-                continue;
+        let (outer, is_consistent) = match operation {
+            Operation::ReadList(_, list) => {
+                (list.strip_suffix(&written[..]).unwrap_or(list).to_vec(), list.ends_with(written))
             }
-            Operation::Write(_, value) => {
-                *written = vec![*value];
-                continue;
-            }
-            Operation::ReadList(_, list) => match list.strip_suffix(written.as_slice()) {
-                Some(outer) => outer.to_vec(),
-                None => {
-                    agrees = false;
-                    list.clone()
-                }
-            },
             Operation::Read(_, Some(value)) if written.first() == Some(value) => continue,
-            Operation::Read(_, value) => {
-                agrees &= written.is_empty();
-                value.iter().copied().collect()
+            Operation::Read(_, value) => (Vec::from_iter(*value), written.is_empty()),
+            other => {
+                apply(other, written);
+                continue;
             }
-            Operation::Unseen(_) => continue,
         };
-        agrees &= reads.iter().all(|(other, before)| *other != key || *before == outer);
+        agrees &= is_consistent && reads.iter().all(|(other, before)| *other != key || *before == outer);
         reads.push((key, outer));
     }
-    agrees.then_some(reads)
+    (reads, agrees)
 }
 
 fn hold(members: &[&Transaction], model: Model, order: &[usize]) -> bool {
-    let place = |index: usize| order.iter().position(|&other| other == index).expect("all are in the order");
+    let position =
+        |index: usize| order.iter().position(|&other| other == index).expect("all are in the order");
     if (0..members.len())
-        .any(|a| (0..members.len()).any(|b| must_precede(members, a, b, model) && place(a) > place(b)))
+        .any(|a| (0..members.len()).any(|b| must_precede(members, a, b, model) && position(a) > position(b)))
     {
         return false;
     }
     // The reads-from relation: reader, writer if there is one, and key.
     let mut reads: Vec<(usize, Option<usize>, Key)> = Vec::new();
     for (reader, transaction) in members.iter().enumerate() {
-        let outer = match (outer_reads(transaction), model) {
-            (Some(reads), _) => reads,
-            (None, Model::ReadCommitted) => raw_reads(transaction),
-            (None, _) => return false,
-        };
+        let (outer, agrees) = outer_reads(transaction);
+        if !agrees && model != Model::ReadCommitted {
+            return false;
+        }
         for (key, values) in outer {
             match source(members, order, key, &values) {
                 Some(Some(writer)) if writer == reader => return model == Model::ReadCommitted,
@@ -258,43 +244,28 @@ fn hold(members: &[&Transaction], model: Model, order: &[usize]) -> bool {
         }
     }
     let in_order = |&(reader, writer, _): &(usize, Option<usize>, Key)| {
-        writer.is_none_or(|writer| place(writer) < place(reader))
+        writer.is_none_or(|writer| position(writer) < position(reader))
     };
     if !reads.iter().all(in_order) {
         return false;
     }
-    let seen = match model {
-        Model::ReadCommitted => return true,
-        Model::ReadAtomic => seen_directly(members.len(), &reads),
-        _ => seen_causally(members, &reads, order),
-    };
+    if model == Model::ReadCommitted {
+        return true;
+    }
+    let mut seen = vec![BTreeSet::new(); members.len()];
+    reads.iter().for_each(|(reader, writer, _)| seen[*reader].extend(*writer));
+    for &index in order.iter().filter(|_| model == Model::TransactionalCausal) {
+        seen[index]
+            .extend((0..members.len()).filter(|&earlier| must_precede(members, earlier, index, model)));
+        let more: Vec<usize> = seen[index].iter().flat_map(|other| seen[*other].clone()).collect();
+        seen[index].extend(more);
+    }
     reads.iter().all(|&(reader, writer, key)| {
         seen[reader].iter().all(|&other| {
             !written(members[other]).contains(&key)
-                || writer.is_some_and(|writer| place(other) <= place(writer))
+                || writer.is_some_and(|writer| position(other) <= position(writer))
         })
     })
-}
-
-/// What a transaction read that does not agree with itself: everything as it stands.
-fn raw_reads(transaction: &Transaction) -> Vec<(Key, Vec<Value>)> {
-    let mut written: BTreeMap<Key, Vec<Value>> = BTreeMap::new();
-    let mut reads = Vec::new();
-    for operation in &transaction.operations {
-        let key = operation.key();
-        let own = written.entry(key).or_default();
-        match operation {
-            Operation::Append(_, value) => own.push(*value),
-            Operation::Write(_, value) => *own = vec![*value],
-            Operation::ReadList(_, list) => {
-                reads.push((key, list.strip_suffix(own.as_slice()).unwrap_or(list).to_vec()));
-            }
-            Operation::Read(_, Some(value)) if own.first() != Some(value) => reads.push((key, vec![*value])),
-            Operation::Read(_, None) => reads.push((key, Vec::new())),
-            _ => {}
-        }
-    }
-    reads
 }
 
 /// The writer of the version that was read: `None` if there is none, `Some(None)` for the initial
@@ -304,42 +275,11 @@ fn source(members: &[&Transaction], order: &[usize], key: Key, values: &[Value])
     let mut version = values.is_empty().then_some(None);
     for &index in order {
         let before = held.clone();
-        for operation in &members[index].operations {
-            match operation {
-                Operation::Append(written, value) if *written == key => held.push(*value),
-                Operation::Write(written, value) if *written == key => held = vec![*value],
-                _ => {}
-            }
-        }
+        let on_key = members[index].operations.iter().filter(|operation| operation.key() == key);
+        on_key.for_each(|operation| apply(operation, &mut held));
         if held != before && held == values {
             version = Some(Some(index));
         }
     }
     version
-}
-
-fn seen_directly(count: usize, reads: &[(usize, Option<usize>, Key)]) -> Vec<BTreeSet<usize>> {
-    let mut seen = vec![BTreeSet::new(); count];
-    for (reader, writer, _) in reads {
-        seen[*reader].extend(writer);
-    }
-    seen
-}
-
-fn seen_causally(
-    members: &[&Transaction],
-    reads: &[(usize, Option<usize>, Key)],
-    order: &[usize],
-) -> Vec<BTreeSet<usize>> {
-    let mut seen = seen_directly(members.len(), reads);
-    for &index in order {
-        for earlier in 0..members.len() {
-            if must_precede(members, earlier, index, Model::TransactionalCausal) {
-                seen[index].insert(earlier);
-            }
-        }
-        let more: Vec<usize> = seen[index].iter().flat_map(|other| seen[*other].clone()).collect();
-        seen[index].extend(more);
-    }
-    seen
 }

@@ -16,91 +16,62 @@
 //! last successor has been visited. A read looks up the newest write of its key in each session
 //! that wrote the key, so the time is the number of reads times the number of those sessions.
 
-use super::facts::{Facts, NONE, Read, Source};
+use super::facts::{Facts, NONE, Read, Source, distinct};
 use super::history::{History, Stored};
 use super::operation::Status;
+use super::question::Precedence;
+use crate::groups::Groups;
 
 /// The constraints that the reads of a history put on the commit order.
 #[derive(Debug, Default)]
 pub(super) struct Constraints {
     /// The first writer comes before the second, which wrote the same key.
-    pub orders: Vec<Constraint>,
+    pub orders: Vec<Precedence>,
     /// A read of an older version than one that is known to be later, or of none at all: who read,
     /// whom it had seen, and the key.
     pub skips: Vec<(u32, u32, u32)>,
 }
 
-/// One writer of a key committed before another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Constraint {
-    pub before: u32,
-    pub after: u32,
-    pub key: u32,
-}
-
 impl Constraints {
-    /// Adds the constraint of a read whose reader had seen another writer of the key. `place` is
+    /// Adds the constraint of a read whose reader had seen another writer of the key. `position` is
     /// the position of that writer's version in the chain.
-    fn seen(&mut self, facts: &Facts, read: &Read, seen: u32, place: u32) {
+    fn seen(&mut self, facts: &Facts, read: &Read, seen: u32, position: u32) {
         if facts.writer_of(read) == Some(seen) || read.transaction == seen {
             return;
         }
         match read.source {
             Source::Initial => self.skips.push((read.transaction, seen, read.key)),
-            Source::Chain(chosen) if place > chosen => self.skips.push((read.transaction, seen, read.key)),
+            Source::Chain(chosen) if position > chosen => self.skips.push((read.transaction, seen, read.key)),
             Source::Chain(_) => {}
             Source::Unordered(writer) => {
-                self.orders.push(Constraint { before: seen, after: writer, key: read.key })
+                self.orders.push(Precedence { before: seen, after: writer, key: read.key })
             }
         }
     }
 
-    fn sorted(mut self) -> Self {
-        self.orders.sort_unstable();
-        self.orders.dedup();
-        self.skips.sort_unstable();
-        self.skips.dedup();
-        self
+    fn sorted(self) -> Self {
+        Self { orders: distinct(self.orders), skips: distinct(self.skips) }
     }
 }
 
-/// The writers by key: chain of the transaction, position in it, transaction, position of the
-/// version.
-struct Writers {
-    starts: Vec<u32>,
-    entries: Vec<(u32, u32, u32, u32)>,
-}
+/// A writer of a key: its line and its number in it, the transaction, and the position of its last
+/// version in the chain.
+type Writer = (u32, u32, u32, u32);
 
-impl Writers {
-    fn new(history: &History, facts: &Facts, line: &Lines) -> Self {
-        let (mut starts, mut entries) = (vec![0], Vec::new());
-        for key in 0..history.keys_count() {
-            let begin = entries.len();
-            let placed =
-                facts.chains.get(key).iter().enumerate().map(|(place, writer)| (place as u32, *writer));
-            let unordered = facts.unordered.get(key).iter().map(|writer| (NONE, *writer));
-            for (place, writer) in placed.chain(unordered).filter(|(_, writer)| *writer != NONE) {
-                let (line, number) = line.of[writer as usize];
-                entries.push((line, number, writer, place));
-            }
-            entries[begin..].sort_unstable();
-            // Of several versions by one transaction the last counts.
-            let mut kept = begin;
-            for index in begin..entries.len() {
-                if index + 1 == entries.len() || entries[index + 1].2 != entries[index].2 {
-                    entries[kept] = entries[index];
-                    kept += 1;
-                }
-            }
-            entries.truncate(kept);
-            starts.push(entries.len() as u32);
-        }
-        Self { starts, entries }
+/// The writers of each key, sorted by line and number, which `line_of` gives.
+fn writers(facts: &Facts, line_of: impl Fn(u32) -> (u32, u32)) -> Groups<Writer> {
+    let mut all = Groups::default();
+    for (key, chain) in facts.chains.iter() {
+        let unordered = facts.unordered.get(key).iter().map(|writer| (writer, NONE));
+        let versions = chain.iter().zip(0..).chain(unordered).filter(|(writer, _)| **writer != NONE);
+        let writers = distinct(versions.map(|(&writer, position)| {
+            let (line, number) = line_of(writer);
+            (line, number, writer, position)
+        }));
+        // Of several versions by one transaction the last counts.
+        all.push(writers.chunk_by(|one, other| one.2 == other.2).map(|own| own[own.len() - 1]));
     }
-
-    fn of_key(&self, key: u32) -> &[(u32, u32, u32, u32)] {
-        &self.entries[self.starts[key as usize] as usize..self.starts[key as usize + 1] as usize]
-    }
+    all
 }
 
 /// Sequences of transactions in which each one has seen the previous one. These are the sessions. A
@@ -121,10 +92,9 @@ impl Lines {
             count: history.sessions_count(),
         };
         let mut last = vec![(NONE, 0u32); history.sessions_count()];
-        for (number, record) in history.records().iter().enumerate() {
-            if !facts.counts[number] {
-                continue;
-            }
+        for (number, record) in
+            history.records().iter().enumerate().filter(|(number, _)| facts.counts[*number])
+        {
             let (before, length) = &mut last[record.session as usize];
             lines.before[number] = *before;
             if record.status == Status::Committed {
@@ -142,103 +112,61 @@ impl Lines {
 
 /// The constraints of read atomicity.
 pub(super) fn read_atomic_constraints(history: &History, facts: &Facts) -> Constraints {
-    let writers = places(history, facts);
+    let writers = writers(facts, |_| (0, 0));
     let mut constraints = Constraints::default();
     // The read of each key by the transaction in question.
-    let mut reads_of = vec![NONE; history.keys_count()];
-    let mut begin = 0;
-    while begin < facts.reads.len() {
-        let reader = facts.reads[begin].transaction;
-        let length = facts.reads[begin..].iter().take_while(|read| read.transaction == reader).count();
-        let reads = &facts.reads[begin..begin + length];
-        for (index, read) in reads.iter().enumerate() {
-            reads_of[read.key as usize] = index as u32;
-        }
-        let mut sources: Vec<u32> = reads.iter().filter_map(|read| facts.writer_of(read)).collect();
-        sources.sort_unstable();
-        sources.dedup();
-        for source in sources.into_iter().filter(|&source| source != reader) {
-            for operation in history.stored(source as usize) {
+    let mut reads_of = vec![usize::MAX; history.keys_count()];
+    for (reader, reads) in facts.reads.iter() {
+        reads.iter().enumerate().for_each(|(index, read)| reads_of[read.key as usize] = index);
+        let sources =
+            reads.iter().filter_map(|read| facts.writer_of(read)).filter(|&source| source != reader);
+        for source in distinct(sources) {
+            for operation in history.stored(source) {
                 let Stored::Write { key, .. } = *operation else { continue };
-                if let Some(read) = reads.get(reads_of[key as usize] as usize)
-                    && read.key == key
-                {
-                    constraints.seen(facts, read, source, place_of(&writers, key, source));
+                if let Some(read) = reads.get(reads_of[key as usize]).filter(|read| read.key == key) {
+                    let of_key = writers.get(key);
+                    let found = of_key.binary_search_by_key(&source, |writer| writer.2);
+                    constraints.seen(facts, read, source, found.map_or(0, |index| of_key[index].3));
                 }
             }
         }
-        begin += length;
     }
     constraints.sorted()
-}
-
-/// By key, the writers with the place of their last version, in the order of writers.
-fn places(history: &History, facts: &Facts) -> Vec<Vec<(u32, u32)>> {
-    (0..history.keys_count())
-        .map(|key| {
-            let placed =
-                facts.chains.get(key).iter().enumerate().map(|(place, writer)| (*writer, place as u32));
-            let mut all: Vec<(u32, u32)> =
-                placed.chain(facts.unordered.get(key).iter().map(|writer| (*writer, NONE))).collect();
-            all.sort_unstable();
-            all
-        })
-        .collect()
-}
-
-fn place_of(places: &[Vec<(u32, u32)>], key: u32, writer: u32) -> u32 {
-    let all = &places[key as usize];
-    let end = all.partition_point(|(other, _)| *other <= writer);
-    match end.checked_sub(1).map(|last| all[last]) {
-        Some((found, place)) if found == writer => place,
-        _ => 0,
-    }
 }
 
 /// The constraints of causality; `None` if sessions and reads are already cyclic.
 pub(super) fn causal_constraints(history: &History, facts: &Facts) -> Option<Constraints> {
     let lines = Lines::new(history, facts);
-    let writers = Writers::new(history, facts, &lines);
+    let writers = writers(facts, |writer| lines.of[writer as usize]);
     let mut successors = vec![0u32; history.len()];
-    let mut first_read = vec![0u32; history.len() + 1];
-    for read in &facts.reads {
-        first_read[read.transaction as usize + 1] += 1;
-    }
-    for number in 0..history.len() {
-        first_read[number + 1] += first_read[number];
-    }
     let sources_of = |number: usize| {
-        let reads = &facts.reads[first_read[number] as usize..first_read[number + 1] as usize];
-        let sources = reads.iter().filter_map(|read| facts.writer_of(read));
-        sources
-            .chain([lines.before[number]])
-            .filter(move |&source| source != NONE && source as usize != number)
+        let sources = facts.reads.get(number as u32).iter().filter_map(|read| facts.writer_of(read));
+        let is_other = move |&source: &u32| source != NONE && source as usize != number;
+        sources.chain([lines.before[number]]).filter(is_other)
     };
     for number in (0..history.len()).filter(|&number| facts.counts[number]) {
         sources_of(number).for_each(|source| successors[source as usize] += 1);
     }
     let mut constraints = Constraints::default();
     let mut clocks: Vec<Option<Box<[u32]>>> = vec![None; history.len()];
-    for number in order(history.len(), &facts.counts, sources_of)? {
+    for number in order(&facts.counts, sources_of)? {
         let mut clock = vec![0u32; lines.count].into_boxed_slice();
         for source in sources_of(number as usize) {
             let source = source as usize;
             let seen =
                 clocks[source].as_deref().expect("a source comes before its reader and is kept for it");
             clock.iter_mut().zip(seen).for_each(|(own, seen)| *own = (*own).max(*seen));
-            let (line, place) = lines.of[source];
-            clock[line as usize] = clock[line as usize].max(place);
+            let (line, position) = lines.of[source];
+            clock[line as usize] = clock[line as usize].max(position);
             successors[source] -= 1;
             if successors[source] == 0 {
                 clocks[source] = None;
             }
         }
-        let reads =
-            &facts.reads[first_read[number as usize] as usize..first_read[number as usize + 1] as usize];
-        for read in reads {
-            newest_seen(writers.of_key(read.key), &clock, |writer, place| {
-                constraints.seen(facts, read, writer, place)
-            });
+        for read in facts.reads.get(number) {
+            for (.., writer, position) in newest_seen(writers.get(read.key), &clock) {
+                constraints.seen(facts, read, writer, position);
+            }
         }
         if successors[number as usize] > 0 {
             clocks[number as usize] = Some(clock);
@@ -247,27 +175,22 @@ pub(super) fn causal_constraints(history: &History, facts: &Facts) -> Option<Con
     Some(constraints.sorted())
 }
 
-/// The newest writer of a key in each line up to what a clock says, and the place of its version.
-fn newest_seen(writers: &[(u32, u32, u32, u32)], clock: &[u32], mut each: impl FnMut(u32, u32)) {
-    let mut rest = writers;
-    while let Some(&(line, ..)) = rest.first() {
-        let length = rest.partition_point(|(other, ..)| *other == line);
-        let seen = rest[..length].partition_point(|(_, number, ..)| *number <= clock[line as usize]);
-        if let Some(&(_, _, writer, place)) = seen.checked_sub(1).map(|last| &rest[last]) {
-            each(writer, place);
-        }
-        rest = &rest[length..];
-    }
+/// The newest writer of a key in each line, up to a clock.
+fn newest_seen(mut writers: &[Writer], clock: &[u32]) -> impl Iterator<Item = Writer> {
+    let lines = std::iter::from_fn(move || {
+        let line = writers.first()?.0;
+        writers.split_off(..writers.partition_point(|other| other.0 == line))
+    });
+    lines.filter_map(|line| {
+        line[..line.partition_point(|writer| writer.1 <= clock[writer.0 as usize])].last().copied()
+    })
 }
 
-/// An order in which sources come first (Kahn 1962), or `None` if there is none.
-fn order<I: Iterator<Item = u32>>(
-    count: usize,
-    counts: &[bool],
-    sources_of: impl Fn(usize) -> I,
-) -> Option<Vec<u32>> {
+/// An order in which sources come first by a depth-first search, or `None` if there is none.
+fn order<I: Iterator<Item = u32>>(counts: &[bool], sources_of: impl Fn(usize) -> I) -> Option<Vec<u32>> {
     // Histories are mostly in such an order already: walk them once, and return to what was not
     // ready.
+    let count = counts.len();
     let mut is_done = vec![false; count];
     let mut is_open = vec![false; count];
     let mut order = Vec::with_capacity(count);

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::anomaly::{Anomaly, Dependency, Order};
 use super::facts::NONE;
 use super::graph::{Edge, Graph, Kinds, Label, Points, View};
-use super::history::{History, Stored};
+use super::history::{History, Stored, values_written};
 use crate::model::Model;
 
 /// Edges visited in all searches for short cycles together.
@@ -29,8 +29,8 @@ pub(super) type Cycle = Vec<(u32, Dependency, u32)>;
 /// The name of a cycle, and the weakest model that forbids it.
 pub(super) type Class = (Anomaly, Order, Model);
 
-/// The shortest cycle found under each name. `names` are the transactions behind the graph's.
-pub(super) fn find(history: &History, graph: &Graph, names: &[u32]) -> BTreeMap<Class, Cycle> {
+/// The shortest cycle found under each name.
+pub(super) fn find(history: &History, graph: &Graph) -> BTreeMap<Class, Cycle> {
     let mut search = Search::new(graph);
     let mut found: BTreeMap<Class, Cycle> = BTreeMap::new();
     let (ww, wr, rw) = (Kinds::WRITES, Kinds::READS, Kinds::ANTI);
@@ -46,18 +46,15 @@ pub(super) fn find(history: &History, graph: &Graph, names: &[u32]) -> BTreeMap<
         ];
         for (first, rest, points) in patterns {
             let view = View { graph, kinds: rest.and(orders), points };
-            for from in 0..graph.transactions {
-                for edge in leading(graph, from, first) {
-                    if search.visits > VISITS_MAX {
-                        return found;
-                    }
-                    let Some(mut cycle) = search.cycle(&view, from, edge) else { continue };
-                    cycle.iter_mut().for_each(|step| step.0 = names[step.0 as usize]);
-                    let class = classify(history, &cycle);
-                    let known = found.entry(class).or_default();
-                    if known.is_empty() || cycle.len() < known.len() {
-                        *known = cycle;
-                    }
+            for (from, edge) in leading(graph, first) {
+                if search.visits > VISITS_MAX {
+                    return found;
+                }
+                let Some(cycle) = search.cycle(&view, from, edge) else { continue };
+                let class = classify(history, &cycle);
+                let known = found.entry(class).or_default();
+                if known.is_empty() || cycle.len() < known.len() {
+                    *known = cycle;
                 }
             }
         }
@@ -67,17 +64,9 @@ pub(super) fn find(history: &History, graph: &Graph, names: &[u32]) -> BTreeMap<
 }
 
 /// Any cycle of a view, for when the search for short ones reached its bound.
-pub(super) fn any(view: &View<'_>, names: &[u32]) -> Option<Cycle> {
+pub(super) fn any(view: &View<'_>) -> Option<Cycle> {
     let mut search = Search::new(view.graph);
-    for from in 0..view.graph.transactions {
-        for edge in leading(view.graph, from, view.kinds) {
-            if let Some(mut cycle) = search.cycle(view, from, edge) {
-                cycle.iter_mut().for_each(|step| step.0 = names[step.0 as usize]);
-                return Some(cycle);
-            }
-        }
-    }
-    None
+    leading(view.graph, view.kinds).find_map(|(from, edge)| search.cycle(view, from, edge))
 }
 
 /// Drops cycles that need an order if the same anomaly also shows without it.
@@ -88,9 +77,11 @@ fn keep_weakest_order(found: &mut BTreeMap<Class, Cycle>) {
     });
 }
 
-fn leading(graph: &Graph, from: u32, kinds: Kinds) -> Vec<Edge> {
-    let edges = graph.edges_of(from).iter().copied();
-    edges.filter(|edge| kinds.has(edge.label) && edge.label.dependency().is_some()).collect()
+/// The edges of these kinds that leave transactions.
+fn leading(graph: &Graph, kinds: Kinds) -> impl Iterator<Item = (u32, Edge)> {
+    let edges =
+        (0..graph.transactions).flat_map(|from| graph.edges_of(from).iter().map(move |edge| (from, *edge)));
+    edges.filter(move |(_, edge)| kinds.has(edge.label) && edge.label.dependency().is_some())
 }
 
 /// Breadth-first searches over one graph.
@@ -127,9 +118,7 @@ impl<'a> Search<'a> {
             if point == end {
                 return Some(self.trace(view, (from, edge), begin, end));
             }
-            let mut cursor = 0;
-            while let Some((to, label, next)) = view.next(point, cursor) {
-                cursor = next;
+            for (to, label) in view.successors(point) {
                 self.visits += 1;
                 // An edge out of a junction continues the previous dependency.
                 let is_step = label.dependency().is_some();
@@ -158,16 +147,9 @@ impl<'a> Search<'a> {
             point = parent;
         }
         steps.push((from, edge.label));
-        steps.reverse();
-        let mut cycle = Cycle::new();
-        for (node, label) in steps {
-            if let Some(dependency) = label.dependency()
-                && node < self.graph.transactions
-            {
-                cycle.push((node, dependency, label.key()));
-            }
-        }
-        cycle
+        let step =
+            |(node, label): (u32, Label)| Some((self.graph.name(node), label.dependency()?, label.key()));
+        steps.into_iter().rev().filter(|(node, _)| *node < self.graph.transactions).filter_map(step).collect()
     }
 }
 
@@ -202,12 +184,7 @@ pub(super) fn classify(history: &History, cycle: &Cycle) -> Class {
 
 fn acyclic_information(history: &History, cycle: &Cycle) -> Anomaly {
     let (_, _, key) = cycle[0];
-    let writes = |transaction: u32| {
-        let stored = history.stored(transaction as usize).iter();
-        stored
-            .into_iter()
-            .any(|operation| matches!(*operation, Stored::Write { key: written, .. } if written == key))
-    };
+    let writes = |transaction: u32| values_written(history.stored(transaction), key).next().is_some();
     let of_versions = |&(transaction, dependency, other): &(u32, Dependency, u32)| {
         dependency == Dependency::WriteRead && other == key && writes(transaction)
     };
@@ -222,21 +199,16 @@ fn acyclic_information(history: &History, cycle: &Cycle) -> Anomaly {
 
 fn single(cycle: &Cycle) -> (Anomaly, Model) {
     let begin = cycle.iter().position(|(_, dependency, _)| *dependency == Dependency::ReadWrite).unwrap_or(0);
-    let steps: Vec<(Dependency, u32)> = (0..cycle.len())
-        .map(|index| cycle[(begin + index) % cycle.len()])
-        .map(|(_, d, key)| (d, key))
-        .collect();
+    let steps: Vec<(Dependency, u32)> =
+        cycle[begin..].iter().chain(&cycle[..begin]).map(|step| (step.1, step.2)).collect();
     let (_, key) = steps[0];
     if steps.len() == 2 && steps[1] == (Dependency::WriteWrite, key) {
         return (Anomaly::LostUpdate, Model::SnapshotIsolation);
     }
     // The cycle goes over later versions of the key and then back along reads: the reader had seen
     // the writer of a newer version.
-    let seen: Vec<Dependency> = steps[1..]
-        .iter()
-        .skip_while(|step| **step == (Dependency::WriteWrite, key))
-        .map(|(dependency, _)| *dependency)
-        .collect();
+    let back = steps[1..].iter().skip_while(|step| **step == (Dependency::WriteWrite, key));
+    let seen: Vec<Dependency> = back.map(|(dependency, _)| *dependency).collect();
     let is_seen = |dependency: &Dependency| matches!(dependency, Dependency::WriteRead | Dependency::Process);
     if seen == [Dependency::WriteRead] {
         (Anomaly::FracturedRead, Model::ReadAtomic)
@@ -270,7 +242,7 @@ fn is_long_fork(history: &History, cycle: &Cycle) -> bool {
     let is_fork = |[from_writer, from_reader, other_writer, other_reader]: [&(u32, Dependency, u32); 4]| {
         let is = |steps: [&(u32, Dependency, u32); 2], kind| steps.iter().all(|(_, found, _)| *found == kind);
         let only_reads = |reader: &(u32, Dependency, u32)| {
-            let mut stored = history.stored(reader.0 as usize).iter();
+            let mut stored = history.stored(reader.0).iter();
             !stored.any(|operation| matches!(operation, Stored::Write { .. }))
         };
         is([from_writer, other_writer], Dependency::WriteRead)

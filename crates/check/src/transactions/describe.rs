@@ -1,10 +1,10 @@
 //! Transactions and dependencies in words.
 
-use super::anomaly::{Anomaly, Dependency, Order, Step, Witness};
+use super::anomaly::{Anomaly, Dependency, Order, Witness};
 use super::facts::{DirectAnomaly, NONE};
-use super::history::{History, Stored};
+use super::history::{History, Stored, values_written};
 use super::operation::{Kind, Operation, Status, TransactionId, Value};
-use super::proofs::Proof;
+
 use crate::model::Model;
 
 /// The longest list that is shown in full. Of a longer one the end is shown, where the versions
@@ -64,55 +64,37 @@ fn list(history: &History, values: &[i64]) -> String {
 /// Why one transaction is before another: the operations that prove it.
 pub(super) fn justification(
     history: &History,
-    dependency: Dependency,
-    key: u32,
-    from: TransactionId,
-    to: TransactionId,
+    (from, dependency, key): (u32, Dependency, u32),
+    to: u32,
 ) -> String {
+    let (from, to) = (TransactionId(from), TransactionId(to));
     let is_list = history.kind() != Some(Kind::Register);
+    let verb = if is_list { "appended" } else { "wrote" };
+    let name = || history.key_name(history.key(key));
+    let wrote =
+        |id: TransactionId| value_name(history, values_written(history.stored(id.0), key).next_back());
+    let time = |time: Option<std::time::Duration>| {
+        time.filter(|_| !history.are_times_only_an_order())
+            .map_or_else(String::new, |at| format!(" at {at:?}"))
+    };
     match dependency {
-        Dependency::Process => {
-            format!("session {} ran {from} and then {to}", history.header(from).session.0)
-        }
+        Dependency::Process => format!("session {} ran {from} and then {to}", history.header(from).session.0),
         Dependency::RealTime => {
-            let time = |time: Option<std::time::Duration>| {
-                let shown = time.filter(|_| !history.are_times_only_an_order());
-                shown.map_or_else(String::new, |at| format!(" at {at:?}"))
-            };
             let (completed, invoked) = (history.header(from).completed, history.header(to).invoked);
             format!("{from} completed{} before {to} was invoked{}", time(completed), time(invoked))
         }
-        _ => {
-            let name = history.key_name(history.key(key));
-            let (wrote, verb) = (|id| written(history, id, key), if is_list { "appended" } else { "wrote" });
-            let target = |value: String| {
-                if is_list { format!("{value} to {name}") } else { format!("{name} = {value}") }
-            };
-            match dependency {
-                Dependency::WriteWrite if !is_list => {
-                    format!("{from} wrote {} before {to} wrote {}", target(wrote(from)), target(wrote(to)))
-                }
-                Dependency::WriteWrite => {
-                    format!("{from} {verb} {}, and {to} {verb} {} after it", target(wrote(from)), wrote(to))
-                }
-                Dependency::WriteRead => {
-                    format!(
-                        "{to} read {name} = {}, and {from} {verb} {}",
-                        read(history, to, key),
-                        wrote(from)
-                    )
-                }
-                _ if !is_list => format!(
-                    "{from} read {name} = {}, which {to} replaced by {}",
-                    read(history, from, key),
-                    wrote(to)
-                ),
-                _ => format!(
-                    "{from} read {name} = {}, which does not have {} yet that {to} {verb}",
-                    read(history, from, key),
-                    wrote(to)
-                ),
-            }
+        Dependency::WriteWrite if is_list => {
+            format!("{from} appended {} to {}, and {to} appended {} after it", wrote(from), name(), wrote(to))
+        }
+        Dependency::WriteWrite => {
+            format!("{from} wrote {0} = {1} before {to} wrote {0} = {2}", name(), wrote(from), wrote(to))
+        }
+        Dependency::WriteRead => format!("{}, and {from} {verb} {}", shown(history, to, key), wrote(from)),
+        Dependency::ReadWrite if is_list => {
+            format!("{}, which does not have {} yet that {to} appended", shown(history, from, key), wrote(to))
+        }
+        Dependency::ReadWrite => {
+            format!("{}, which {to} replaced by {}", shown(history, from, key), wrote(to))
         }
     }
 }
@@ -122,18 +104,13 @@ pub(super) fn shown(history: &History, reader: TransactionId, key: u32) -> Strin
     format!("{reader} read {} = {}", history.key_name(history.key(key)), read(history, reader, key))
 }
 
-/// What a transaction wrote to a key last.
-fn written(history: &History, id: TransactionId, key: u32) -> String {
-    let mut values = history.stored(id.index()).iter().rev().filter_map(|operation| match *operation {
-        Stored::Write { key: written, value } if written == key => Some(history.value_name(Value(value))),
-        _ => None,
-    });
-    values.next().unwrap_or_else(|| "nothing".into())
+fn value_name(history: &History, value: Option<i64>) -> String {
+    value.map_or_else(|| "nothing".into(), |value| history.value_name(Value(value)))
 }
 
 /// What a transaction read from a key first.
 fn read(history: &History, id: TransactionId, key: u32) -> String {
-    let stored = history.stored(id.index());
+    let stored = history.stored(id.0);
     let index = stored.iter().position(|operation| {
         operation.key() == key && !matches!(operation, Stored::Write { .. } | Stored::Unseen { .. })
     });
@@ -147,24 +124,20 @@ fn read(history: &History, id: TransactionId, key: u32) -> String {
 }
 
 /// The witness of an anomaly that is not a cycle.
-pub(super) fn direct_anomaly(history: &History, direct_anomaly: &DirectAnomaly) -> Witness {
-    let (reader, other) = (TransactionId(direct_anomaly.transaction), TransactionId(direct_anomaly.other));
-    let key = history.key_name(history.key(direct_anomaly.key));
-    let value =
-        direct_anomaly.value.map_or_else(|| "nothing".into(), |value| history.value_name(Value(value)));
-    let sentence = match direct_anomaly.anomaly {
+pub(super) fn direct_anomaly(history: &History, found: &DirectAnomaly) -> Witness {
+    let (reader, other) = (TransactionId(found.transaction), TransactionId(found.other));
+    let (key, value) = (history.key_name(history.key(found.key)), value_name(history, found.value));
+    let sentence = match found.anomaly {
         Anomaly::GarbageRead => format!("{reader} read {value} in {key}, which nobody wrote"),
         Anomaly::DuplicateElements => {
             format!("{reader} read {value} twice in {key}, where it was appended once")
         }
-        Anomaly::IncompatibleOrder if direct_anomaly.value.is_some() => {
+        Anomaly::IncompatibleOrder if found.value.is_some() => {
             format!("{value} was seen in {key} before or without what {reader} had appended there earlier")
         }
         Anomaly::IncompatibleOrder => {
-            format!(
-                "{reader} read a list of {key} that contradicts the longest one, {}",
-                longest(history, direct_anomaly.key)
-            )
+            let longest = list(history, history.trunk(found.key));
+            format!("{reader} read a list of {key} that contradicts the longest one, {longest}")
         }
         Anomaly::G1a => format!("{reader} read {value} in {key}, which {other} wrote and aborted"),
         Anomaly::DirtyUpdate => {
@@ -175,44 +148,14 @@ pub(super) fn direct_anomaly(history: &History, direct_anomaly: &DirectAnomaly) 
         }
         _ => format!("{reader} contradicts in {key} what it had read or written itself"),
     };
-    let mut transactions = vec![reader];
-    if direct_anomaly.other != NONE {
-        transactions.push(other);
-    }
+    let transactions: Vec<TransactionId> = [reader, other].into_iter().filter(|id| id.0 != NONE).collect();
     Witness {
-        anomaly: direct_anomaly.anomaly,
+        anomaly: found.anomaly,
         order: Order::Data,
-        breaks: if direct_anomaly.anomaly == Anomaly::Internal {
-            Model::ReadAtomic
-        } else {
-            Model::ReadCommitted
-        },
+        breaks: if found.anomaly == Anomaly::Internal { Model::ReadAtomic } else { Model::ReadCommitted },
         descriptions: transactions.iter().map(|id| transaction(history, *id)).collect(),
         transactions,
         steps: Vec::new(),
         sentence,
     }
-}
-
-fn longest(history: &History, key: u32) -> String {
-    list(history, history.trunk(key))
-}
-
-/// The witness of a cycle. Its steps lead from each transaction to the next, and from the last to
-/// the first.
-pub(super) fn cycle(history: &History, path: &[(u32, Dependency, u32)], proof: Proof) -> Witness {
-    let Proof { class: (anomaly, order, breaks), others, reasons } = proof;
-    let mut transactions: Vec<TransactionId> = path.iter().map(|(from, ..)| TransactionId(*from)).collect();
-    let steps = path.iter().zip(reasons).enumerate().map(|(index, (&(_, dependency, key), reason))| {
-        let (from, to) = (transactions[index], transactions[(index + 1) % transactions.len()]);
-        let mut justification = justification(history, dependency, key, from, to);
-        justification.extend(reason.map(|reason| format!(": {reason}")));
-        Step { from, to, dependency, justification }
-    });
-    let steps = steps.collect();
-    let names: Vec<String> = transactions.iter().map(ToString::to_string).collect();
-    let sentence = format!("{} ({})", anomaly.meaning(), names.join(", "));
-    transactions.extend(others.into_iter().map(TransactionId));
-    let descriptions = transactions.iter().map(|id| transaction(history, *id)).collect();
-    Witness { anomaly, order, breaks, transactions, descriptions, steps, sentence }
 }

@@ -2,9 +2,9 @@
 //! takes linear time.
 
 use super::anomaly::Dependency;
-use super::facts::{Facts, NONE, Source};
+use super::facts::{Facts, NONE};
 use super::graph::{Graph, GraphBuilder, Label};
-use super::history::{History, NEVER, Record};
+use super::history::{History, NEVER};
 use super::operation::Status;
 
 /// The graph of all dependencies that are certain.
@@ -62,15 +62,12 @@ impl Overwriting {
 
 /// The ww edges: each version replaced the previous one.
 fn versions(facts: &Facts, builder: &mut GraphBuilder) -> Vec<Option<Overwriting>> {
-    let mut all = Vec::with_capacity(facts.chains.len());
-    for key in 0..facts.chains.len() {
-        let label = Label::new(Dependency::WriteWrite, key as u32);
+    let mut all = Vec::new();
+    for (key, chain) in facts.chains.iter() {
+        let label = Label::new(Dependency::WriteWrite, key);
         let mut last = NONE;
-        for &writer in facts.chains.get(key) {
-            if writer != NONE {
-                builder.edge(last, writer, label);
-                last = writer;
-            }
+        for &writer in chain.iter().filter(|&&writer| writer != NONE) {
+            builder.edge(std::mem::replace(&mut last, writer), writer, label);
         }
         let writers = facts.unordered.get(key);
         let overwriting = (!writers.is_empty()).then(|| Overwriting::new(writers, builder));
@@ -87,27 +84,21 @@ fn versions(facts: &Facts, builder: &mut GraphBuilder) -> Vec<Option<Overwriting
 /// The wr and rw edges: a reader depends on the writer of its version, and the writer of the next
 /// version depends on the reader.
 fn reads(facts: &Facts, overwriting: &[Option<Overwriting>], builder: &mut GraphBuilder) {
-    for read in &facts.reads {
-        let (reader, key) = (read.transaction, read.key as usize);
+    for read in facts.reads.items() {
+        let reader = read.transaction;
         if let Some(writer) = facts.writer_of(read) {
             builder.edge(writer, reader, Label::new(Dependency::WriteRead, read.key));
         }
         let label = Label::new(Dependency::ReadWrite, read.key);
-        let next = match read.source {
-            Source::Initial => 0,
-            Source::Chain(place) => place as usize + 1,
-            Source::Unordered(_) => continue,
-        };
+        let Some(mut later) = facts.chain_after(read) else { continue };
         // If the reader itself wrote the next version, the transaction after it replaced more than
         // what was read.
-        let mut later = facts.chains.get(key)[next..].iter().filter(|writer| **writer != NONE);
-        match later.next() {
-            Some(&writer) => builder.edge(reader, writer, label),
-            None => {
-                if let Some(overwriting) = &overwriting[key] {
-                    overwriting.lead(reader, label, facts.unordered.get(key), builder);
-                }
+        match (later.next(), &overwriting[read.key as usize]) {
+            (Some(writer), _) => builder.edge(reader, writer, label),
+            (None, Some(overwriting)) => {
+                overwriting.lead(reader, label, facts.unordered.get(read.key), builder)
             }
+            (None, None) => {}
         }
     }
 }
@@ -116,10 +107,7 @@ fn reads(facts: &Facts, overwriting: &[Option<Overwriting>], builder: &mut Graph
 /// so nothing depends on it.
 fn sessions(history: &History, facts: &Facts, builder: &mut GraphBuilder) {
     let mut last = vec![NONE; history.sessions_count()];
-    for (number, record) in history.records().iter().enumerate() {
-        if !facts.counts[number] {
-            continue;
-        }
+    for (number, record) in history.records().iter().enumerate().filter(|(number, _)| facts.counts[*number]) {
         let last = &mut last[record.session as usize];
         builder.edge(*last, number as u32, Label::new(Dependency::Process, 0));
         if record.status == Status::Committed {
@@ -133,20 +121,16 @@ fn sessions(history: &History, facts: &Facts, builder: &mut GraphBuilder) {
 /// order.
 fn real_time(history: &History, facts: &Facts, builder: &mut GraphBuilder) {
     let mut events = Vec::new();
-    for (number, record) in history.records().iter().enumerate() {
-        if !facts.counts[number] {
-            continue;
-        }
+    for (number, record) in history.records().iter().enumerate().filter(|(number, _)| facts.counts[*number]) {
         if record.invoked != NEVER {
             events.push((record.invoked, false, number as u32));
         }
-        if let Some(completed) = completion(record) {
-            events.push((completed, true, number as u32));
+        // A transaction of unknown outcome never completes.
+        if record.status == Status::Committed && record.completed != NEVER {
+            events.push((record.completed, true, number as u32));
         }
     }
-    if !events.is_sorted() {
-        events.sort_unstable();
-    }
+    events.sort_unstable();
     let label = Label::new(Dependency::RealTime, 0);
     let (mut gathering, mut passed) = (NONE, NONE);
     for (_, is_completion, transaction) in events {
@@ -162,9 +146,4 @@ fn real_time(history: &History, facts: &Facts, builder: &mut GraphBuilder) {
             builder.edge(passed, transaction, Label::onward());
         }
     }
-}
-
-/// When a transaction completed; never if its outcome is unknown.
-fn completion(record: &Record) -> Option<u64> {
-    (record.status == Status::Committed && record.completed != NEVER).then_some(record.completed)
 }

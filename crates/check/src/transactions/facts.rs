@@ -8,8 +8,8 @@
 
 use super::anomaly::Anomaly;
 use super::history::{History, Stored};
-use super::operation::{Key, Kind, Status, Value};
-use super::{lists, registers};
+use super::operation::{Key, Status, Value};
+use crate::groups::Groups;
 
 /// No transaction, no position.
 pub(super) const NONE: u32 = u32::MAX;
@@ -18,7 +18,7 @@ pub(super) const NONE: u32 = u32::MAX;
 pub(super) const ASTRAY: u32 = u32::MAX - 1;
 /// How many anomalies of one kind are kept. One is enough to break a model; a few more show the
 /// extent.
-pub(super) const DIRECT_ANOMALIES_MAX: usize = 8;
+const DIRECT_ANOMALIES_MAX: usize = 8;
 
 /// The facts of a history.
 pub(super) struct Facts {
@@ -29,8 +29,8 @@ pub(super) struct Facts {
     pub chains: Groups,
     /// By key: the writers of versions after the chain, in no known order, each once.
     pub unordered: Groups,
-    /// All reads of other transactions' writes, in the order of the reading transactions.
-    pub reads: Vec<Read>,
+    /// By transaction: its reads of other transactions' writes.
+    pub reads: Groups<Read>,
     /// Anomalies that are not cycles.
     pub direct_anomalies: Vec<DirectAnomaly>,
     /// A value that was written twice to one key. Then it cannot be told which write was read.
@@ -46,7 +46,7 @@ pub(super) struct Read {
 }
 
 /// Which version was read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
     /// The initial version.
     Initial,
@@ -69,154 +69,112 @@ pub(super) struct DirectAnomaly {
     pub other: u32,
 }
 
-/// Groups of numbers in one allocation.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Groups {
-    starts: Vec<u32>,
-    items: Vec<u32>,
-}
-
-impl Groups {
-    /// Adds a group after the others.
-    pub fn push(&mut self, items: impl IntoIterator<Item = u32>) {
-        if self.starts.is_empty() {
-            self.starts.push(0);
-        }
-        self.items.extend(items);
-        self.starts.push(self.items.len() as u32);
-    }
-
-    pub fn len(&self) -> usize {
-        self.starts.len().saturating_sub(1)
-    }
-
-    /// The number that an item has among those of all groups.
-    pub fn number(&self, group: usize, place: usize) -> usize {
-        self.starts[group] as usize + place
-    }
-
-    pub fn get(&self, group: usize) -> &[u32] {
-        &self.items[self.starts[group] as usize..self.starts[group + 1] as usize]
-    }
-}
-
 impl Facts {
-    pub fn new(history: &History) -> Self {
-        match history.kind() {
-            Some(Kind::Register) => registers::facts(history),
-            Some(Kind::ListAppend) | None => lists::facts(history),
+    /// The facts without reads and anomalies. `chains` has the writes of each key's chain, and
+    /// `is_unordered` tells by its position whether a write comes after the chain.
+    pub fn of_writes(
+        history: &History,
+        writes: &Writes,
+        chains: &Groups,
+        is_unordered: fn(u32) -> bool,
+    ) -> Self {
+        let mut counts: Vec<bool> =
+            history.records().iter().map(|record| record.status == Status::Committed).collect();
+        for (&writer, &position) in writes.transaction.iter().zip(&writes.position) {
+            counts[writer as usize] |= position != NONE && history.status(writer) == Status::Unknown;
         }
+        let writer = |write: u32| {
+            writes.transaction.get(write as usize).copied().filter(|&writer| counts[writer as usize])
+        };
+        let (mut writers, mut unordered, mut ambiguous) = (Groups::default(), Groups::default(), None);
+        for (key, of_key) in writes.by_value.iter() {
+            writers.push(chains.get(key).iter().map(|&write| writer(write).unwrap_or(NONE)));
+            let later = of_key.iter().filter(|(_, write)| is_unordered(writes.position[*write as usize]));
+            unordered.push(distinct(later.filter_map(|(_, write)| writer(*write))));
+            let twice = of_key.windows(2).find(|pair| pair[0].0 == pair[1].0);
+            ambiguous = ambiguous.or(twice.map(|twice| (history.key(key), Value(twice[0].0))));
+        }
+        let (reads, direct_anomalies) = Default::default();
+        Self { counts, chains: writers, unordered, reads, direct_anomalies, ambiguous }
     }
 
     pub fn writer_of(&self, read: &Read) -> Option<u32> {
         match read.source {
             Source::Initial => None,
-            Source::Chain(place) => {
-                let writer = self.chains.get(read.key as usize)[place as usize];
-                (writer != NONE).then_some(writer)
+            Source::Chain(position) => {
+                Some(self.chains.get(read.key)[position as usize]).filter(|&writer| writer != NONE)
             }
             Source::Unordered(writer) => Some(writer),
         }
     }
-}
 
-/// Keeps an direct_anomaly, unless there are enough of its kind.
-pub(super) fn report(direct_anomalies: &mut Vec<DirectAnomaly>, direct_anomaly: DirectAnomaly) {
-    if direct_anomalies.iter().filter(|known| known.anomaly == direct_anomaly.anomaly).count()
-        < DIRECT_ANOMALIES_MAX
-        && !direct_anomalies.contains(&direct_anomaly)
-    {
-        direct_anomalies.push(direct_anomaly);
+    /// The writers in the chain after the version that was read; nothing for an unordered version.
+    pub fn chain_after(&self, read: &Read) -> Option<impl Iterator<Item = u32>> {
+        let next = match read.source {
+            Source::Initial => 0,
+            Source::Chain(position) => position as usize + 1,
+            Source::Unordered(_) => return None,
+        };
+        Some(self.chains.get(read.key)[next..].iter().copied().filter(|&writer| writer != NONE))
+    }
+
+    /// Whether a transaction is an unordered writer of a key.
+    pub fn is_unordered(&self, key: u32, transaction: u32) -> bool {
+        self.unordered.get(key).binary_search(&transaction).is_ok()
+    }
+
+    /// Keeps an anomaly, unless there are enough of its kind.
+    pub fn report(&mut self, anomaly: Anomaly, transaction: u32, key: u32, value: Option<i64>, other: u32) {
+        let new = DirectAnomaly { anomaly, transaction, key, value, other };
+        let count = self.direct_anomalies.iter().filter(|known| known.anomaly == anomaly).count();
+        if count < DIRECT_ANOMALIES_MAX && !self.direct_anomalies.contains(&new) {
+            self.direct_anomalies.push(new);
+        }
     }
 }
 
-/// All writes of a history, found by key and value.
+/// The items in their order, each once.
+pub(super) fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items = Vec::from_iter(items);
+    items.sort_unstable();
+    items.dedup();
+    items
+}
+
+/// All writes of a history, numbered in its order.
 pub(super) struct Writes {
-    /// By number of the write, in the order of the history.
     pub transaction: Vec<u32>,
     /// Whether it was its transaction's last to the key.
     pub is_last: Vec<bool>,
-    /// The position of the version in its chain; [`NONE`] until it is found in a list.
+    /// The position of the version in its chain; [`NONE`] until a read shows the write.
     pub position: Vec<u32>,
-    starts: Vec<u32>,
     /// By key, in the order of values: the value and the number of its write.
-    index: Vec<(i64, u32)>,
+    by_value: Groups<(i64, u32)>,
 }
 
 impl Writes {
     pub fn new(history: &History) -> Self {
-        let keys = history.keys_count();
-        let mut starts = vec![0u32; keys + 1];
-        let mut transaction = Vec::new();
-        for (number, _) in history.records().iter().enumerate() {
-            for operation in history.stored(number) {
-                if let Stored::Write { key, .. } = *operation {
-                    starts[key as usize + 1] += 1;
-                    transaction.push(number as u32);
-                }
-            }
-        }
-        for key in 0..keys {
-            starts[key + 1] += starts[key];
-        }
-        let mut next = starts.clone();
-        let mut index = vec![(0, 0); transaction.len()];
-        let mut is_last = vec![true; transaction.len()];
+        let (mut transaction, mut is_last, mut values) = (Vec::new(), Vec::new(), Vec::new());
         // The newest write of each key, to see whether one of the same transaction follows.
-        let mut newest = vec![NONE; keys];
-        let mut write = 0u32;
-        for number in 0..history.len() {
-            for operation in history.stored(number) {
-                let Stored::Write { key, value } = *operation else { continue };
-                let key = key as usize;
-                index[next[key] as usize] = (value, write);
-                next[key] += 1;
-                let before = newest[key];
-                if before != NONE && transaction[before as usize] == number as u32 {
-                    is_last[before as usize] = false;
-                }
-                newest[key] = write;
-                write += 1;
+        let mut newest = vec![usize::MAX; history.keys_count()];
+        for (writer, operation) in history.all_stored() {
+            let Stored::Write { key, value } = operation else { continue };
+            let before = std::mem::replace(&mut newest[key as usize], transaction.len());
+            if transaction.get(before) == Some(&writer) {
+                is_last[before] = false;
             }
+            values.push((key, (value, transaction.len() as u32)));
+            transaction.push(writer);
+            is_last.push(true);
         }
-        for key in 0..keys {
-            index[starts[key] as usize..starts[key + 1] as usize].sort_unstable();
-        }
-        let position = vec![NONE; transaction.len()];
-        Self { transaction, is_last, position, starts, index }
+        let by_value = Groups::new(history.keys_count(), values.iter().copied()).sorted();
+        Self { position: vec![NONE; transaction.len()], transaction, is_last, by_value }
     }
 
     /// The write of a value to a key.
     pub fn find(&self, key: u32, value: i64) -> Option<usize> {
-        let writes = self.of_key(key);
-        let place = writes.binary_search_by_key(&value, |(written, _)| *written).ok()?;
-        Some(writes[place].1 as usize)
+        let writes = self.by_value.get(key);
+        let index = writes.binary_search_by_key(&value, |(written, _)| *written).ok()?;
+        Some(writes[index].1 as usize)
     }
-
-    /// All writes to a key, by value.
-    pub fn of_key(&self, key: u32) -> &[(i64, u32)] {
-        &self.index[self.starts[key as usize] as usize..self.starts[key as usize + 1] as usize]
-    }
-
-    /// A value that was written twice to one key.
-    pub fn ambiguous(&self, history: &History) -> Option<(Key, Value)> {
-        (0..history.keys_count() as u32).find_map(|key| {
-            let twice = self.of_key(key).windows(2).find(|pair| pair[0].0 == pair[1].0)?;
-            Some((history.key(key), Value(twice[0].0)))
-        })
-    }
-}
-
-/// Which transactions take part: those that committed, and those of unknown outcome whose writes
-/// were seen.
-pub(super) fn counting(history: &History, writes: &Writes) -> Vec<bool> {
-    let mut counts: Vec<bool> =
-        history.records().iter().map(|record| record.status == Status::Committed).collect();
-    for (write, transaction) in writes.transaction.iter().enumerate() {
-        let transaction = *transaction as usize;
-        if writes.position[write] != NONE && history.records()[transaction].status == Status::Unknown {
-            counts[transaction] = true;
-        }
-    }
-    counts
 }

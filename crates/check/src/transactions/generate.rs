@@ -95,10 +95,11 @@ pub fn history_with(shape: Shape, model: Model, plant: Plant) -> Option<History>
     let mut builder = build(shape, model);
     let (sessions, key) = (shape.sessions, u64::MAX / 2);
     let begin = STEP * (4 * shape.transactions as u32 + 1000);
-    for (place, Planted { session, status, text }) in planted.into_iter().enumerate() {
-        let place = place as u32;
+    for ((session, text), index) in planted.into_iter().zip(0..) {
+        let (status, text) =
+            text.strip_prefix("abort ").map_or((Status::Committed, text), |rest| (Status::Aborted, rest));
         // One after another if time matters, all at once if it does not.
-        let (early, late) = if plant.order == Order::RealTime { (2 * place, 2 * place + 1) } else { (0, 99) };
+        let (early, late) = if plant.order == Order::RealTime { (2 * index, 2 * index + 1) } else { (0, 99) };
         let header = Header::committed(sessions + session).with_status(status);
         let header = header.at(begin + STEP * early, begin + STEP * late);
         let operations: Vec<Operation> =
@@ -298,22 +299,15 @@ impl Database {
     }
 }
 
-/// A transaction to plant: `a x 1` writes (appends), `r x 1 2` reads (the list, or its last
-/// element).
-struct Planted {
-    session: u64,
-    status: Status,
-    text: &'static str,
-}
-
-/// Transactions that show an anomaly and break no model that does not forbid it.
-fn recipe(kind: Kind, plant: Plant) -> Option<Vec<Planted>> {
+/// Transactions that show an anomaly and break no model that does not forbid it, each with its
+/// session. `a x 1` writes or appends, and `r x 1 2` reads the list, or its last element.
+fn recipe(kind: Kind, plant: Plant) -> Option<Vec<(u64, &'static str)>> {
     let is_list = kind == Kind::ListAppend;
     let texts: &[&'static str] = match (plant.anomaly, plant.order) {
-        (Anomaly::GSingle, Order::Process) => return sessions(&[(0, "a x 1"), (0, "r x")]),
-        (Anomaly::G2Item, Order::Process) => return sessions(&[(0, "a z 1"), (0, "r x"), (1, "a x 1,r z")]),
+        (Anomaly::GSingle, Order::Process) => return Some(vec![(0, "a x 1"), (0, "r x")]),
+        (Anomaly::G2Item, Order::Process) => return Some(vec![(0, "a z 1"), (0, "r x"), (1, "a x 1,r z")]),
         (Anomaly::GNonadjacent, Order::Process) => {
-            return sessions(&[(0, "a x 1"), (0, "r y"), (1, "a y 1"), (1, "r x")]);
+            return Some(vec![(0, "a x 1"), (0, "r y"), (1, "a y 1"), (1, "r x")]);
         }
         (Anomaly::GSingle, Order::RealTime) => &["a x 1", "r x", "r x 1"],
         (_, Order::Process | Order::RealTime) => return None,
@@ -336,17 +330,7 @@ fn recipe(kind: Kind, plant: Plant) -> Option<Vec<Planted>> {
         (Anomaly::G2Item, _) => &["r x,a y 1", "r y,a z 1", "r z,a x 1"],
         _ => return None,
     };
-    let planted = texts.iter().zip(0..).map(|(text, session)| match text.strip_prefix("abort ") {
-        Some(text) => Planted { session, status: Status::Aborted, text },
-        None => Planted { session, status: Status::Committed, text },
-    });
-    Some(planted.collect())
-}
-
-fn sessions(texts: &[(u64, &'static str)]) -> Option<Vec<Planted>> {
-    let planted =
-        |&(session, text): &(u64, &'static str)| Planted { session, status: Status::Committed, text };
-    Some(texts.iter().map(planted).collect())
+    Some((0..).zip(texts.iter().copied()).collect())
 }
 
 /// An operation of a recipe, on keys of its own.

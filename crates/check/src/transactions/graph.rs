@@ -15,8 +15,9 @@
 //! nothing (Fekete et al. 2005, Cerone and Gotsman 2016). A cycle in the view proves that the model
 //! is broken.
 
-use super::anomaly::Dependency;
-use super::facts::NONE;
+use super::anomaly::{Dependency, Order};
+use super::facts::{NONE, distinct};
+use crate::groups::Groups;
 
 /// The dependency and the key that an edge stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,14 +46,7 @@ impl Label {
 
     /// The kind of dependency; `None` on the way out of a junction.
     pub fn dependency(self) -> Option<Dependency> {
-        match self.0 >> KEY_BITS {
-            0 => Some(Dependency::WriteWrite),
-            1 => Some(Dependency::WriteRead),
-            2 => Some(Dependency::ReadWrite),
-            3 => Some(Dependency::Process),
-            4 => Some(Dependency::RealTime),
-            _ => None,
-        }
+        Dependency::ALL.get((self.0 >> KEY_BITS) as usize).copied()
     }
 }
 
@@ -67,8 +61,9 @@ pub(super) struct Edge {
 pub(super) struct Graph {
     /// Transactions are numbered below this, junctions from here.
     pub transactions: u32,
-    starts: Vec<u32>,
-    edges: Vec<Edge>,
+    edges: Groups<Edge>,
+    /// In a subgraph: the number that each node has in the whole graph.
+    names: Vec<u32>,
 }
 
 /// Edges to be sorted into a [`Graph`].
@@ -95,49 +90,27 @@ impl GraphBuilder {
     }
 
     pub fn finish(self) -> Graph {
-        let mut starts = vec![0u32; self.nodes as usize + 1];
-        for (from, _) in &self.edges {
-            starts[*from as usize + 1] += 1;
-        }
-        for node in 0..self.nodes as usize {
-            starts[node + 1] += starts[node];
-        }
-        let mut next = starts.clone();
-        let mut edges = vec![Edge { to: 0, label: Label(0) }; self.edges.len()];
-        for (from, edge) in self.edges {
-            let place = &mut next[from as usize];
-            edges[*place as usize] = edge;
-            *place += 1;
-        }
-        Graph { transactions: self.transactions, starts, edges }
+        let edges = Groups::new(self.nodes as usize, self.edges.iter().copied());
+        Graph { transactions: self.transactions, edges, names: Vec::new() }
     }
 }
 
 impl Graph {
     pub fn nodes(&self) -> u32 {
-        self.starts.len() as u32 - 1
+        self.edges.len()
     }
 
     pub fn edges_of(&self, node: u32) -> &[Edge] {
-        &self.edges[self.starts[node as usize] as usize..self.starts[node as usize + 1] as usize]
+        self.edges.get(node)
     }
 
-    /// The subgraph of these nodes, and the old number of each.
-    ///
-    /// Transactions stay before junctions: the new numbers keep the order of the old ones.
-    pub fn restricted(&self, nodes: &[u32]) -> (Graph, Vec<u32>) {
-        let mut old: Vec<u32> = nodes.to_vec();
-        old.sort_unstable();
-        let transactions = old.partition_point(|&node| node < self.transactions) as u32;
-        let mut builder = GraphBuilder { transactions, nodes: old.len() as u32, edges: Vec::new() };
-        for (from, &node) in old.iter().enumerate() {
-            for edge in self.edges_of(node) {
-                if let Ok(to) = old.binary_search(&edge.to) {
-                    builder.edge(from as u32, to as u32, edge.label);
-                }
-            }
-        }
-        (builder.finish(), old)
+    /// The number that a node has in the whole graph.
+    pub fn name(&self, node: u32) -> u32 {
+        self.names.get(node as usize).copied().unwrap_or(node)
+    }
+
+    pub fn view(&self, kinds: Kinds, points: Points) -> View<'_> {
+        View { graph: self, kinds, points }
     }
 }
 
@@ -159,6 +132,15 @@ impl Kinds {
     }
 
     pub const NO_ORDER: Self = Self(0);
+
+    /// The strongest order among them.
+    pub fn order(self) -> Order {
+        match self {
+            _ if self.and(Self::REAL_TIME) == self => Order::RealTime,
+            _ if self.and(Self::PROCESS) == self => Order::Process,
+            _ => Order::Data,
+        }
+    }
 
     pub fn has(self, label: Label) -> bool {
         (self.0 | 1 << ONWARD) & label.bit() != 0
@@ -191,18 +173,40 @@ impl View<'_> {
         if self.points == Points::One { point } else { point / 2 }
     }
 
+    /// The points that the edges of a point lead to.
+    pub fn successors(&self, point: u32) -> impl Iterator<Item = (u32, Label)> {
+        let mut cursor = 0;
+        std::iter::from_fn(move || {
+            let (to, label, next) = self.next(point, cursor)?;
+            cursor = next;
+            Some((to, label))
+        })
+    }
+
+    pub fn has_cycle(&self) -> bool {
+        !components(self).is_empty()
+    }
+
+    /// The subgraph of the nodes that are on cycles, if there are any. They keep their order, so
+    /// transactions stay before junctions.
+    pub fn cyclic(&self) -> Option<Graph> {
+        let names = distinct(components(self).concat().into_iter().map(|point| self.node(point)));
+        let transactions = names.partition_point(|&node| node < self.graph.transactions) as u32;
+        let within = |edge: &Edge| Some(Edge { to: names.binary_search(&edge.to).ok()? as u32, ..*edge });
+        let mut edges = Groups::default();
+        names.iter().for_each(|&node| edges.push(self.graph.edges_of(node).iter().filter_map(within)));
+        (!names.is_empty()).then_some(Graph { transactions, edges, names })
+    }
+
     /// The next point that an edge leads to from here, looking from edge `cursor` on; and where to
     /// look afterwards.
-    pub fn next(&self, point: u32, cursor: u32) -> Option<(u32, Label, u32)> {
+    fn next(&self, point: u32, cursor: u32) -> Option<(u32, Label, u32)> {
         let node = self.node(point);
         let edges = self.graph.edges_of(node);
         if self.points == Points::One {
-            let found = edges
-                .iter()
-                .enumerate()
-                .skip(cursor as usize)
-                .find(|(_, edge)| self.kinds.has(edge.label))?;
-            return Some((found.1.to, found.1.label, found.0 as u32 + 1));
+            let skipped = edges[cursor as usize..].iter().position(|edge| self.kinds.has(edge.label))? as u32;
+            let edge = edges[(cursor + skipped) as usize];
+            return Some((edge.to, edge.label, cursor + skipped + 1));
         }
         let (is_commit, is_junction) = (point & 1, node >= self.graph.transactions);
         if cursor == 0 && is_commit == 0 && !is_junction {
@@ -233,7 +237,7 @@ impl View<'_> {
 
 /// The strongly connected components of a view that contain a cycle (Tarjan 1972), each as its
 /// points. Linear time, without recursion.
-pub(super) fn components(view: &View<'_>) -> Vec<Vec<u32>> {
+fn components(view: &View<'_>) -> Vec<Vec<u32>> {
     const UNSEEN: u32 = 0;
     const DONE: u32 = u32::MAX;
     let count = view.len();
@@ -301,45 +305,27 @@ mod tests {
         builder.finish()
     }
 
-    fn has_cycle(graph: &Graph, kinds: Kinds, points: Points) -> bool {
-        !components(&View { graph, kinds, points }).is_empty()
-    }
-
     #[test]
     fn two_anti_dependencies_in_a_row_are_no_cycle_of_snapshots() {
-        use Dependency::{ReadWrite, WriteRead};
-        let skew = graph(2, &[(0, 1, ReadWrite), (1, 0, ReadWrite)]);
-        assert!(has_cycle(&skew, Kinds::DATA, Points::One));
-        assert!(!has_cycle(&skew, Kinds::DATA, Points::Two));
-        let single = graph(2, &[(0, 1, ReadWrite), (1, 0, WriteRead)]);
-        assert!(has_cycle(&single, Kinds::DATA, Points::Two));
-        assert!(!has_cycle(&single, Kinds::READS, Points::Two));
-        let fork = graph(4, &[(0, 1, ReadWrite), (1, 2, WriteRead), (2, 3, ReadWrite), (3, 0, WriteRead)]);
-        assert!(has_cycle(&fork, Kinds::DATA, Points::Two));
-        let three = graph(3, &[(0, 1, ReadWrite), (1, 2, WriteRead), (2, 0, ReadWrite)]);
-        assert!(has_cycle(&three, Kinds::DATA, Points::One));
-        assert!(!has_cycle(&three, Kinds::DATA, Points::Two));
+        use Dependency::{ReadWrite as Rw, WriteRead as Wr};
+        for (edges, of_snapshots) in [
+            (&[(0, 1, Rw), (1, 0, Rw)][..], false),
+            (&[(0, 1, Rw), (1, 0, Wr)], true),
+            (&[(0, 1, Rw), (1, 2, Wr), (2, 3, Rw), (3, 0, Wr)], true),
+            (&[(0, 1, Rw), (1, 2, Wr), (2, 0, Rw)], false),
+        ] {
+            let graph = graph(4, edges);
+            assert!(graph.view(Kinds::DATA, Points::One).has_cycle(), "{edges:?}");
+            assert_eq!(graph.view(Kinds::DATA, Points::Two).has_cycle(), of_snapshots, "{edges:?}");
+            assert!(!graph.view(Kinds::READS, Points::Two).has_cycle(), "{edges:?}");
+        }
     }
 
     #[test]
     fn components_are_told_apart() {
-        use Dependency::WriteWrite;
-        let two = graph(
-            6,
-            &[
-                (0, 1, WriteWrite),
-                (1, 0, WriteWrite),
-                (1, 2, WriteWrite),
-                (2, 3, WriteWrite),
-                (4, 5, WriteWrite),
-                (5, 4, WriteWrite),
-                (3, 4, WriteWrite),
-            ],
-        );
-        let view = View { graph: &two, kinds: Kinds::DATA, points: Points::One };
-        let mut found = components(&view);
-        found.iter_mut().for_each(|component| component.sort_unstable());
-        found.sort();
-        assert_eq!(found, [vec![0, 1], vec![4, 5]]);
+        let edges = [(0, 1), (1, 0), (1, 2), (2, 3), (4, 5), (5, 4), (3, 4)];
+        let graph = graph(6, &edges.map(|(from, to)| (from, to, Dependency::WriteWrite)));
+        let found = components(&graph.view(Kinds::DATA, Points::One));
+        assert_eq!(distinct(found.into_iter().map(distinct)), [[0, 1], [4, 5]]);
     }
 }

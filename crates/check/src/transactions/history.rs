@@ -89,6 +89,14 @@ impl Stored {
     }
 }
 
+/// The values that operations wrote or appended to a key.
+pub(super) fn values_written(stored: &[Stored], key: u32) -> impl DoubleEndedIterator<Item = i64> {
+    stored.iter().filter_map(move |operation| match *operation {
+        Stored::Write { key: written, value } if written == key => Some(value),
+        _ => None,
+    })
+}
+
 impl History {
     /// The kind of history; `None` if no operation determines it.
     pub fn kind(&self) -> Option<Kind> {
@@ -141,7 +149,7 @@ impl History {
     /// # Panics
     /// When there is no such transaction.
     pub fn operations(&self, transaction: TransactionId) -> Vec<Operation> {
-        let stored = self.stored(transaction.index());
+        let stored = self.stored(transaction.0);
         (0..stored.len()).map(|index| self.operation(stored, index)).collect()
     }
 
@@ -160,6 +168,10 @@ impl History {
         self.are_times_only_an_order
     }
 
+    pub(super) fn status(&self, transaction: u32) -> Status {
+        self.records[transaction as usize].status
+    }
+
     pub(super) fn records(&self) -> &[Record] {
         &self.records
     }
@@ -176,7 +188,8 @@ impl History {
         &self.strays[start as usize..start as usize + length as usize]
     }
 
-    pub(super) fn stored(&self, transaction: usize) -> &[Stored] {
+    pub(super) fn stored(&self, transaction: u32) -> &[Stored] {
+        let transaction = transaction as usize;
         let start = if transaction == 0 { 0 } else { self.records[transaction - 1].operations_end };
         &self.operations[start as usize..self.records[transaction].operations_end as usize]
     }
@@ -185,17 +198,18 @@ impl History {
     pub(super) fn list(&self, stored: &[Stored], index: usize) -> Vec<i64> {
         match stored[index] {
             Stored::Prefix { key, length, own } => {
-                let appended = stored[..index].iter().filter_map(|operation| match *operation {
-                    Stored::Write { key: written, value } if written == key => Some(value),
-                    _ => None,
-                });
-                let mut list = self.trunk(key)[..length as usize].to_vec();
-                list.extend(appended.take(own as usize));
-                list
+                let appended = values_written(&stored[..index], key).take(own as usize);
+                self.trunk(key)[..length as usize].iter().copied().chain(appended).collect()
             }
             Stored::Stray { start, length, .. } => self.stray(start, length).to_vec(),
             _ => Vec::new(),
         }
+    }
+
+    /// All operations, each with the number of its transaction.
+    pub(super) fn all_stored(&self) -> impl Iterator<Item = (u32, Stored)> + Clone {
+        (0..self.len() as u32)
+            .flat_map(|number| self.stored(number).iter().map(move |stored| (number, *stored)))
     }
 
     fn operation(&self, stored: &[Stored], index: usize) -> Operation {
@@ -318,8 +332,7 @@ impl Builder {
     }
 
     /// The history.
-    pub fn finish(mut self) -> History {
-        self.history.trunks.resize(self.history.keys.len(), Vec::new());
+    pub fn finish(self) -> History {
         self.history
     }
 
@@ -371,34 +384,22 @@ impl Builder {
 impl History {
     /// Keeps a list that was read by the transaction whose operations start at `begin`.
     fn store_list(&mut self, begin: usize, key: u32, list: &[Value]) -> Stored {
-        let mut own = 0;
-        for operation in self.operations[begin..].iter().rev() {
-            if let Stored::Write { key: written, value } = *operation
-                && written == key
-            {
-                if own == list.len() || list[list.len() - 1 - own].0 != value {
-                    own = 0;
-                    break;
-                }
-                own += 1;
-            }
-        }
+        let appended = || values_written(&self.operations[begin..], key).rev();
+        let own = appended().count();
+        let has_own = appended().eq(list.iter().rev().take(own).map(|value| value.0));
+        let own = if has_own { own } else { 0 };
         // Other transactions see only what stands before the transaction's own appends. If these
         // are missing, the transaction contradicts itself, and the list is stored as it was read.
         let outer = &list[..list.len() - own];
         let trunk = &mut self.trunks[key as usize];
         let shared = trunk.len().min(outer.len());
         if trunk[..shared].iter().zip(outer).any(|(kept, read)| *kept != read.0) {
-            return self.store_stray(key, list);
+            let start = self.strays.len() as u32;
+            self.strays.extend(list.iter().map(|value| value.0));
+            return Stored::Stray { key, start, length: list.len() as u32 };
         }
         trunk.extend(outer[shared..].iter().map(|value| value.0));
         Stored::Prefix { key, length: outer.len() as u32, own: own as u32 }
-    }
-
-    fn store_stray(&mut self, key: u32, list: &[Value]) -> Stored {
-        let start = self.strays.len() as u32;
-        self.strays.extend(list.iter().map(|value| value.0));
-        Stored::Stray { key, start, length: list.len() as u32 }
     }
 }
 

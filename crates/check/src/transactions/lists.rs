@@ -7,50 +7,33 @@
 //! that is in no list was appended after the last list was read.
 
 use super::anomaly::Anomaly;
-use super::facts::{ASTRAY, DirectAnomaly, Facts, Groups, NONE, Read, Source, Writes, counting, report};
-use super::history::{History, Stored};
+use super::facts::{ASTRAY, Facts, NONE, Read, Source, Writes};
+use super::history::{History, Stored, values_written};
 use super::operation::Status;
+use crate::groups::Groups;
 
 /// The facts of a list-append history.
 pub(super) fn facts(history: &History) -> Facts {
     let mut writes = Writes::new(history);
-    let ambiguous = writes.ambiguous(history);
     let keys = Keys::new(history, &mut writes);
-    place_strays(history, &mut writes);
-    let counts = counting(history, &writes);
-    let mut chains = Groups::default();
-    let mut unordered = Groups::default();
-    for key in 0..history.keys_count() {
-        chains.push(keys.chains.get(key).iter().map(|&write| match write {
-            NONE => NONE,
-            write if counts[writes.transaction[write as usize] as usize] => {
-                writes.transaction[write as usize]
+    // Mark the writes that were seen only in lists that contradict the longest one.
+    for (_, operation) in history.all_stored() {
+        let Stored::Stray { key, start, length } = operation else { continue };
+        for &value in history.stray(start, length) {
+            if let Some(write) = writes.find(key, value) {
+                writes.position[write] = writes.position[write].min(ASTRAY);
             }
-            _ => NONE,
-        }));
-        let unseen = writes.of_key(key as u32).iter().map(|(_, write)| *write as usize);
-        let unseen = unseen.filter(|&write| writes.position[write] == NONE);
-        let mut writers: Vec<u32> = unseen.map(|write| writes.transaction[write]).collect();
-        writers.retain(|&writer| counts[writer as usize]);
-        writers.sort_unstable();
-        writers.dedup();
-        unordered.push(writers);
+        }
     }
-    let mut reader = Reader {
-        history,
-        writes: &writes,
-        keys: &keys,
-        counts: &counts,
-        reads: Vec::new(),
-        direct_anomalies: Vec::new(),
-        views: vec![View::default(); history.keys_count()],
-        next_write: 0,
-    };
-    for transaction in 0..history.len() {
-        reader.read(transaction as u32);
+    let facts = Facts::of_writes(history, &writes, &keys.chains, |position| position == NONE);
+    let views = vec![UNTOUCHED; history.keys_count()];
+    let mut reader =
+        Reader { history, writes: &writes, keys: &keys, facts, reads: Vec::new(), views, next_write: 0 };
+    for transaction in 0..history.len() as u32 {
+        reader.read(transaction);
+        reader.facts.reads.push(reader.reads.drain(..));
     }
-    let Reader { reads, direct_anomalies, .. } = reader;
-    Facts { counts, chains, unordered, reads, direct_anomalies, ambiguous }
+    reader.facts
 }
 
 /// What is known of each key's longest list.
@@ -73,43 +56,26 @@ impl Keys {
         let mut chain = Vec::new();
         for key in 0..count {
             chain.clear();
-            for (place, &value) in history.trunk(key as u32).iter().enumerate() {
-                let place = place as u32;
+            for (position, &value) in history.trunk(key as u32).iter().enumerate() {
+                let position = position as u32;
                 let Some(write) = writes.find(key as u32, value) else {
-                    keys.garbage[key] = keys.garbage[key].min(place);
+                    keys.garbage[key] = keys.garbage[key].min(position);
                     chain.push(NONE);
                     continue;
                 };
                 if writes.position[write] == NONE {
-                    writes.position[write] = place;
+                    writes.position[write] = position;
                 } else {
-                    keys.duplicate[key] = keys.duplicate[key].min(place);
+                    keys.duplicate[key] = keys.duplicate[key].min(position);
                 }
-                let status = history.records()[writes.transaction[write] as usize].status;
-                if status == Status::Aborted {
-                    keys.aborted[key] = keys.aborted[key].min(place);
+                if history.status(writes.transaction[write]) == Status::Aborted {
+                    keys.aborted[key] = keys.aborted[key].min(position);
                 }
                 chain.push(write as u32);
             }
             keys.chains.push(chain.iter().copied());
         }
         keys
-    }
-}
-
-/// Marks the writes that were seen only in lists that contradict the longest one.
-fn place_strays(history: &History, writes: &mut Writes) {
-    for transaction in 0..history.len() {
-        for operation in history.stored(transaction) {
-            let Stored::Stray { key, start, length } = *operation else { continue };
-            for &value in history.stray(start, length) {
-                if let Some(write) = writes.find(key, value)
-                    && writes.position[write] == NONE
-                {
-                    writes.position[write] = ASTRAY;
-                }
-            }
-        }
     }
 }
 
@@ -125,33 +91,29 @@ struct View {
     outer: u32,
 }
 
-impl Default for View {
-    fn default() -> Self {
-        Self { transaction: NONE, own: 0, newest: NONE, outer: NONE }
-    }
-}
+const UNTOUCHED: View = View { transaction: NONE, own: 0, newest: NONE, outer: NONE };
 
 /// Goes through the transactions and sees what each read.
 struct Reader<'a> {
     history: &'a History,
     writes: &'a Writes,
     keys: &'a Keys,
-    counts: &'a [bool],
+    facts: Facts,
+    /// The reads of the current transaction.
     reads: Vec<Read>,
-    direct_anomalies: Vec<DirectAnomaly>,
     views: Vec<View>,
     next_write: usize,
 }
 
 impl Reader<'_> {
     fn read(&mut self, transaction: u32) {
-        let stored = self.history.stored(transaction as usize);
-        let counts = self.counts[transaction as usize];
+        let stored = self.history.stored(transaction);
+        let counts = self.facts.counts[transaction as usize];
         for (index, operation) in stored.iter().enumerate() {
             let key = operation.key();
             let view = &mut self.views[key as usize];
             if view.transaction != transaction {
-                *view = View { transaction, ..View::default() };
+                *view = View { transaction, ..UNTOUCHED };
             }
             match *operation {
                 Stored::Write { value, .. } => {
@@ -163,11 +125,11 @@ impl Reader<'_> {
                     // Its elements appear in another order than it appended them, or an earlier one
                     // is missing.
                     if counts && !is_first && position < before && position != NONE {
-                        self.odd(Anomaly::IncompatibleOrder, transaction, key, Some(value), NONE);
+                        self.facts.report(Anomaly::IncompatibleOrder, transaction, key, Some(value), NONE);
                     }
                     // It read its own element before it appended it.
                     if counts && outer < ASTRAY && position < outer {
-                        self.odd(Anomaly::Internal, transaction, key, Some(value), NONE);
+                        self.facts.report(Anomaly::Internal, transaction, key, Some(value), NONE);
                     }
                 }
                 Stored::Prefix { length, own, .. } => self.prefix(transaction, key, length, own),
@@ -178,20 +140,17 @@ impl Reader<'_> {
                     self.stray(transaction, key, list);
                     // This is rare, so the cost does not matter: compare what it had read before
                     // with what it reads now.
-                    let disagrees = stored[..index]
-                        .iter()
-                        .rposition(|operation| {
-                            matches!(operation, Stored::Prefix { .. } | Stored::Stray { .. })
-                                && operation.key() == key
-                        })
-                        .is_some_and(|read| {
-                            let mut expected = self.history.list(stored, read);
-                            expected.extend(appends(&stored[read..index], key));
-                            expected != list
-                        });
-                    let own: Vec<i64> = appends(&stored[..index], key).collect();
+                    let is_read = |other: &Stored| {
+                        matches!(other, Stored::Prefix { .. } | Stored::Stray { .. }) && other.key() == key
+                    };
+                    let disagrees = stored[..index].iter().rposition(is_read).is_some_and(|read| {
+                        let mut expected = self.history.list(stored, read);
+                        expected.extend(values_written(&stored[read..index], key));
+                        expected != list
+                    });
+                    let own: Vec<i64> = values_written(&stored[..index], key).collect();
                     if before != NONE && disagrees || !list.ends_with(&own) {
-                        self.odd(Anomaly::Internal, transaction, key, None, NONE);
+                        self.facts.report(Anomaly::Internal, transaction, key, None, NONE);
                     }
                 }
                 _ => {}
@@ -204,32 +163,32 @@ impl Reader<'_> {
         let (before, missing) = (view.outer, own != view.own);
         view.outer = length;
         if missing || (before != NONE && before != length) {
-            self.odd(Anomaly::Internal, transaction, key, None, NONE);
+            self.facts.report(Anomaly::Internal, transaction, key, None, NONE);
         }
         if before == length {
             return;
         }
-        let chain = self.keys.chains.get(key as usize);
+        let chain = self.keys.chains.get(key);
         let trunk = self.history.trunk(key);
-        let at = |place: u32| (Some(trunk[place as usize]), chain[place as usize]);
+        let at = |position: u32| (Some(trunk[position as usize]), chain[position as usize]);
         let garbage = self.keys.garbage[key as usize];
         if garbage < length {
-            self.odd(Anomaly::GarbageRead, transaction, key, at(garbage).0, NONE);
+            self.facts.report(Anomaly::GarbageRead, transaction, key, at(garbage).0, NONE);
         }
         let duplicate = self.keys.duplicate[key as usize];
         if duplicate < length {
-            self.odd(Anomaly::DuplicateElements, transaction, key, at(duplicate).0, NONE);
+            self.facts.report(Anomaly::DuplicateElements, transaction, key, at(duplicate).0, NONE);
         }
         let aborted = self.keys.aborted[key as usize];
         if aborted < length {
             let (value, write) = at(aborted);
             let writer = self.writes.transaction[write as usize];
-            self.odd(Anomaly::G1a, transaction, key, value, writer);
+            self.facts.report(Anomaly::G1a, transaction, key, value, writer);
             let after =
-                (aborted + 1..length).map(|place| chain[place as usize]).filter(|&write| write != NONE);
+                (aborted + 1..length).map(|position| chain[position as usize]).filter(|&write| write != NONE);
             let mut after = after.map(|write| self.writes.transaction[write as usize]);
-            if let Some(updater) = after.find(|&writer| self.counts[writer as usize]) {
-                self.odd(Anomaly::DirtyUpdate, updater, key, value, writer);
+            if let Some(updater) = after.find(|&writer| self.facts.counts[writer as usize]) {
+                self.facts.report(Anomaly::DirtyUpdate, updater, key, value, writer);
             }
         }
         let Some(last) = length.checked_sub(1) else {
@@ -238,8 +197,8 @@ impl Reader<'_> {
         let (value, write) = at(last);
         if write != NONE && !self.writes.is_last[write as usize] {
             let writer = self.writes.transaction[write as usize];
-            if writer != transaction && self.counts[writer as usize] {
-                self.odd(Anomaly::G1b, transaction, key, value, writer);
+            if writer != transaction && self.facts.counts[writer as usize] {
+                self.facts.report(Anomaly::G1b, transaction, key, value, writer);
             }
         }
         self.reads.push(Read { transaction, key, source: Source::Chain(last) });
@@ -247,33 +206,21 @@ impl Reader<'_> {
 
     /// Handles a read of a list that contradicts the longest one of its key.
     fn stray(&mut self, transaction: u32, key: u32, list: &[i64]) {
-        self.odd(Anomaly::IncompatibleOrder, transaction, key, None, NONE);
+        self.facts.report(Anomaly::IncompatibleOrder, transaction, key, None, NONE);
         let mut sorted = list.to_vec();
         sorted.sort_unstable();
         if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-            self.odd(Anomaly::DuplicateElements, transaction, key, Some(pair[0]), NONE);
+            self.facts.report(Anomaly::DuplicateElements, transaction, key, Some(pair[0]), NONE);
         }
         for &value in list {
             let Some(write) = self.writes.find(key, value) else {
-                self.odd(Anomaly::GarbageRead, transaction, key, Some(value), NONE);
+                self.facts.report(Anomaly::GarbageRead, transaction, key, Some(value), NONE);
                 continue;
             };
             let writer = self.writes.transaction[write];
-            if self.history.records()[writer as usize].status == Status::Aborted {
-                self.odd(Anomaly::G1a, transaction, key, Some(value), writer);
+            if self.history.status(writer) == Status::Aborted {
+                self.facts.report(Anomaly::G1a, transaction, key, Some(value), writer);
             }
         }
     }
-
-    fn odd(&mut self, anomaly: Anomaly, transaction: u32, key: u32, value: Option<i64>, other: u32) {
-        report(&mut self.direct_anomalies, DirectAnomaly { anomaly, transaction, key, value, other });
-    }
-}
-
-/// What operations appended to a key.
-fn appends(stored: &[Stored], key: u32) -> impl Iterator<Item = i64> {
-    stored.iter().filter_map(move |operation| match *operation {
-        Stored::Write { key: written, value } if written == key => Some(value),
-        _ => None,
-    })
 }

@@ -61,6 +61,7 @@ mod history;
 mod lists;
 mod operation;
 mod proofs;
+mod question;
 mod reachability;
 mod read_modify_write;
 mod registers;
@@ -89,6 +90,12 @@ impl Default for Effort<'_> {
     /// Some seconds.
     fn default() -> Self {
         Self { steps_max: 400_000_000, time: None }
+    }
+}
+
+impl Effort<'_> {
+    fn is_over(&self) -> bool {
+        self.time.is_some_and(|limit| (limit.elapsed)() >= limit.time_max)
     }
 }
 

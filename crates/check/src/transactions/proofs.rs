@@ -18,42 +18,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::anomaly::{Anomaly, Dependency, Order};
+use super::anomaly::{Anomaly, Dependency, Step, Witness};
 use super::cycles::{self, Class, Cycle};
 use super::describe;
-use super::edges;
-use super::facts::{Facts, NONE, Source};
-use super::graph::{Edge, Graph, Kinds, Label, Points, View};
-use super::history::{History, Stored};
+use super::facts::{Source, distinct};
+use super::graph::{Edge, Graph, Kinds, Label, Points};
+use super::history::Stored;
 use super::operation::{Kind, TransactionId};
-use super::search::{Known, Readers};
+use super::question::{Inferred, Precedence, Question};
 use crate::model::Model;
-
-/// Inferred version orders. Those of one round rest on earlier rounds only.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Inferred {
-    pub known: Vec<Known>,
-    /// The number of known orders at the start of each round.
-    pub rounds: Vec<usize>,
-}
-
-impl Inferred {
-    /// Begins a round.
-    pub fn begin_round(&mut self) {
-        self.rounds.push(self.known.len());
-    }
-}
-
-/// What a cycle proves for every possible version order.
-#[derive(Clone, Debug)]
-pub(super) struct Proof {
-    pub class: Class,
-    /// Transactions that are not on the cycle.
-    pub others: Vec<u32>,
-    /// For each step of the cycle, why the versions were in that order; nothing if the dependency
-    /// itself says so.
-    pub reasons: Vec<Option<String>>,
-}
 
 /// The greatest number of cycles that prove one cycle.
 const CYCLES_MAX: usize = 24;
@@ -62,41 +35,22 @@ const REASON_CHARACTERS_MAX: usize = 600;
 
 /// Proves the orders on cycles.
 pub(super) struct Prover<'a> {
-    history: &'a History,
-    facts: &'a Facts,
-    readers: Readers<'a>,
+    /// The view of dependencies that the model has.
+    question: Question<'a>,
     inferred: &'a Inferred,
-    kinds: Kinds,
-    points: Points,
     /// The graphs, by the number of orders that were known.
     graphs: BTreeMap<usize, Graph>,
     /// By order: the cycle that the opposite order would close, if one was found.
-    refuted: BTreeMap<Known, Option<Cycle>>,
+    refuted: BTreeMap<Precedence, Option<Cycle>>,
 }
 
 impl<'a> Prover<'a> {
-    /// A prover under a model, which has this view of dependencies.
-    pub fn new(
-        history: &'a History,
-        facts: &'a Facts,
-        inferred: &'a Inferred,
-        (kinds, points): (Kinds, Points),
-    ) -> Self {
-        let readers = Readers::new(facts);
-        Self {
-            history,
-            facts,
-            readers,
-            inferred,
-            kinds,
-            points,
-            graphs: BTreeMap::new(),
-            refuted: BTreeMap::new(),
-        }
+    pub fn new(question: Question<'a>, inferred: &'a Inferred) -> Self {
+        Self { question, inferred, graphs: BTreeMap::new(), refuted: BTreeMap::new() }
     }
 
-    /// What a cycle shows, which breaks `model`.
-    pub fn prove(&mut self, cycle: &Cycle, model: Model) -> Proof {
+    /// The witness of a cycle that breaks `model`: what it proves for every possible version order.
+    pub fn witness(mut self, cycle: &Cycle, model: Model) -> Witness {
         let mut cycles = vec![cycle.clone()];
         let mut met = BTreeSet::new();
         let mut is_proven = true;
@@ -112,21 +66,32 @@ impl<'a> Prover<'a> {
             }
             next += 1;
         }
-        let class = self.class(&cycles, is_proven, model);
+        let (anomaly, order, breaks) = self.class(&cycles, is_proven, model);
+        let history = self.question.history;
         let mut others: Vec<u32> =
             cycles[1..].iter().flatten().map(|(transaction, ..)| *transaction).collect();
-        let reasons = (0..cycle.len()).map(|place| self.reason(cycle, place, &mut others)).collect();
-        others.sort_unstable();
-        others.dedup();
+        let step = |index: usize| {
+            let ((from, dependency, _), to) = (cycle[index], next_of(cycle, index));
+            let mut justification = describe::justification(history, cycle[index], to);
+            justification.extend(self.reason(cycle, index, &mut others).map(|reason| format!(": {reason}")));
+            Step { from: TransactionId(from), to: TransactionId(to), dependency, justification }
+        };
+        let steps: Vec<Step> = (0..cycle.len()).map(step).collect();
+        let names: Vec<String> = steps.iter().map(|step| step.from.to_string()).collect();
+        let sentence = format!("{} ({})", anomaly.meaning(), names.join(", "));
         others.retain(|other| cycle.iter().all(|(transaction, ..)| transaction != other));
-        Proof { class, others, reasons }
+        let transactions = cycle.iter().map(|(transaction, ..)| *transaction).chain(distinct(others));
+        let transactions: Vec<TransactionId> = transactions.map(TransactionId).collect();
+        let descriptions = transactions.iter().map(|id| describe::transaction(history, *id)).collect();
+        Witness { anomaly, order, breaks, transactions, descriptions, steps, sentence }
     }
 
     /// The mildest class among the cycles, with the strongest order that one of them needs.
     fn class(&self, cycles: &[Cycle], is_proven: bool, model: Model) -> Class {
-        let classes: Vec<Class> = cycles.iter().map(|cycle| cycles::classify(self.history, cycle)).collect();
+        let classes: Vec<Class> =
+            cycles.iter().map(|cycle| cycles::classify(self.question.history, cycle)).collect();
         let mildest = classes.iter().map(|(anomaly, ..)| anomaly.class()).max().expect("there is one");
-        let unproven = match (is_proven, self.points) {
+        let unproven = match (is_proven, self.question.points) {
             (true, _) => mildest,
             (false, Points::Two) => Anomaly::GNonadjacent,
             (false, Points::One) => Anomaly::G2Item,
@@ -138,12 +103,7 @@ impl<'a> Prover<'a> {
         let first = special.next().unwrap_or(mildest);
         let anomaly = if special.all(|other| other == first) { first } else { mildest };
         let needed = classes.iter().map(|(_, order, _)| *order).max().expect("there is one");
-        let unproven = [(Kinds::REAL_TIME, Order::RealTime), (Kinds::PROCESS, Order::Process)];
-        let strongest = unproven.iter().find(|(kinds, _)| self.kinds.and(*kinds) == self.kinds);
-        let order = match strongest {
-            Some((_, order)) if !is_proven => needed.max(*order),
-            _ => needed,
-        };
+        let order = if is_proven { needed } else { needed.max(self.question.kinds.order()) };
         // The weakest model that forbids all of them.
         let forbids = |candidate: &Model| classes.iter().all(|(.., breaks)| candidate.implies(*breaks));
         let weakest =
@@ -153,64 +113,57 @@ impl<'a> Prover<'a> {
 
     /// For each step of a cycle, the version order that it rests on, unless a read shows that
     /// order.
-    fn orders(&self, cycle: &Cycle) -> Vec<Option<Known>> {
-        let order = |place: usize| {
-            let (from, dependency, key) = cycle[place];
-            let (to, ..) = cycle[(place + 1) % cycle.len()];
+    fn orders(&self, cycle: &Cycle) -> Vec<Option<Precedence>> {
+        let order = |index: usize| {
+            let ((from, dependency, key), to) = (cycle[index], next_of(cycle, index));
             let before = match dependency {
                 Dependency::WriteWrite => from,
                 Dependency::ReadWrite => self.source(from, key)?,
                 _ => return None,
             };
-            let is_loose =
-                |writer: u32| self.facts.unordered.get(key as usize).binary_search(&writer).is_ok();
-            (before != to && is_loose(before) && is_loose(to)).then_some(Known { before, after: to, key })
+            let is_loose = |writer: u32| self.question.facts.is_unordered(key, writer);
+            (before != to && is_loose(before) && is_loose(to)).then_some(Precedence {
+                before,
+                after: to,
+                key,
+            })
         };
         (0..cycle.len()).map(order).collect()
     }
 
-    /// Whose version of a key a transaction read, if its place is not known.
+    /// Whose version of a key a transaction read, if its index is not known.
     fn source(&self, reader: u32, key: u32) -> Option<u32> {
-        let reads = &self.facts.reads;
-        let begin = reads.partition_point(|read| read.transaction < reader);
-        let own = reads[begin..].iter().take_while(|read| read.transaction == reader);
-        own.filter(|read| read.key == key).find_map(|read| match read.source {
-            Source::Unordered(writer) => Some(writer),
-            _ => None,
-        })
+        self.question.facts.reads.get(reader).iter().filter(|read| read.key == key).find_map(
+            |read| match read.source {
+                Source::Unordered(writer) => Some(writer),
+                _ => None,
+            },
+        )
     }
 
     /// The cycle that the opposite order would close, with as little use of sessions and real time
     /// as possible.
-    fn refute(&mut self, order: Known) -> Option<Cycle> {
+    fn refute(&mut self, order: Precedence) -> Option<Cycle> {
         if let Some(known) = self.refuted.get(&order) {
             return known.clone();
         }
         let Inferred { known, rounds } = self.inferred;
-        let place = known.iter().position(|other| *other == order);
-        let limit = place.map_or(0, |place| {
-            rounds[..rounds.partition_point(|begin| *begin <= place)].last().copied().unwrap_or(0)
+        let index = known.iter().position(|other| *other == order);
+        let limit = index.map_or(0, |index| {
+            rounds[..rounds.partition_point(|begin| *begin <= index)].last().copied().unwrap_or(0)
         });
-        let (history, facts, readers) = (self.history, self.facts, &self.readers);
-        let graph: &Graph = self.graphs.entry(limit).or_insert_with(|| {
-            let mut builder = edges::builder(history, facts);
-            known[..limit].iter().for_each(|order| super::search::add(&mut builder, readers, *order));
-            builder.finish()
-        });
-        let written = (order.after, Dependency::WriteWrite);
-        let read = readers.of(order.key, order.after).iter().map(|&reader| (reader, Dependency::ReadWrite));
-        let contrary: Vec<(u32, Dependency)> =
-            std::iter::once(written).chain(read).filter(|(from, _)| *from != order.before).collect();
+        let (question, history) = (&self.question, self.question.history);
+        let graph: &Graph = self.graphs.entry(limit).or_insert_with(|| question.graph(&known[..limit]));
         let mut search = cycles::Search::new(graph);
         let mut kinds = Kinds::DATA;
         let mut found = None;
         for more in [Kinds::DATA, Kinds::PROCESS, Kinds::REAL_TIME] {
             kinds = kinds.and(more);
-            if self.kinds.and(kinds) != self.kinds {
+            if self.question.kinds.and(kinds) != self.question.kinds {
                 break;
             }
-            let view = View { graph, kinds, points: self.points };
-            let cycles = contrary.iter().filter_map(|&(from, dependency)| {
+            let view = graph.view(kinds, self.question.points);
+            let cycles = question.predecessors(order.reversed()).filter_map(|(from, dependency)| {
                 let edge = Edge { to: order.before, label: Label::new(dependency, order.key) };
                 search.cycle(&view, from, edge)
             });
@@ -224,15 +177,14 @@ impl<'a> Prover<'a> {
     }
 
     /// Why the versions of a step were in that order, and which transactions show it.
-    fn reason(&self, cycle: &Cycle, place: usize, others: &mut Vec<u32>) -> Option<String> {
-        let (from, dependency, key) = cycle[place];
-        let (to, ..) = cycle[(place + 1) % cycle.len()];
-        if self.history.kind() != Some(Kind::Register) && dependency == Dependency::WriteWrite {
-            let reader = self.shower(key, from, to)?;
+    fn reason(&self, cycle: &Cycle, index: usize, others: &mut Vec<u32>) -> Option<String> {
+        let ((from, dependency, key), to) = (cycle[index], next_of(cycle, index));
+        if self.question.history.kind() != Some(Kind::Register) && dependency == Dependency::WriteWrite {
+            let reader = self.reader_of_both(key, from, to)?;
             others.push(reader);
-            return Some(describe::shown(self.history, TransactionId(reader), key));
+            return Some(describe::shown(self.question.history, TransactionId(reader), key));
         }
-        let order = self.orders(cycle)[place]?;
+        let order = self.orders(cycle)[index]?;
         if self.source(order.after, key) == Some(order.before) {
             return Some(format!("{} had read that", TransactionId(order.after)));
         }
@@ -242,50 +194,61 @@ impl<'a> Prover<'a> {
     }
 
     /// Adds to `reason` what would follow from the opposite order.
-    fn explain(&self, order: Known, told: &mut Vec<Known>, reason: &mut String) {
+    fn explain(&self, order: Precedence, explained: &mut Vec<Precedence>, reason: &mut String) {
         let Some(Some(cycle)) = self.refuted.get(&order) else {
             *reason += "every other order ends in a cycle, too";
             return;
         };
-        told.push(order);
-        let name = |transaction: u32| TransactionId(transaction);
+        explained.push(order);
+
         let orders = self.orders(cycle);
-        for place in 1..cycle.len() {
+        for index in 1..cycle.len() {
             if reason.chars().count() > REASON_CHARACTERS_MAX {
                 *reason += ", and so on";
                 return;
             }
-            let (from, dependency, key) = cycle[place];
-            let (to, ..) = cycle[(place + 1) % cycle.len()];
-            let step = describe::justification(self.history, dependency, key, name(from), name(to));
-            *reason += if place > 1 { ", " } else { "" };
+            let step = describe::justification(self.question.history, cycle[index], next_of(cycle, index));
+            *reason += if index > 1 { ", " } else { "" };
             *reason += &step;
-            if let Some(inner) = orders[place].filter(|inner| !told.contains(inner)) {
+            if let Some(inner) = orders[index].filter(|inner| !explained.contains(inner)) {
                 *reason += " (";
-                self.explain(inner, told, reason);
+                self.explain(inner, explained, reason);
                 *reason += ")";
             }
         }
         if let (reader, Dependency::ReadWrite, key) = cycle[0] {
-            *reason += &format!(", and {}", describe::shown(self.history, name(reader), key));
+            *reason +=
+                &format!(", and {}", describe::shown(self.question.history, TransactionId(reader), key));
         }
     }
 
     /// A transaction that read a list with the element of `before`, and with that of `after` later
     /// in it or missing.
-    fn shower(&self, key: u32, before: u32, after: u32) -> Option<u32> {
-        let chain = self.facts.chains.get(key as usize);
-        let place = |writer: u32| chain.iter().rposition(|other| *other == writer);
+    fn reader_of_both(&self, key: u32, before: u32, after: u32) -> Option<u32> {
+        let chain = self.question.facts.chains.get(key);
+        let index = |writer: u32| chain.iter().rposition(|other| *other == writer);
         // If nobody saw the later element, any reader of the earlier one shows that the later one
         // was not there yet.
-        let last = place(after).or_else(|| place(before))?;
+        let last = index(after).or_else(|| index(before))?;
         let is_shown = |transaction: u32| {
-            self.history.stored(transaction as usize).iter().any(|operation| {
+            self.question.history.stored(transaction).iter().any(|operation| {
                 matches!(*operation, Stored::Prefix { key: read, length, .. } if read == key && length as usize > last)
             })
         };
         let own = [before, after].into_iter().find(|&transaction| is_shown(transaction));
-        let mut readers = self.facts.reads.iter().filter(|read| read.key == key).map(|read| read.transaction);
-        own.or_else(|| readers.find(|&reader| is_shown(reader))).filter(|&reader| reader != NONE)
+        let mut readers = self
+            .question
+            .facts
+            .reads
+            .items()
+            .iter()
+            .filter(|read| read.key == key)
+            .map(|read| read.transaction);
+        own.or_else(|| readers.find(|&reader| is_shown(reader)))
     }
+}
+
+/// The transaction after the one at an index of a cycle.
+fn next_of(cycle: &Cycle, index: usize) -> u32 {
+    cycle[(index + 1) % cycle.len()].0
 }

@@ -13,7 +13,7 @@ const WORD: usize = u64::BITS as usize;
 /// For each point, the later points within the band that it reaches.
 pub(super) struct Reachability {
     /// By point, its position in the topological order.
-    place: Vec<u32>,
+    rank_of: Vec<u32>,
     /// The number of words per row. The first bit of a row stands for the position of its point,
     /// rounded down to a whole word.
     words: usize,
@@ -25,18 +25,16 @@ impl Reachability {
     /// contradicts it, since then there is a cycle. At most `words_max` words are used.
     pub fn new(view: &View<'_>, order: &[u32], words_max: usize) -> Option<Self> {
         let points = view.len();
-        let mut place = vec![0u32; points];
-        order.iter().enumerate().for_each(|(rank, point)| place[*point as usize] = rank as u32);
-        // A row that begins within a word needs one more to have as many places.
+        let mut rank_of = vec![0u32; points];
+        order.iter().enumerate().for_each(|(rank, point)| rank_of[*point as usize] = rank as u32);
+        // A row that begins within a word needs one more to have as many bits.
         let words = (points / WORD + 1).min((words_max / points.max(1)).max(2));
-        let mut reached = Self { place, words, bits: vec![0; words * points] };
+        let mut reached = Self { rank_of, words, bits: vec![0; words * points] };
         let mut row = vec![0u64; words];
         for (rank, &point) in order.iter().enumerate().rev() {
             row.fill(0);
-            let mut cursor = 0;
-            while let Some((to, _, next)) = view.next(point, cursor) {
-                cursor = next;
-                let target = reached.place[to as usize] as usize;
+            for (to, _) in view.successors(point) {
+                let target = reached.rank_of[to as usize] as usize;
                 if target <= rank {
                     return None;
                 }
@@ -55,7 +53,7 @@ impl Reachability {
 
     /// Whether a point is known to reach another.
     pub fn has(&self, from: u32, to: u32) -> bool {
-        let (from, to) = (self.place[from as usize] as usize, self.place[to as usize] as usize);
+        let (from, to) = (self.rank_of[from as usize] as usize, self.rank_of[to as usize] as usize);
         if to <= from {
             return false;
         }
@@ -66,24 +64,22 @@ impl Reachability {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::super::anomaly::Dependency;
     use super::super::graph::{GraphBuilder, Kinds, Label, Points};
     use super::*;
     use crate::generate::Random;
 
-    /// By trying all paths.
-    fn reaches(edges: &[(u32, u32)], from: u32, to: u32) -> bool {
-        let mut seen = vec![from];
-        let mut next = 0;
-        while let Some(&point) = seen.get(next) {
-            next += 1;
-            for &(_, target) in edges.iter().filter(|(begin, _)| *begin == point) {
-                if !seen.contains(&target) {
-                    seen.push(target);
-                }
-            }
+    /// The points that a point reaches, by trying all paths.
+    fn reached_from(edges: &[(u32, u32)], from: u32) -> BTreeSet<u32> {
+        let (mut seen, mut left) = (BTreeSet::new(), vec![from]);
+        while let Some(point) = left.pop() {
+            left.extend(
+                edges.iter().filter(|&&(begin, end)| begin == point && seen.insert(end)).map(|edge| edge.1),
+            );
         }
-        from != to && seen.contains(&to)
+        seen
     }
 
     #[test]
@@ -110,9 +106,10 @@ mod tests {
         for (words_max, span) in [(usize::MAX, POINTS as usize), (POINTS as usize * 3, 128), (0, 64)] {
             let reached = Reachability::new(&view, &order, words_max).expect("all edges follow the order");
             for (one, &from) in order.iter().enumerate() {
+                let reachable = reached_from(&edges, from);
                 for (two, &to) in order.iter().enumerate() {
                     let is_kept = two.saturating_sub(one) <= span;
-                    let expected = reaches(&edges, from, to);
+                    let expected = reachable.contains(&to);
                     assert!(!reached.has(from, to) || expected, "{from} does not reach {to}");
                     assert!(!is_kept || reached.has(from, to) == expected, "{from} reaches {to}: {expected}");
                 }

@@ -2,38 +2,39 @@
 //! later.
 
 use super::anomaly::Anomaly;
-use super::facts::{DirectAnomaly, Facts, Groups, NONE, Read, Source, Writes, counting, report};
+use super::facts::{Facts, NONE, Read, Source, Writes};
 use super::history::{History, Stored};
 use super::operation::Status;
+use crate::groups::Groups;
 
 /// The facts of a register history.
 pub(super) fn facts(history: &History) -> Facts {
     let mut writes = Writes::new(history);
-    let ambiguous = writes.ambiguous(history);
-    for transaction in 0..history.len() {
-        for operation in history.stored(transaction) {
-            if let Stored::Value { key, value } = *operation
-                && let Some(write) = writes.find(key, value)
-                && writes.transaction[write] != transaction as u32
-            {
-                writes.position[write] = 0;
-            }
+    for (transaction, operation) in history.all_stored() {
+        if let Stored::Value { key, value } = operation
+            && let Some(write) = writes.find(key, value)
+            && writes.transaction[write] != transaction
+        {
+            writes.position[write] = 0;
         }
     }
-    let counts = counting(history, &writes);
-    let mut chains = Groups::default();
-    let mut unordered = Groups::default();
-    for key in 0..history.keys_count() {
-        chains.push([]);
-        let mut writers: Vec<u32> =
-            writes.of_key(key as u32).iter().map(|(_, write)| writes.transaction[*write as usize]).collect();
-        writers.retain(|&writer| counts[writer as usize]);
-        writers.sort_unstable();
-        writers.dedup();
-        unordered.push(writers);
+    let no_chains = Groups::new(history.keys_count(), std::iter::empty());
+    let mut facts = Facts::of_writes(history, &writes, &no_chains, |_| true);
+    let mut views = vec![View { transaction: NONE, own: None, outer: None }; history.keys_count()];
+    let mut reads = Vec::new();
+    for transaction in 0..history.len() as u32 {
+        for &operation in history.stored(transaction) {
+            let key = operation.key();
+            let view = &mut views[key as usize];
+            if view.transaction != transaction {
+                *view = View { transaction, own: None, outer: None };
+            }
+            let source = view.apply(operation, history, &writes, &mut facts);
+            reads.extend(source.map(|source| Read { transaction, key, source }));
+        }
+        facts.reads.push(reads.drain(..));
     }
-    let (reads, direct_anomalies) = read_all(history, &writes, &counts);
-    Facts { counts, chains, unordered, reads, direct_anomalies, ambiguous }
+    facts
 }
 
 /// What a transaction has read and written of one register so far.
@@ -46,66 +47,47 @@ struct View {
     outer: Option<Option<i64>>,
 }
 
-fn read_all(history: &History, writes: &Writes, counts: &[bool]) -> (Vec<Read>, Vec<DirectAnomaly>) {
-    let (mut reads, mut direct_anomalies) = (Vec::new(), Vec::new());
-    let mut views = vec![View { transaction: NONE, own: None, outer: None }; history.keys_count()];
-    for number in 0..history.len() {
-        let transaction = number as u32;
-        for operation in history.stored(number) {
-            let key = operation.key();
-            let view = &mut views[key as usize];
-            if view.transaction != transaction {
-                *view = View { transaction, own: None, outer: None };
+impl View {
+    /// Takes the next operation on the register, and reports its anomalies. Returns the version of
+    /// another transaction that it is the first to read.
+    fn apply(
+        &mut self,
+        operation: Stored,
+        history: &History,
+        writes: &Writes,
+        facts: &mut Facts,
+    ) -> Option<Source> {
+        let (key, found) = match operation {
+            Stored::Write { value, .. } => {
+                self.own = Some(value);
+                return None;
             }
-            let found = match *operation {
-                Stored::Write { value, .. } => {
-                    view.own = Some(value);
-                    continue;
+            Stored::Value { value, .. } if self.own == Some(value) => return None,
+            Stored::Value { key, value } => (key, Some(value)),
+            Stored::Nil { key } => (key, None),
+            _ => return None,
+        };
+        let mut report = |anomaly, other| facts.report(anomaly, self.transaction, key, found, other);
+        if self.own.is_some() || self.outer.is_some_and(|before| before != found) {
+            report(Anomaly::Internal, NONE);
+        }
+        if self.outer.replace(found) == Some(found) {
+            return None;
+        }
+        let Some(value) = found else { return Some(Source::Initial) };
+        match writes.find(key, value).map(|write| (writes.transaction[write], writes.is_last[write])) {
+            None => report(Anomaly::GarbageRead, NONE),
+            // The transaction read its own value before it wrote it, or after it wrote another.
+            Some((writer, _)) if writer == self.transaction => report(Anomaly::Internal, NONE),
+            Some((writer, _)) if history.status(writer) == Status::Aborted => report(Anomaly::G1a, writer),
+            Some((writer, is_last)) => {
+                if !is_last {
+                    report(Anomaly::G1b, writer);
                 }
-                Stored::Value { value, .. } => Some(value),
-                Stored::Nil { .. } => None,
-                _ => continue,
-            };
-            if view.own.is_some() && view.own == found {
-                continue;
-            }
-            let mut odd = |anomaly, other| {
-                report(
-                    &mut direct_anomalies,
-                    DirectAnomaly { anomaly, transaction, key, value: found, other },
-                );
-            };
-            if view.own.is_some() || view.outer.is_some_and(|before| before != found) {
-                odd(Anomaly::Internal, NONE);
-            }
-            if view.outer.replace(found) == Some(found) {
-                continue;
-            }
-            let Some(value) = found else {
-                reads.push(Read { transaction, key, source: Source::Initial });
-                continue;
-            };
-            let Some(write) = writes.find(key, value) else {
-                odd(Anomaly::GarbageRead, NONE);
-                continue;
-            };
-            let writer = writes.transaction[write];
-            if writer == transaction {
-                // Its own value, before it wrote it or after it wrote another.
-                odd(Anomaly::Internal, NONE);
-            } else if history.records()[writer as usize].status == Status::Aborted {
-                odd(Anomaly::G1a, writer);
-            } else {
-                if !writes.is_last[write] {
-                    odd(Anomaly::G1b, writer);
-                }
-                debug_assert!(
-                    counts[writer as usize],
-                    "expected that whoever is read counts, found T{writer}"
-                );
-                reads.push(Read { transaction, key, source: Source::Unordered(writer) });
+                assert!(facts.counts[writer as usize], "expected T{writer} to take part, since it was read");
+                return Some(Source::Unordered(writer));
             }
         }
+        None
     }
-    (reads, direct_anomalies)
 }

@@ -11,10 +11,10 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-use super::facts::{Facts, NONE, Source};
+use super::facts::{NONE, Source};
 use super::graph::{Graph, Points, View};
-use super::history::{History, NEVER, Stored};
-use super::search::Question;
+use super::history::{NEVER, Stored, values_written};
+use super::question::Question;
 
 /// A possible execution.
 pub(super) struct Guess {
@@ -27,24 +27,20 @@ pub(super) struct Guess {
 
 /// Computes a schedule.
 pub(super) fn guess(question: &Question<'_>, graph: &Graph) -> Guess {
-    let view = View { graph, kinds: question.kinds, points: question.points };
-    let mut run = Run::new(question, view);
+    let mut run = Run::new(question, question.view(graph));
     while run.go_on() {}
     Guess { writers: run.order, points: run.happened }
 }
 
 /// The priority of a point that is ready.
-type Wish = Reverse<(u64, u32)>;
+type Priority = Reverse<(u64, u32)>;
 
 struct Run<'a> {
     view: View<'a>,
-    history: &'a History,
-    /// By transaction: the first of its reads.
-    first_read: Vec<u32>,
-    facts: &'a Facts,
+    question: &'a Question<'a>,
     /// By point, how many points must come first.
     incoming: Vec<u32>,
-    ready: BinaryHeap<Wish>,
+    ready: BinaryHeap<Priority>,
     /// By key: points that wait for readers of the current version, or for a writer to end.
     waiting: Vec<Vec<u32>>,
     /// Waiting points, the longest-waiting first. The first of them is forced when none is ready.
@@ -55,50 +51,27 @@ struct Run<'a> {
     current: Vec<u32>,
     to_come: Vec<u32>,
     running: Vec<u32>,
-    /// By key and writer: how many read its version.
-    readers: Vec<(u32, u32, u32)>,
+
     order: Vec<Vec<u32>>,
     /// Points that have happened.
     happened: Vec<u32>,
 }
 
 impl<'a> Run<'a> {
-    fn new(question: &Question<'a>, view: View<'a>) -> Self {
-        let (history, facts) = (question.history, question.facts);
+    fn new(question: &'a Question<'a>, view: View<'a>) -> Self {
         let mut incoming = vec![0u32; view.len()];
         for point in 0..view.len() as u32 {
-            let mut cursor = 0;
-            while let Some((to, _, next)) = view.next(point, cursor) {
-                cursor = next;
-                incoming[to as usize] += 1;
-            }
+            view.successors(point).for_each(|(to, _)| incoming[to as usize] += 1);
         }
-        let mut first_read = vec![0u32; history.len() + 1];
-        facts.reads.iter().for_each(|read| first_read[read.transaction as usize + 1] += 1);
-        (0..history.len()).for_each(|number| first_read[number + 1] += first_read[number]);
-        let mut readers: Vec<(u32, u32, u32)> = Vec::new();
-        let mut to_come = vec![0; history.keys_count()];
-        for read in &facts.reads {
-            match read.source {
-                Source::Initial if facts.chains.get(read.key as usize).is_empty() => {
-                    to_come[read.key as usize] += 1
-                }
-                Source::Unordered(writer) => readers.push((read.key, writer, 1)),
-                _ => {}
-            }
+        let (facts, keys) = (question.facts, question.history.keys_count());
+        let mut to_come = vec![0; keys];
+        for read in facts.reads.items() {
+            to_come[read.key as usize] +=
+                u32::from(read.source == Source::Initial && facts.chains.get(read.key).is_empty());
         }
-        readers.sort_unstable();
-        readers.dedup_by(|next, kept| {
-            let is_same = (next.0, next.1) == (kept.0, kept.1);
-            kept.2 += if is_same { next.2 } else { 0 };
-            is_same
-        });
-        let keys = history.keys_count();
         let mut run = Self {
             view,
-            history,
-            first_read,
-            facts,
+            question,
             is_done: vec![false; incoming.len()],
             incoming,
             ready: BinaryHeap::new(),
@@ -107,13 +80,12 @@ impl<'a> Run<'a> {
             current: vec![NONE; keys],
             to_come,
             running: vec![NONE; keys],
-            readers,
             order: vec![Vec::new(); keys],
             happened: Vec::new(),
         };
         for point in 0..run.incoming.len() as u32 {
             if run.incoming[point as usize] == 0 {
-                run.want(point);
+                run.enqueue(point);
             }
         }
         run
@@ -142,10 +114,10 @@ impl<'a> Run<'a> {
         false
     }
 
-    fn want(&mut self, point: u32) {
+    fn enqueue(&mut self, point: u32) {
         let node = self.view.node(point);
-        let wish = if node < self.view.graph.transactions {
-            let record = self.history.records()[node as usize];
+        let priority = if node < self.view.graph.transactions {
+            let record = self.question.history.records()[node as usize];
             let times = (record.invoked, record.completed);
             let is_commit = self.view.points == Points::One || point % 2 == 1;
             match times {
@@ -157,13 +129,13 @@ impl<'a> Run<'a> {
         } else {
             0
         };
-        self.ready.push(Reverse((wish, point)));
+        self.ready.push(Reverse((priority, point)));
     }
 
     /// The transaction of a point, whether its reads happen here, and whether its writes do.
     fn meaning(&self, point: u32) -> Option<(u32, bool, bool)> {
         let node = self.view.node(point);
-        if node >= self.view.graph.transactions || !self.facts.counts[node as usize] {
+        if node >= self.view.graph.transactions || !self.question.facts.counts[node as usize] {
             return None;
         }
         Some(match self.view.points {
@@ -176,11 +148,11 @@ impl<'a> Run<'a> {
     fn obstacle(&self, point: u32) -> Option<u32> {
         let (transaction, reads, writes) = self.meaning(point)?;
         self.writes(transaction).find(|&key| {
-            let place = key as usize;
+            let index = key as usize;
             let own = u32::from(writes && reads && self.reads_current(transaction, key));
-            let is_read = writes && self.to_come[place] > own && self.current[place] != transaction;
+            let is_read = writes && self.to_come[index] > own && self.current[index] != transaction;
             let is_taken =
-                reads && !writes && self.running[place] != NONE && self.running[place] != transaction;
+                reads && !writes && self.running[index] != NONE && self.running[index] != transaction;
             is_read || is_taken
         })
     }
@@ -191,28 +163,21 @@ impl<'a> Run<'a> {
 
     /// The keys whose unordered versions a transaction read, with the writer or [`NONE`] for the
     /// beginning.
-    fn reads(&self, transaction: u32) -> impl Iterator<Item = (u32, u32)> {
-        let range = self.first_read[transaction as usize] as usize
-            ..self.first_read[transaction as usize + 1] as usize;
-        self.facts.reads[range].iter().filter_map(|read| match read.source {
+    fn reads(&self, transaction: u32) -> impl Iterator<Item = (u32, u32)> + use<'a> {
+        self.question.facts.reads.get(transaction).iter().filter_map(|read| match read.source {
             Source::Initial => Some((read.key, NONE)),
             Source::Unordered(writer) => Some((read.key, writer)),
             Source::Chain(_) => None,
         })
     }
 
+    /// The keys of which a transaction is an unordered writer, each once.
     fn writes(&self, transaction: u32) -> impl Iterator<Item = u32> + use<'a> {
-        let (facts, stored) = (self.facts, self.history.stored(transaction as usize));
-        stored.iter().enumerate().filter_map(move |(index, operation)| match *operation {
-            Stored::Write { key, .. }
-                if facts.unordered.get(key as usize).binary_search(&transaction).is_ok()
-                    && !stored[..index].iter().any(
-                        |earlier| matches!(*earlier, Stored::Write { key: other, .. } if other == key),
-                    ) =>
-            {
-                Some(key)
-            }
-            _ => None,
+        let (facts, stored) = (self.question.facts, self.question.history.stored(transaction));
+        stored.iter().enumerate().filter_map(move |(index, operation)| {
+            let Stored::Write { key, .. } = *operation else { return None };
+            let is_first = values_written(&stored[..index], key).next().is_none();
+            (is_first && facts.is_unordered(key, transaction)).then_some(key)
         })
     }
 
@@ -220,48 +185,37 @@ impl<'a> Run<'a> {
         self.is_done[point as usize] = true;
         self.happened.push(point);
         if let Some((transaction, reads, writes)) = self.meaning(point) {
-            if reads {
-                let read: Vec<(u32, u32)> = self.reads(transaction).collect();
-                for (key, writer) in read {
-                    let place = key as usize;
-                    if self.current[place] == writer && self.to_come[place] > 0 {
-                        self.to_come[place] -= 1;
-                        self.wake(key);
-                    }
+            for (key, writer) in self.reads(transaction).filter(|_| reads) {
+                if self.current[key as usize] == writer && self.to_come[key as usize] > 0 {
+                    self.to_come[key as usize] -= 1;
+                    self.wake(key);
                 }
             }
             for key in self.writes(transaction) {
-                let place = key as usize;
+                let index = key as usize;
                 if !writes {
-                    self.running[place] = transaction;
+                    self.running[index] = transaction;
                     continue;
                 }
-                self.running[place] = NONE;
-                self.current[place] = transaction;
-                self.to_come[place] = self.readers_of(key, transaction);
-                self.order[place].push(transaction);
+                self.running[index] = NONE;
+                self.current[index] = transaction;
+                self.to_come[index] = self.question.readers(key, transaction).len() as u32;
+                self.order[index].push(transaction);
                 self.wake(key);
             }
         }
-        let mut cursor = 0;
-        while let Some((to, _, next)) = self.view.next(point, cursor) {
-            cursor = next;
+        let view = self.view;
+        for (to, _) in view.successors(point) {
             self.incoming[to as usize] -= 1;
             if self.incoming[to as usize] == 0 {
-                self.want(to);
+                self.enqueue(to);
             }
         }
-    }
-
-    fn readers_of(&self, key: u32, writer: u32) -> u32 {
-        self.readers
-            .binary_search_by_key(&(key, writer), |(key, writer, _)| (*key, *writer))
-            .map_or(0, |place| self.readers[place].2)
     }
 
     fn wake(&mut self, key: u32) {
         for point in std::mem::take(&mut self.waiting[key as usize]) {
-            self.want(point);
+            self.enqueue(point);
         }
     }
 }

@@ -3,19 +3,15 @@
 //! It shares nothing with the search, which the tests compare with it. The cost is exponential
 //! several times over: use it for histories of about seven operations.
 
-use crate::history::{Event, History};
+use crate::history::Event;
 use crate::model::Model;
-use crate::specification::{Effect, Specification};
+use crate::specification::{Effect, HistoryOf, Specification};
 
 /// Whether the history keeps the model, or nothing where there is no definition here.
 ///
 /// # Panics
 /// The history has more than 32 operations.
-pub fn keeps<S: Specification>(
-    model: Model,
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-) -> Option<bool> {
+pub fn keeps<S: Specification>(model: Model, spec: &S, history: &HistoryOf<S>) -> Option<bool> {
     let small = Small::new(spec, history);
     Some(match model {
         Model::Sequential => small.has_order(small.answered),
@@ -53,7 +49,7 @@ fn subsets(mask: Mask) -> impl Iterator<Item = Mask> {
 /// A small history.
 pub(crate) struct Small<'a, S: Specification> {
     spec: &'a S,
-    history: &'a History<S::Input, S::Output>,
+    history: &'a HistoryOf<S>,
     /// By operation: the answered ones of its session before it.
     pub before: Vec<Mask>,
     answered: Mask,
@@ -63,17 +59,11 @@ pub(crate) struct Small<'a, S: Specification> {
 }
 
 impl<'a, S: Specification> Small<'a, S> {
-    pub(crate) fn new(spec: &'a S, history: &'a History<S::Input, S::Output>) -> Self {
+    pub(crate) fn new(spec: &'a S, history: &'a HistoryOf<S>) -> Self {
         assert!(history.len() <= Mask::BITS as usize, "too long for trying out all orders");
         let operations = history.operations();
-        let mut small = Self {
-            spec,
-            history,
-            before: vec![0; history.len()],
-            answered: 0,
-            updates: 0,
-            order: Vec::new(),
-        };
+        let (before, order) = (vec![0; history.len()], Vec::new());
+        let mut small = Self { spec, history, before, answered: 0, updates: 0, order };
         for event in history.events() {
             let Event::Invoked(index) = *event else { continue };
             let own = |&&other: &&usize| operations[other].client == operations[index].client;

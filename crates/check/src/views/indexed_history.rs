@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::order_search::{Member, OrderProblem};
-use crate::history::{Event, History, OperationId};
+use crate::history::{Event, OperationId};
 use crate::model::{Breach, Step};
-use crate::specification::{Effect, Specification};
+use crate::specification::{Effect, HistoryOf, Specification};
 use crate::verdict::OperationSummary;
 
 /// An indexed history.
 pub(super) struct IndexedHistory<'a, S: Specification> {
     pub spec: &'a S,
-    pub history: &'a History<S::Input, S::Output>,
+    pub history: &'a HistoryOf<S>,
     /// The answered operations of each session, in its order.
     pub sessions: Vec<Vec<usize>>,
     /// Updates without a response.
@@ -37,7 +37,7 @@ pub(super) struct IndexedHistory<'a, S: Specification> {
 const PAIRS_MAX: usize = 100_000_000;
 
 impl<'a, S: Specification> IndexedHistory<'a, S> {
-    pub fn new(spec: &'a S, history: &'a History<S::Input, S::Output>) -> Self {
+    pub fn new(spec: &'a S, history: &'a HistoryOf<S>) -> Self {
         let operations = history.operations();
         let mut numbers = BTreeMap::new();
         let mut indexed = Self {

@@ -53,10 +53,10 @@ mod order_search;
 mod replicas;
 mod visibility;
 
-use crate::history::{History, OperationId};
+use crate::history::OperationId;
 use crate::linearizability::Effort;
 use crate::model::{Finding, Judgement, Model, judge_each};
-use crate::specification::Specification;
+use crate::specification::{HistoryOf, Specification};
 
 use indexed_history::IndexedHistory;
 pub(crate) use one_order::sequential_breach;
@@ -81,7 +81,7 @@ pub const MODELS: [Model; 8] = [
 pub fn check_all<S: Specification>(
     models: &[Model],
     spec: &S,
-    history: &History<S::Input, S::Output>,
+    history: &HistoryOf<S>,
     effort: Effort<'_>,
 ) -> Vec<Judgement> {
     let indexed = IndexedHistory::new(spec, history).with_dependencies();
@@ -98,7 +98,7 @@ pub fn check_all<S: Specification>(
 pub fn check<S: Specification>(
     model: Model,
     spec: &S,
-    history: &History<S::Input, S::Output>,
+    history: &HistoryOf<S>,
     effort: Effort<'_>,
 ) -> Judgement {
     check_all(&[model], spec, history, effort)
@@ -107,11 +107,7 @@ pub fn check<S: Specification>(
 }
 
 /// Decides sequential consistency.
-pub(crate) fn sequential<S: Specification>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-    effort: Effort<'_>,
-) -> Finding {
+pub(crate) fn sequential<S: Specification>(spec: &S, history: &HistoryOf<S>, effort: Effort<'_>) -> Finding {
     one_order::sequential(&IndexedHistory::new(spec, history), effort)
 }
 

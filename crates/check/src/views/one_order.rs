@@ -59,8 +59,8 @@ pub(super) fn each_session<S: Specification>(
                 let first = stuck.into_iter().find(|index| own.contains(index)).unwrap_or(own[0]);
                 let until = indexed.position[first] + 1;
                 let sentence = format!(
-                    "what {client} was answered up to {} fits no order of its operations and the others' updates that \
-                     keeps {what}",
+                    "no order of the operations of {client} and the others' updates keeps {what} and explains its \
+                     answers up to {}",
                     OperationId(first as u64)
                 );
                 let witness = own[until.saturating_sub(WITNESS_MAX)..until].iter().copied();
@@ -84,9 +84,11 @@ pub(super) fn view<S: Specification>(
     causes: &[Vec<usize>],
 ) -> Members {
     let session = indexed.session_of[own[0]];
-    let mut members = indexed.problem(|index| match indexed.session_of[index] == session {
-        true if indexed.is_answered(index) => (indexed.position[index] < own.len()).then_some(true),
-        _ => (indexed.is_update[index] && is_taken_in(index)).then_some(false),
+    let mut members = indexed.problem(|index| {
+        if indexed.session_of[index] == session && indexed.is_answered(index) {
+            return (indexed.position[index] < own.len()).then_some(true);
+        }
+        (indexed.is_update[index] && is_taken_in(index)).then_some(false)
     });
     members.set_before(causes);
     // The only possible source of an output must precede it.

@@ -7,12 +7,12 @@
 //!
 //! # The search
 //!
-//! It explores *places*: how far each session has come, and the resulting state. What can follow
-//! depends on nothing else, so no place is visited twice. A required read-only operation is placed
+//! It explores *nodes*: how far each session has come, and the resulting state. What can follow
+//! depends on nothing else, so no node is visited twice. A required read-only operation is placed
 //! as soon as it is legal, which loses nothing.
 //!
 //! If all operations are required, the search goes depth first, and the operation that was invoked
-//! first is tried first, since stores mostly follow real time. Otherwise the most promising place
+//! first is tried first, since stores mostly follow real time. Otherwise the most promising node
 //! is explored first. It has the most required operations, then the fewest that the next required
 //! ones do not need, then the greatest progress in the order of invocations. Unneeded operations
 //! matter, since a session cannot forget what it has seen, and must also see what the author of
@@ -31,24 +31,22 @@
 //!    it: that one was not legal before, or led to another state. The exception is a read that
 //!    follows at once. (This is partial order reduction, Godefroid 1996.) If the order of two free
 //!    operations makes no difference, the first one comes first.
-//! 3. *Dominance.* Of two ways to the same place, the one with fewer free operations dominates the
+//! 3. *Dominance.* Of two ways to the same node, the one with fewer free operations dominates the
 //!    other.
 //!
 //! # What it costs
 //!
-//! At worst one place for each combination of session positions and state. That is exponential in
-//! the number of sessions, as the problems are NP-complete. [`Budget`] bounds steps, places and
+//! At worst one node for each combination of session positions and state. That is exponential in
+//! the number of sessions, as the problems are NP-complete. [`Budget`] bounds steps, nodes and
 //! time.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
-use std::hash::BuildHasherDefault;
+use std::collections::BTreeMap;
 
-use crate::hashing::FastHasher;
-use crate::history::History;
+use crate::hashing::FastMap;
 use crate::linearizability::Effort;
 use crate::model::Finding;
-use crate::specification::{Effect, Specification};
+use crate::specification::{Effect, HistoryOf, Specification};
 
 /// An operation that may be placed.
 #[derive(Clone, Debug)]
@@ -80,7 +78,7 @@ pub(super) struct OrderProblem {
 pub(super) enum Found<T> {
     /// The placed operations in order, and the state after them.
     Order(Vec<usize>, T),
-    /// There is none. At the furthest place: how many required operations were placed, the next of
+    /// There is none. At the furthest node: how many required operations were placed, the next of
     /// each session, and the state.
     Nothing { placed: usize, stuck: Vec<usize>, state: T },
     /// A limit was reached, described as a clause.
@@ -98,31 +96,30 @@ impl<'a> Budget<'a> {
         Self { effort, steps: 0 }
     }
 
-    /// The limit that was reached, if one was, by a search that has visited so many places.
-    pub fn limit(&self, places: usize) -> Option<String> {
+    /// The limit that was reached, if one was, by a search that has visited so many nodes.
+    pub fn limit(&self, nodes: usize) -> Option<String> {
         let limits = self.effort.limits;
         if self.steps > limits.steps_max {
             return Some(format!("the limit of {} steps was reached", limits.steps_max));
         }
-        if places > limits.configurations_max {
-            return Some(format!("more than {} places had to be visited", limits.configurations_max));
+        if nodes > limits.configurations_max {
+            return Some(format!("more than {} nodes had to be visited", limits.configurations_max));
         }
-        let time = self.effort.time.filter(|_| places.is_multiple_of(PLACES_PER_LOOK))?;
-        ((time.elapsed)() > time.time_max)
-            .then(|| format!("the time limit of {:?} was reached", time.time_max))
+        let time = self.effort.time.filter(|_| nodes.is_multiple_of(NODES_PER_LOOK))?;
+        time.is_over().then(|| format!("the time limit of {:?} was reached", time.time_max))
     }
 
     /// The finding about a model if no time is left for it.
     pub fn is_spent(effort: Effort<'a>) -> Option<Finding> {
-        let time = effort.time.filter(|time| (time.elapsed)() > time.time_max)?;
+        let time = effort.time.filter(|time| time.is_over())?;
         let reason =
             format!("the time limit of {:?} was reached before this model was looked at", time.time_max);
         Some(Finding::Unknown { reason })
     }
 }
 
-/// Places between two reads of the clock.
-const PLACES_PER_LOOK: usize = 64;
+/// Nodes between two reads of the clock.
+const NODES_PER_LOOK: usize = 64;
 
 /// A node of the search.
 #[derive(Clone)]
@@ -153,20 +150,20 @@ fn put(bits: &mut [u64], number: usize) {
     bits[number / 64] |= 1 << (number % 64);
 }
 
-/// The priority of a place, greatest first: most required members, fewest unneeded ones, most
+/// The priority of a node, greatest first: most required members, fewest unneeded ones, most
 /// members, earliest invocation, earliest discovery.
 type Rank = (usize, Reverse<usize>, usize, Reverse<usize>, Reverse<usize>);
 
-/// A place without what rules 2 and 3 are about.
+/// A node without what rules 2 and 3 are about.
 type Core<T> = (Box<[u32]>, Bits, T);
 
 struct Search<'a, 'b, S: Specification> {
     spec: &'a S,
-    history: &'a History<S::Input, S::Output>,
+    history: &'a HistoryOf<S>,
     problem: &'a OrderProblem,
     budget: &'a mut Budget<'b>,
-    /// By member: its session and its place in it; nothing if it has no response.
-    places: Vec<Option<(usize, u32)>>,
+    /// By member: its session and its position in it; nothing if it has no response.
+    positions: Vec<Option<(usize, u32)>>,
     /// By member: its bit, if the frontier does not tell whether it has been placed.
     bits: Vec<Option<usize>>,
     /// The bits of free members.
@@ -179,15 +176,15 @@ struct Search<'a, 'b, S: Specification> {
     /// For each step that was made: the member, and the step before.
     trail: Vec<(usize, Option<usize>)>,
     /// For each core, the free members that had been placed, and the unseen one.
-    visited: HashMap<Core<S::State>, Vec<(Bits, Option<(usize, S::State)>)>, BuildHasherDefault<FastHasher>>,
+    visited: FastMap<Core<S::State>, Vec<(Bits, Option<(usize, S::State)>)>>,
     visits: usize,
     waiting: BTreeMap<Rank, SearchNode<S::State>>,
-    /// How many places have ever waited.
+    /// How many nodes have ever waited.
     number: usize,
     furthest: Option<SearchNode<S::State>>,
 }
 
-/// A place is compared with so many others that differ only in free members.
+/// A node is compared with so many others that differ only in free members.
 const COMPARED_MAX: usize = 64;
 
 impl OrderProblem {
@@ -195,33 +192,34 @@ impl OrderProblem {
     pub fn search<S: Specification>(
         &self,
         spec: &S,
-        history: &History<S::Input, S::Output>,
+        history: &HistoryOf<S>,
         state: S::State,
         budget: &mut Budget<'_>,
     ) -> Found<S::State> {
-        let mut places = vec![None; self.members.len()];
+        let mut positions = vec![None; self.members.len()];
         for (chain, members) in self.chains.iter().enumerate() {
             for (position, &member) in members.iter().enumerate() {
-                places[member] = Some((chain, position as u32));
+                positions[member] = Some((chain, position as u32));
             }
         }
         let mut is_tied = vec![false; self.members.len()];
         self.members.iter().flat_map(|member| &member.before).for_each(|&before| is_tied[before] = true);
         let mut bits = vec![None; self.members.len()];
-        let needs_bit = |&member: &usize| places[member].is_none() || (self.may_skip && is_tied[member]);
+        let needs_bit = |&member: &usize| positions[member].is_none() || (self.may_skip && is_tied[member]);
         let with_bit: Vec<usize> = (0..self.members.len()).filter(needs_bit).collect();
         let mut free: Bits = vec![0; with_bit.len().div_ceil(64)].into();
         for (bit, &member) in with_bit.iter().enumerate() {
             bits[member] = Some(bit);
             let Member { is_required, ref before, .. } = self.members[member];
-            if places[member].is_none() && !is_required && !is_tied[member] && before.is_empty() {
+            if positions[member].is_none() && !is_required && !is_tied[member] && before.is_empty() {
                 put(&mut free, bit);
             }
         }
         let is_complete = self.chains.iter().flatten().all(|&member| self.members[member].is_required);
-        let needs = match self.may_skip || is_complete {
-            true => vec![None; self.members.len()],
-            false => self.needs(&places),
+        let needs = if self.may_skip || is_complete {
+            vec![None; self.members.len()]
+        } else {
+            self.needs(&positions)
         };
         let first = SearchNode {
             frontier: vec![0; self.chains.len()].into(),
@@ -237,14 +235,14 @@ impl OrderProblem {
             history,
             problem: self,
             budget,
-            places,
+            positions,
             bits,
             free,
             is_complete,
             required: self.members.iter().filter(|member| member.is_required).count(),
             needs,
             trail: Vec::new(),
-            visited: HashMap::default(),
+            visited: FastMap::default(),
             visits: 0,
             waiting: BTreeMap::new(),
             number: 0,
@@ -255,7 +253,7 @@ impl OrderProblem {
 
     /// How far all sessions must have come before each required member, as far as that is known. It
     /// only guides the search.
-    fn needs(&self, places: &[Option<(usize, u32)>]) -> Vec<Option<Box<[u32]>>> {
+    fn needs(&self, positions: &[Option<(usize, u32)>]) -> Vec<Option<Box<[u32]>>> {
         let mut needs: Vec<Option<Box<[u32]>>> = vec![None; self.members.len()];
         let is_required =
             |chain: &&Vec<usize>| chain.first().is_some_and(|&member| self.members[member].is_required);
@@ -265,7 +263,7 @@ impl OrderProblem {
             for &member in chain {
                 left.extend(&self.members[member].before);
                 while let Some(other) = left.pop() {
-                    let Some((chain, position)) = places[other] else { continue };
+                    let Some((chain, position)) = positions[other] else { continue };
                     let before = need[chain];
                     need[chain] = before.max(position + 1);
                     let new = &self.chains[chain][before as usize..need[chain] as usize];
@@ -281,87 +279,80 @@ impl OrderProblem {
 impl<S: Specification> Search<'_, '_, S> {
     fn run(mut self, first: SearchNode<S::State>) -> Found<S::State> {
         self.wait(first, 0);
-        while let Some((_, place)) = self.waiting.pop_last() {
-            if place.required == self.required {
-                return Found::Order(self.order(place.trail), place.state);
+        while let Some((_, node)) = self.waiting.pop_last() {
+            if node.required == self.required {
+                return Found::Order(self.order(node.trail), node.state);
             }
-            // Of what a depth-first search puts off, it looks at little.
-            if self.is_complete && !self.visit(&place) {
+            // A depth-first search explores few of the nodes that it defers, so it visits them late.
+            if self.is_complete && !self.visit(&node) {
                 continue;
             }
             if let Some(limit) = self.budget.limit(self.visits) {
                 return Found::Limit(limit);
             }
-            self.go_on(&place);
-            if self.furthest.as_ref().is_none_or(|furthest| furthest.required < place.required) {
-                self.furthest = Some(place);
+            self.go_on(&node);
+            if self.furthest.as_ref().is_none_or(|furthest| furthest.required < node.required) {
+                self.furthest = Some(node);
             }
         }
-        let furthest = self.furthest.take().expect("the first place was looked at");
+        let furthest = self.furthest.take().expect("the first node was looked at");
         let stuck = self.next_required(&furthest).map(|member| self.problem.members[member].index).collect();
         Found::Nothing { placed: furthest.required, stuck, state: furthest.state }
     }
 
-    /// Notes a place; whether it is new and no visited one dominates it.
-    fn visit(&mut self, place: &SearchNode<S::State>) -> bool {
+    /// Notes a node; whether it is new and no visited one dominates it.
+    fn visit(&mut self, node: &SearchNode<S::State>) -> bool {
         let part = |mask: fn(u64) -> u64| -> Bits {
-            place.taken.iter().zip(&self.free).map(|(taken, free)| taken & mask(*free)).collect()
+            node.taken.iter().zip(&self.free).map(|(taken, free)| taken & mask(*free)).collect()
         };
         let (tied, free) = (part(|free| !free), part(|free| free));
-        let known = self.visited.entry((place.frontier.clone(), tied, place.state.clone())).or_default();
+        let known = self.visited.entry((node.frontier.clone(), tied, node.state.clone())).or_default();
         let is_dominated = known.iter().rev().take(COMPARED_MAX).any(|(fewer, unseen)| {
-            (unseen.is_none() || *unseen == place.unseen)
+            (unseen.is_none() || *unseen == node.unseen)
                 && fewer.iter().zip(&free).all(|(fewer, free)| fewer & !free == 0)
         });
         if !is_dominated {
-            known.push((free, place.unseen.clone()));
+            known.push((free, node.unseen.clone()));
             self.visits += 1;
         }
         !is_dominated
     }
 
-    /// Adds a place, after the reads that are legal there. `order` tells when its last operation
+    /// Adds a node, after the reads that are legal there. `order` tells when its last operation
     /// was invoked.
-    fn wait(&mut self, mut place: SearchNode<S::State>, order: usize) {
-        self.take_reads(&mut place);
-        if !self.is_complete && !self.visit(&place) {
+    fn wait(&mut self, mut node: SearchNode<S::State>, order: usize) {
+        self.take_reads(&mut node);
+        if !self.is_complete && !self.visit(&node) {
             return;
         }
         self.number += 1;
-        let rank = match self.is_complete {
-            true => (self.number, Reverse(0), 0, Reverse(0), Reverse(0)),
-            false => {
-                let superfluous = Reverse(self.superfluous(&place));
-                (place.required, superfluous, place.count, Reverse(order), Reverse(self.number))
-            }
+        let rank = if self.is_complete {
+            (self.number, Reverse(0), 0, Reverse(0), Reverse(0))
+        } else {
+            let superfluous = Reverse(self.superfluous(&node));
+            (node.required, superfluous, node.count, Reverse(order), Reverse(self.number))
         };
-        self.waiting.insert(rank, place);
+        self.waiting.insert(rank, node);
     }
 
     /// How many placed operations the next required ones do not need.
-    fn superfluous(&self, place: &SearchNode<S::State>) -> usize {
-        let needs = self.next_required(place).filter_map(|member| self.needs[member].as_ref());
-        let need = needs.fold(None, |need: Option<Box<[u32]>>, other| match need {
-            None => Some(other.clone()),
-            Some(need) => Some(need.iter().zip(other).map(|(need, other)| *need.max(other)).collect()),
-        });
-        match need {
-            None => place.count - place.required,
-            Some(need) => {
-                let beyond = |(reached, need): (&u32, &u32)| reached.saturating_sub(*need) as usize;
-                place.frontier.iter().zip(&need).map(beyond).sum()
-            }
-        }
+    fn superfluous(&self, node: &SearchNode<S::State>) -> usize {
+        let needs = self.next_required(node).filter_map(|member| self.needs[member].as_ref());
+        let greater = |one: Box<[u32]>, other: Box<[u32]>| {
+            one.iter().zip(other).map(|(one, other)| other.max(*one)).collect()
+        };
+        let Some(need) = needs.cloned().reduce(greater) else { return node.count - node.required };
+        node.frontier.iter().zip(need).map(|(reached, need)| reached.saturating_sub(need) as usize).sum()
     }
 
-    /// Goes to all places one operation away.
-    fn go_on(&mut self, place: &SearchNode<S::State>) {
+    /// Goes to all nodes one operation away.
+    fn go_on(&mut self, node: &SearchNode<S::State>) {
         let problem = self.problem;
         let mut next = Vec::new();
         for (chain, members) in problem.chains.iter().enumerate() {
-            for (position, &member) in members.iter().enumerate().skip(place.frontier[chain] as usize) {
-                if let Some(mut after) = self.take(place, member)
-                    && !self.could_come_before(place, member, &after.state)
+            for (position, &member) in members.iter().enumerate().skip(node.frontier[chain] as usize) {
+                if let Some(mut after) = self.take(node, member)
+                    && !self.could_come_before(node, member, &after.state)
                 {
                     after.frontier[chain] = position as u32 + 1;
                     next.push((problem.members[member].index, after));
@@ -372,23 +363,22 @@ impl<S: Specification> Search<'_, '_, S> {
             }
         }
         for &(member, chain, before) in &problem.loose {
-            let reached = place.frontier[chain] as usize;
+            let reached = node.frontier[chain] as usize;
             let passes_over = problem.chains[chain].get(reached..before).unwrap_or_default();
             let may_pass = passes_over.is_empty()
                 || (problem.may_skip && passes_over.iter().all(|&other| !problem.members[other].is_required));
             let is_free = self.is_free(member);
-            if !may_pass || self.is_placed(place, member) || (is_free && self.has_twin_before(place, member))
+            if !may_pass || self.is_placed(node, member) || (is_free && self.has_twin_before(node, member)) {
+                continue;
+            }
+            let Some(mut after) = self.take(node, member) else { continue };
+            let is_before = node.unseen.as_ref().is_some_and(|(last, _)| *last > member);
+            if (is_free && after.state == node.state)
+                || (is_before && self.could_come_before(node, member, &after.state))
             {
                 continue;
             }
-            let Some(mut after) = self.take(place, member) else { continue };
-            let is_before = place.unseen.as_ref().is_some_and(|(last, _)| *last > member);
-            if (is_free && after.state == place.state)
-                || (is_before && self.could_come_before(place, member, &after.state))
-            {
-                continue;
-            }
-            after.unseen = is_free.then(|| (member, place.state.clone()));
+            after.unseen = is_free.then(|| (member, node.state.clone()));
             after.frontier[chain] = reached.max(before) as u32;
             // After all that were answered.
             next.push((self.history.len() + problem.members[member].index, after));
@@ -403,72 +393,72 @@ impl<S: Specification> Search<'_, '_, S> {
     }
 
     /// Rule 1.
-    fn has_twin_before(&self, place: &SearchNode<S::State>, member: usize) -> bool {
+    fn has_twin_before(&self, node: &SearchNode<S::State>, member: usize) -> bool {
         let input = |member: usize| &self.history.operations()[self.problem.members[member].index].input;
         self.problem.loose.iter().take_while(|(other, ..)| *other < member).any(|&(other, chain, before)| {
             self.is_free(other)
-                && place.frontier[chain] as usize >= before
-                && !self.is_placed(place, other)
+                && node.frontier[chain] as usize >= before
+                && !self.is_placed(node, other)
                 && input(other) == input(member)
         })
     }
 
     /// Rule 2: whether a member that leads to `state` could also have preceded the unseen one.
-    fn could_come_before(&mut self, place: &SearchNode<S::State>, member: usize, state: &S::State) -> bool {
-        let Some((last, before)) = &place.unseen else { return false };
+    fn could_come_before(&mut self, node: &SearchNode<S::State>, member: usize, state: &S::State) -> bool {
+        let Some((last, before)) = &node.unseen else { return false };
         let between = self.step(before, member);
         between.is_some_and(|between| self.step(&between, *last).is_some_and(|after| after == *state))
     }
 
     /// Places all required read-only operations that are legal.
-    fn take_reads(&mut self, place: &mut SearchNode<S::State>) {
+    fn take_reads(&mut self, node: &mut SearchNode<S::State>) {
         let problem = self.problem;
         for (chain, members) in problem.chains.iter().enumerate() {
-            while let Some(&member) = members.get(place.frontier[chain] as usize)
+            while let Some(&member) = members.get(node.frontier[chain] as usize)
                 && problem.members[member].is_required
                 && self.is_read_only(member)
-                && self.is_due(place, member)
-                && self.step(&place.state, member).is_some()
+                && self.is_due(node, member)
+                && self.step(&node.state, member).is_some()
             {
-                self.put(place, member);
-                place.frontier[chain] += 1;
-                place.unseen = None;
+                self.put(node, member);
+                node.frontier[chain] += 1;
+                node.unseen = None;
             }
         }
     }
 
-    /// The place after placing a member, without the frontier, if that is legal.
-    fn take(&mut self, place: &SearchNode<S::State>, member: usize) -> Option<SearchNode<S::State>> {
-        if !self.is_due(place, member) {
+    /// The node after placing a member, without the frontier, if that is legal.
+    fn take(&mut self, node: &SearchNode<S::State>, member: usize) -> Option<SearchNode<S::State>> {
+        if !self.is_due(node, member) {
             return None;
         }
-        let state = self.step(&place.state, member)?;
-        let (frontier, taken) = (place.frontier.clone(), place.taken.clone());
-        let mut after = SearchNode { frontier, taken, state, unseen: None, ..*place };
+        let state = self.step(&node.state, member)?;
+        let (frontier, taken) = (node.frontier.clone(), node.taken.clone());
+        let mut after = SearchNode { frontier, taken, state, unseen: None, ..*node };
         self.put(&mut after, member);
         Some(after)
     }
 
-    fn put(&mut self, place: &mut SearchNode<S::State>, member: usize) {
+    fn put(&mut self, node: &mut SearchNode<S::State>, member: usize) {
         if let Some(bit) = self.bits[member] {
-            put(&mut place.taken, bit);
+            put(&mut node.taken, bit);
         }
-        place.required += usize::from(self.problem.members[member].is_required);
-        place.count += 1;
-        self.trail.push((member, place.trail));
-        place.trail = Some(self.trail.len() - 1);
+        node.required += usize::from(self.problem.members[member].is_required);
+        node.count += 1;
+        self.trail.push((member, node.trail));
+        node.trail = Some(self.trail.len() - 1);
     }
 
-    fn is_placed(&self, place: &SearchNode<S::State>, member: usize) -> bool {
-        match (self.bits[member], self.places[member]) {
-            (Some(bit), _) => has(&place.taken, bit),
-            (None, at) => at.is_some_and(|(chain, position)| place.frontier[chain] > position),
+    fn is_placed(&self, node: &SearchNode<S::State>, member: usize) -> bool {
+        match (self.bits[member], self.positions[member]) {
+            (Some(bit), _) => has(&node.taken, bit),
+            (None, at) => at.is_some_and(|(chain, position)| node.frontier[chain] > position),
         }
     }
 
     /// Whether everything that must precede the member has been placed.
-    fn is_due(&self, place: &SearchNode<S::State>, member: usize) -> bool {
-        self.problem.members[member].before.iter().all(|&other| self.is_placed(place, other))
+    fn is_due(&self, node: &SearchNode<S::State>, member: usize) -> bool {
+        self.problem.members[member].before.iter().all(|&other| self.is_placed(node, other))
     }
 
     fn step(&mut self, state: &S::State, member: usize) -> Option<S::State> {
@@ -484,33 +474,19 @@ impl<S: Specification> Search<'_, '_, S> {
         self.spec.effect(&operation.input, operation.output().filter(|_| is_visible)) == Effect::ReadOnly
     }
 
-    fn order(&self, mut trail: Option<usize>) -> Vec<usize> {
-        let mut order = Vec::new();
-        while let Some(step) = trail {
-            let (member, before) = self.trail[step];
-            order.push(self.problem.members[member].index);
-            trail = before;
-        }
-        order.reverse();
-        order
+    fn order(&self, last: Option<usize>) -> Vec<usize> {
+        let steps: Vec<usize> = std::iter::successors(last, |&step| self.trail[step].1).collect();
+        steps.into_iter().rev().map(|step| self.problem.members[self.trail[step].0].index).collect()
     }
 
     /// The next required member of each session.
-    fn next_required(&self, place: &SearchNode<S::State>) -> impl Iterator<Item = usize> {
+    fn next_required(&self, node: &SearchNode<S::State>) -> impl Iterator<Item = usize> {
         let problem = self.problem;
-        let is_required = |member: &usize| problem.members[*member].is_required;
-        let next = |(members, &reached): (&Vec<usize>, &u32)| {
-            members[reached as usize..].iter().copied().find(is_required)
-        };
+        let is_required = move |member: &usize| problem.members[*member].is_required;
+        let rests =
+            problem.chains.iter().zip(&node.frontier).map(|(members, &reached)| &members[reached as usize..]);
         let loose = problem.loose.iter().map(|&(member, ..)| member).filter(is_required);
-        let loose = loose.filter(|&member| !self.is_placed(place, member));
-        problem
-            .chains
-            .iter()
-            .zip(&place.frontier)
-            .filter_map(next)
-            .chain(loose)
-            .collect::<Vec<_>>()
-            .into_iter()
+        let next = rests.filter_map(move |rest| rest.iter().copied().find(is_required));
+        next.chain(loose.filter(|&member| !self.is_placed(node, member)))
     }
 }

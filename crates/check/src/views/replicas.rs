@@ -13,12 +13,12 @@ use crate::linearizability::{Effort, Limits};
 use crate::model::{Finding, Model};
 use crate::specification::Specification;
 
-/// The most places per output if one order settles all conflicts. Few are usually enough; if the
+/// The most nodes per output if one order settles all conflicts. Few are usually enough; if the
 /// output is impossible, all subsets of the updates would have to be tried.
-const PLACES_ORDERED_MAX: usize = 20_000;
-/// How many places are visited before a session's past is put into another order than the one found
+const NODES_ORDERED_MAX: usize = 20_000;
+/// How many nodes are visited before a session's past is put into another order than the one found
 /// last.
-const PLACES_BEHIND_MAX: usize = 2_000;
+const NODES_BEHIND_MAX: usize = 2_000;
 
 /// Decides one of the three, by a run of replicas or by a proof that there is none. Of causal
 /// convergence there is no proof but that causal consistency is broken.
@@ -69,7 +69,7 @@ impl<'a, 'b, S: Specification> Replicas<'a, 'b, S> {
     fn new(indexed: &'a IndexedHistory<'a, S>, model: Model, mut effort: Effort<'b>) -> Self {
         if model == Model::CausalConvergence {
             let limits = &mut effort.limits;
-            limits.configurations_max = limits.configurations_max.min(PLACES_ORDERED_MAX);
+            limits.configurations_max = limits.configurations_max.min(NODES_ORDERED_MAX);
         }
         let count = indexed.history.len();
         Self {
@@ -128,7 +128,7 @@ impl<'a, 'b, S: Specification> Replicas<'a, 'b, S> {
             updates.set_before(&self.causes);
             updates.require(self.indexed.source[index]);
             updates.aim(index);
-            let limits = Limits { configurations_max: PLACES_BEHIND_MAX, ..self.effort.limits };
+            let limits = Limits { configurations_max: NODES_BEHIND_MAX, ..self.effort.limits };
             let mut little = Budget::new(Effort { limits, ..self.effort });
             behind = Some(updates.problem.search(spec, history, self.states[session].clone(), &mut little));
         }

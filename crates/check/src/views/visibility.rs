@@ -40,7 +40,7 @@ pub(super) fn session_guarantee<S: Specification>(
 ) -> Finding {
     let mut chosen = Visibility::new(indexed, model, effort, false);
     let mut undecided = Finding::Unknown {
-        reason: "no sets of updates were found that agree with each other, and no proof that there are none"
+        reason: "the search found neither consistent sets of updates nor a proof that there are none"
             .to_owned(),
     };
     // What an update follows depends on the earlier sets of its session, which may contain later
@@ -97,9 +97,9 @@ struct Visibility<'a, 'b, S: Specification> {
     causes: Vec<Vec<usize>>,
 }
 
-/// The most updates per output that are tested, and the most places that each test may visit.
+/// The most updates per output that are tested, and the most nodes that each test may visit.
 const TRIED_MAX: usize = 16;
-const TRIAL_PLACES_MAX: usize = 2_000;
+const TRIAL_NODES_MAX: usize = 2_000;
 
 impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
     fn new(indexed: &'a IndexedHistory<'a, S>, model: Model, effort: Effort<'b>, is_proof: bool) -> Self {
@@ -199,7 +199,7 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
         let open: Vec<usize> = order.filter(|other| !bound.contains(other)).take(TRIED_MAX).collect();
         for other in open {
             let without = self.question(index, &bound, Some(other));
-            let limits = Limits { configurations_max: TRIAL_PLACES_MAX, ..self.effort.limits };
+            let limits = Limits { configurations_max: TRIAL_NODES_MAX, ..self.effort.limits };
             let mut little = Budget::new(Effort { limits, ..self.effort });
             let initial = indexed.spec.initial();
             let found = without.problem.search(indexed.spec, indexed.history, initial, &mut little);
@@ -248,18 +248,15 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
         let id = OperationId(index as u64);
         let among = match self.model {
             _ if past.is_empty() => "",
-            Model::ReadYourWrites => " among which are those that its session made before",
-            Model::MonotonicReads => " among which are those that its session has certainly seen",
+            Model::ReadYourWrites => " that includes the earlier updates of its session",
+            Model::MonotonicReads => " that includes those that its session has certainly seen",
             Model::MonotonicWrites => {
-                " among which are those made before, by the same sessions, than what its session has certainly seen"
+                " that includes the earlier updates of each writer that its session has seen"
             }
-            Model::WritesFollowReads => {
-                " among which are those that what its session has certainly seen follows"
-            }
-            _ => " among which are those of its causal past",
+            Model::WritesFollowReads => " that includes the causes of those that its session has seen",
+            _ => " that includes its causal past",
         };
-        let sentence =
-            format!("what {id} was answered is right after no updates{among}, in no order of them");
+        let sentence = format!("no sequence of updates{among} explains the answer of {id}");
         let shown = &past[..past.len().min(WITNESS_MAX)];
         let mut breach = indexed.breach(sentence, shown.iter().copied().chain([index]));
         if !past.is_empty() {
@@ -268,7 +265,7 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
             if past.len() > shown.len() {
                 names.push(format!("and {} more", past.len() - shown.len()));
             }
-            let text = format!("Among them have to be {}.", names.join(", "));
+            let text = format!("The sequence must include {}.", names.join(", "));
             breach.steps.push(Step { text, operations });
         }
         breach.steps.push(indexed.objection(index, state));
@@ -279,7 +276,7 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
 /// Neither a witness nor a proof was found, because of this output.
 pub(super) fn undecided(index: usize) -> Finding {
     let reason = format!(
-        "no updates were found that {} could have been answered after, and no proof that there are none",
+        "the search found neither updates that explain the answer of {} nor a proof that there are none",
         OperationId(index as u64)
     );
     Finding::Unknown { reason }

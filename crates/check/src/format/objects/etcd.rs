@@ -1,11 +1,11 @@
 //! Requests to an etcd-like store and its answers, with revisions.
 //!
-//! What is asked stands in a map, and so does what was answered; the members are those of etcd's
+//! A request is a map, and so is its answer; the members are those of etcd's
 //! own messages, under short names. A key or a value is a text, or `{"hex":"00ff"}` where its bytes
 //! are none. Both directions are here: what the laboratory and the load generator write is what
 //! [`etcd`] reads.
 //!
-//! | `f` | asked | answered, with the `revision` of the header |
+//! | `f` | request | answer, with the `revision` of the header |
 //! |---|---|---|
 //! | `range` | `key`, `end`, `limit`, `count_only` | `kvs`, `count` (their number, if it is left out) |
 //! | `put` | `key`, `value`, `lease`, `prev` | `prev`: the pair before, if it was asked for |
@@ -19,13 +19,12 @@
 //! one member: `{"put":{…}}`. Numbers that are 0, switches that are off and empty lists may be left
 //! out.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::super::datum::Datum;
 use super::super::error::{Fault, Place};
 use super::super::log::{Log, Operation};
-use super::{has_failed, misfit, returned, strange_answer};
+use super::{Converted, has_failed, misfit, returned, strange_answer};
 use crate::specification::key_value::{
     Answer, Blob, Compare, Operand, Pair, Relation, Reply, Request, Span, SpanEnd, Store,
 };
@@ -36,16 +35,16 @@ pub(in crate::format) const FUNCTIONS: [&str; 5] = ["range", "put", "delete", "t
 /// A request to an etcd, with its answer if there is one.
 ///
 /// # Errors
-/// It is something else; the fault says what was expected.
-pub fn etcd(operation: &Operation) -> Result<Option<(Request, Option<Answer>)>, Fault> {
+/// The operation does not fit this object; the fault says what was expected.
+pub fn etcd(operation: &Operation) -> Converted<Request, Answer> {
     let function = &*operation.function;
-    let asked = Members { operation, value: &operation.argument, of: function, is_answer: false };
-    let request = asked.request(function)?;
+    let requested = Members { operation, value: &operation.argument, of: function, is_answer: false };
+    let request = requested.request(function)?;
     let Some(value) = returned(operation) else {
         return Ok((!has_failed(operation)).then_some((request, None)));
     };
     let answered = Members { operation, value, of: function, is_answer: true };
-    let answer = Answer { revision: answered.number("revision")?, reply: answered.reply(&request)? };
+    let answer = Answer { revision: answered.number("revision", None)?, reply: answered.reply(&request)? };
     Ok(Some((request, Some(answer))))
 }
 
@@ -58,16 +57,12 @@ pub fn etcd_store(log: &Log) -> Result<Store, Fault> {
     let Some(initial) = log.header.initial.as_ref().filter(|initial| !initial.is_nil()) else {
         return Ok(store);
     };
-    let bad = |expected: &str| {
-        Fault::new(Place { line: 1, column: 1 }, expected.to_owned(), format!("`{initial}`"))
-    };
-    let revision = initial.get("revision").and_then(Datum::as_integer).and_then(|at| u64::try_from(at).ok());
-    let revision = revision.ok_or_else(|| {
+    let bad = |expected: &str| Fault::new(Place { line: 1, column: 1 }, expected, format!("`{initial}`"));
+    let revision = initial.get("revision").and_then(Datum::as_unsigned).ok_or_else(|| {
         bad("\"initial\" of an etcd to be the store's {\"revision\":…,\"kvs\":[…]}, or to be left out")
     })?;
     for pair in initial.get("kvs").and_then(Datum::as_list).unwrap_or_default() {
-        let pair = pair_of(pair).ok_or_else(|| bad(PAIR))?;
-        store.restore(pair);
+        store.restore(pair_of(pair).ok_or_else(|| bad(PAIR))?);
     }
     if store.revision > revision && !store.is_empty() {
         return Err(bad("an initial \"revision\" that no pair's \"mod\" is above"));
@@ -80,163 +75,124 @@ const PAIR: &str = "a pair with \"key\", \"value\", \"create\", \"mod\" and \"ve
 
 /// The name and the argument of a request, as they are written.
 pub fn etcd_request(request: &Request) -> (&'static str, Datum) {
-    let mut members = Written::default();
-    let name = match request {
-        Request::Range { span, limit, count_only } => {
-            members.span(span).number("limit", *limit).flag("count_only", *count_only);
-            "range"
-        }
-        Request::Put { key, value, lease, return_previous } => {
-            members.put("key", text(key)).put("value", text(value));
-            members.signed("lease", *lease).flag("prev", *return_previous);
-            "put"
-        }
+    let part = |request: &Request| Datum::map([etcd_request(request)]);
+    let members = match request {
+        Request::Range { span, limit, count_only } => Written::span(span)
+            .unless_empty("limit", number(*limit))
+            .unless_empty("count_only", Datum::Bool(*count_only)),
+        Request::Put { key, value, lease, return_previous } => Written::pair(key, value)
+            .unless_empty("lease", Datum::Integer(*lease))
+            .unless_empty("prev", Datum::Bool(*return_previous)),
         Request::Delete { span, return_previous } => {
-            members.span(span).flag("prev", *return_previous);
-            "delete"
+            Written::span(span).unless_empty("prev", Datum::Bool(*return_previous))
         }
-        Request::Txn { compares, success, failure } => {
-            members.list("if", compares.iter().map(compare)).list("then", success.iter().map(part));
-            members.list("else", failure.iter().map(part));
-            "txn"
-        }
-        Request::Revoke { lease } => {
-            members.put("lease", Datum::Integer(*lease));
-            "revoke"
-        }
+        Request::Txn { compares, success, failure } => Written::default()
+            .list("if", compares, compare)
+            .list("then", success, part)
+            .list("else", failure, part),
+        Request::Revoke { lease } => Written::default().put("lease", Datum::Integer(*lease)),
     };
-    (name, members.map())
+    (etcd_name(request), members.map())
 }
 
 /// An answer as it is written.
 pub fn etcd_answer(answer: &Answer) -> Datum {
-    let mut members = Written::default();
-    members.put("revision", number(answer.revision));
-    reply(&mut members, &answer.reply);
-    members.map()
+    reply(Written::default().put("revision", number(answer.revision)), &answer.reply).1
 }
 
-fn part(request: &Request) -> Datum {
-    let (name, asked) = etcd_request(request);
-    Datum::map([(name, asked)])
-}
-
-fn reply(members: &mut Written, reply: &Reply) {
-    match reply {
+/// The name of a reply, and its members after those that are given.
+fn reply(members: Written, answer: &Reply) -> (&'static str, Datum) {
+    let (name, members) = match answer {
+        Reply::Range { pairs, count } if *count == pairs.len() as u64 => {
+            ("range", members.list("kvs", pairs, pair))
+        }
         Reply::Range { pairs, count } => {
-            members.list("kvs", pairs.iter().map(pair));
-            if *count != pairs.len() as u64 {
-                members.put("count", number(*count));
-            }
+            ("range", members.list("kvs", pairs, pair).put("count", number(*count)))
         }
         Reply::Put { previous } => {
-            if let Some(previous) = previous {
-                members.put("prev", pair(previous));
-            }
+            ("put", members.unless_empty("prev", previous.as_ref().map(pair).unwrap_or_default()))
         }
         Reply::Delete { deleted, previous } => {
-            members.number("deleted", *deleted).list("prev", previous.iter().map(pair));
+            ("delete", members.unless_empty("deleted", number(*deleted)).list("prev", previous, pair))
         }
         Reply::Txn { succeeded, replies } => {
-            members.put("succeeded", Datum::Bool(*succeeded)).list("answers", replies.iter().map(named));
+            let part = |inner: &Reply| Datum::map([reply(Written::default(), inner)]);
+            ("txn", members.put("succeeded", Datum::Bool(*succeeded)).list("answers", replies, part))
         }
-        Reply::Revoke => {}
-    }
+        Reply::Revoke => ("revoke", members),
+    };
+    (name, members.map())
 }
 
-fn named(answer: &Reply) -> Datum {
-    let name = match answer {
-        Reply::Range { .. } => "range",
-        Reply::Put { .. } => "put",
-        Reply::Delete { .. } => "delete",
-        Reply::Txn { .. } => "txn",
-        Reply::Revoke => "revoke",
-    };
-    let mut members = Written::default();
-    reply(&mut members, answer);
-    Datum::map([(name, members.map())])
-}
+/// The relations of conditions, with their signs.
+const RELATIONS: [(Relation, &str); 4] =
+    [(Relation::Equal, "="), (Relation::NotEqual, "!="), (Relation::Greater, ">"), (Relation::Less, "<")];
 
 fn compare(compare: &Compare) -> Datum {
-    let mut members = Written::default();
-    members.span(&compare.span);
-    match &compare.operand {
-        Operand::Version(version) => members.put("version", number(*version)),
-        Operand::CreateRevision(revision) => members.put("create", number(*revision)),
-        Operand::ModRevision(revision) => members.put("mod", number(*revision)),
-        Operand::Value(value) => members.put("value", text(value)),
-        Operand::Lease(lease) => members.put("lease", Datum::Integer(*lease)),
+    let (name, operand) = match &compare.operand {
+        Operand::Version(version) => ("version", number(*version)),
+        Operand::CreateRevision(revision) => ("create", number(*revision)),
+        Operand::ModRevision(revision) => ("mod", number(*revision)),
+        Operand::Value(value) => ("value", text(value)),
+        Operand::Lease(lease) => ("lease", Datum::Integer(*lease)),
     };
-    let relation = match compare.relation {
-        Relation::Equal => "=",
-        Relation::NotEqual => "!=",
-        Relation::Greater => ">",
-        Relation::Less => "<",
-    };
-    members.put("is", Datum::text(relation));
-    members.map()
+    let (_, sign) = RELATIONS.iter().find(|(known, _)| *known == compare.relation).expect("all are listed");
+    Written::span(&compare.span).put(name, operand).put("is", Datum::text(sign)).map()
 }
 
 fn pair(pair: &Pair) -> Datum {
-    let mut members = Written::default();
-    members.put("key", text(&pair.key)).put("value", text(&pair.value));
-    members.put("create", number(pair.create_revision)).put("mod", number(pair.mod_revision));
-    members.put("version", number(pair.version)).signed("lease", pair.lease);
-    members.map()
+    let members = Written::pair(&pair.key, &pair.value).put("create", number(pair.create_revision));
+    let members = members.put("mod", number(pair.mod_revision)).put("version", number(pair.version));
+    members.unless_empty("lease", Datum::Integer(pair.lease)).map()
 }
 
-/// Bytes as a text, or as digits where they are none.
+/// Bytes as a text, or as hexadecimal digits if they are not UTF-8.
 fn text(bytes: &[u8]) -> Datum {
-    std::str::from_utf8(bytes).map_or_else(
-        |_| {
-            let mut digits = String::with_capacity(2 * bytes.len());
-            for byte in bytes {
-                let _ = write!(digits, "{byte:02x}");
-            }
-            Datum::map([("hex", Datum::text(digits))])
-        },
-        Datum::text,
-    )
+    let digits = || {
+        bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|it| char::from_digit(it.into(), 16))
+    };
+    str::from_utf8(bytes)
+        .map_or_else(|_| Datum::map([("hex", Datum::text(String::from_iter(digits())))]), Datum::text)
 }
 
 fn number(number: u64) -> Datum {
     Datum::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
-/// Members that are written one by one; what is nothing is left out.
+/// The members of a map that is being written.
 #[derive(Default)]
 struct Written(Vec<(&'static str, Datum)>);
 
 impl Written {
-    fn put(&mut self, name: &'static str, value: Datum) -> &mut Self {
+    fn pair(key: &[u8], value: &[u8]) -> Self {
+        Self(vec![("key", text(key)), ("value", text(value))])
+    }
+
+    fn span(span: &Span) -> Self {
+        let end = match &span.end {
+            SpanEnd::Single => Datum::Nil,
+            SpanEnd::Before(before) => text(before),
+            SpanEnd::Unbounded => Datum::text("\0"),
+        };
+        Self::default().put("key", text(&span.from)).unless_empty("end", end)
+    }
+
+    fn put(mut self, name: &'static str, value: Datum) -> Self {
         self.0.push((name, value));
         self
     }
 
-    fn number(&mut self, name: &'static str, value: u64) -> &mut Self {
-        if value == 0 { self } else { self.put(name, number(value)) }
-    }
-
-    fn signed(&mut self, name: &'static str, value: i64) -> &mut Self {
-        if value == 0 { self } else { self.put(name, Datum::Integer(value)) }
-    }
-
-    fn flag(&mut self, name: &'static str, is_on: bool) -> &mut Self {
-        if is_on { self.put(name, Datum::Bool(true)) } else { self }
-    }
-
-    fn list(&mut self, name: &'static str, values: impl Iterator<Item = Datum>) -> &mut Self {
-        let values: Vec<Datum> = values.collect();
-        if values.is_empty() { self } else { self.put(name, Datum::list(values)) }
-    }
-
-    fn span(&mut self, span: &Span) -> &mut Self {
-        self.put("key", text(&span.from));
-        match &span.end {
-            SpanEnd::Single => self,
-            SpanEnd::Before(before) => self.put("end", text(before)),
-            SpanEnd::Unbounded => self.put("end", Datum::text("\0")),
+    /// Leaves out nil, 0 and false.
+    fn unless_empty(self, name: &'static str, value: Datum) -> Self {
+        if matches!(value, Datum::Nil | Datum::Integer(0) | Datum::Bool(false)) {
+            self
+        } else {
+            self.put(name, value)
         }
+    }
+
+    fn list<T>(self, name: &'static str, items: &[T], write: impl Fn(&T) -> Datum) -> Self {
+        if items.is_empty() { self } else { self.put(name, Datum::List(items.iter().map(write).collect())) }
     }
 
     fn map(self) -> Datum {
@@ -244,7 +200,7 @@ impl Written {
     }
 }
 
-/// The members of a map, with what is said where one is missing or strange.
+/// The members of a map, which is being read. Errors name the map and the member.
 #[derive(Clone, Copy)]
 struct Members<'a> {
     operation: &'a Operation,
@@ -256,12 +212,14 @@ struct Members<'a> {
 
 impl<'a> Members<'a> {
     fn fault(&self, expected: String, found: &Datum) -> Fault {
-        let kind = if self.is_answer { "the answer to" } else { "what is asked in" };
-        let expected = format!("{kind} a {} to have {expected}", self.of);
-        match self.is_answer {
-            true => strange_answer(self.operation, &expected, found),
-            false => misfit(self.operation, &expected, found),
+        if self.is_answer {
+            return strange_answer(
+                self.operation,
+                &format!("the answer to a {} to have {expected}", self.of),
+                found,
+            );
         }
+        misfit(self.operation, &format!("a {} to have {expected}", self.of), found)
     }
 
     fn bad<T>(&self, expected: impl Into<String>) -> Result<T, Fault> {
@@ -276,83 +234,73 @@ impl<'a> Members<'a> {
         self.value.get(name).filter(|value| !value.is_nil())
     }
 
-    fn number(&self, name: &str) -> Result<u64, Fault> {
-        match self.get(name).and_then(Datum::as_integer).and_then(|value| u64::try_from(value).ok()) {
-            Some(number) => Ok(number),
-            None => self.bad(format!("\"{name}\", a whole number")),
-        }
+    /// The member with a name, which `read` understands if it is of this `kind`. A missing member
+    /// has the value `missing`, if there is one.
+    fn member<T>(
+        &self,
+        name: &str,
+        kind: &str,
+        missing: Option<T>,
+        read: impl Fn(&'a Datum) -> Option<T>,
+    ) -> Result<T, Fault> {
+        self.get(name).map_or(missing, read).map_or_else(|| self.bad(format!("\"{name}\", {kind}")), Ok)
     }
 
-    fn number_or_none(&self, name: &str) -> Result<u64, Fault> {
-        self.get(name).map_or(Ok(0), |_| self.number(name))
+    fn number(&self, name: &str, missing: Option<u64>) -> Result<u64, Fault> {
+        self.member(name, "a whole number", missing, Datum::as_unsigned)
     }
 
-    fn signed_or_none(&self, name: &str) -> Result<i64, Fault> {
-        match self.get(name) {
-            None => Ok(0),
-            Some(Datum::Integer(number)) => Ok(*number),
-            Some(_) => self.bad(format!("\"{name}\" to be a whole number")),
-        }
+    fn lease(&self) -> Result<i64, Fault> {
+        self.member("lease", "a whole number", Some(0), Datum::as_integer)
     }
 
-    fn flag(&self, name: &str) -> Result<bool, Fault> {
-        match self.get(name) {
-            None => Ok(false),
-            Some(Datum::Bool(is_on)) => Ok(*is_on),
-            Some(_) => self.bad(format!("\"{name}\" to be true or false")),
-        }
+    fn flag(&self, name: &str, missing: Option<bool>) -> Result<bool, Fault> {
+        self.member(name, "true or false", missing, |it| {
+            if let Datum::Bool(is_on) = *it { Some(is_on) } else { None }
+        })
     }
 
     fn blob(&self, name: &str) -> Result<Blob, Fault> {
-        match self.get(name).and_then(bytes_of) {
-            Some(blob) => Ok(blob),
-            None => self.bad(format!("\"{name}\", a text, or {{\"hex\":\"…\"}}")),
-        }
+        self.member(name, "a text, or {\"hex\":\"…\"}", None, bytes_of)
     }
 
     fn list(&self, name: &str) -> Result<&'a [Datum], Fault> {
-        match self.get(name) {
-            None => Ok(&[]),
-            Some(Datum::List(values)) => Ok(values),
-            Some(_) => self.bad(format!("\"{name}\" to be a list")),
-        }
+        self.member(name, "a list", Some(&[]), Datum::as_list)
     }
 
     fn span(&self) -> Result<Span, Fault> {
         let from = self.blob("key")?;
-        let end = match self.get("end") {
-            None => SpanEnd::Single,
-            Some(_) => match &*self.blob("end")? {
-                [] => SpanEnd::Single,
-                [0] => SpanEnd::Unbounded,
-                before => SpanEnd::Before(before.into()),
-            },
+        let end = match self.get("end").map(|_| self.blob("end")).transpose()?.as_deref() {
+            None | Some([]) => SpanEnd::Single,
+            Some([0]) => SpanEnd::Unbounded,
+            Some(before) => SpanEnd::Before(before.into()),
         };
         Ok(Span { from, end })
     }
 
     fn request(&self, name: &str) -> Result<Request, Fault> {
         if !FUNCTIONS.contains(&name) {
-            let expected = "range, put, delete, txn or revoke, which an etcd is asked";
-            return Err(misfit(self.operation, expected, name));
+            return Err(misfit(self.operation, "range, put, delete, txn or revoke", name));
         }
         if !matches!(self.value, Datum::Map(_)) {
-            let expected = format!("what is asked of an etcd in a \"value\" such as {}", example(name));
+            let expected = format!("a request to an etcd in a \"value\" such as {}", example(name));
             return Err(misfit(self.operation, &expected, self.value));
         }
         Ok(match name {
             "range" => Request::Range {
                 span: self.span()?,
-                limit: self.number_or_none("limit")?,
-                count_only: self.flag("count_only")?,
+                limit: self.number("limit", Some(0))?,
+                count_only: self.flag("count_only", Some(false))?,
             },
             "put" => Request::Put {
                 key: self.blob("key")?,
                 value: self.blob("value")?,
-                lease: self.signed_or_none("lease")?,
-                return_previous: self.flag("prev")?,
+                lease: self.lease()?,
+                return_previous: self.flag("prev", Some(false))?,
             },
-            "delete" => Request::Delete { span: self.span()?, return_previous: self.flag("prev")? },
+            "delete" => {
+                Request::Delete { span: self.span()?, return_previous: self.flag("prev", Some(false))? }
+            }
             "txn" => {
                 let compares = self.list("if")?.iter().map(|each| self.within(each, "condition").compare());
                 Request::Txn {
@@ -361,7 +309,7 @@ impl<'a> Members<'a> {
                     failure: self.parts("else")?,
                 }
             }
-            _ => Request::Revoke { lease: self.signed_or_none("lease")? },
+            _ => Request::Revoke { lease: self.lease()? },
         })
     }
 
@@ -371,11 +319,11 @@ impl<'a> Members<'a> {
 
     /// A request within a transaction.
     fn part(&self, part: &'a Datum) -> Result<Request, Fault> {
-        let Some((name, asked)) = single(part) else {
+        let Some((name, requested)) = single(part) else {
             let expected = "requests such as {\"put\":{…}}, one in each map".to_owned();
             return Err(self.fault(expected, part));
         };
-        self.within(asked, name).request(name)
+        self.within(requested, name).request(name)
     }
 
     fn compare(&self) -> Result<Compare, Fault> {
@@ -386,18 +334,13 @@ impl<'a> Members<'a> {
         };
         let operand = match name {
             "value" => Operand::Value(self.blob(name)?),
-            "version" => Operand::Version(self.number(name)?),
-            "create" => Operand::CreateRevision(self.number(name)?),
-            "mod" => Operand::ModRevision(self.number(name)?),
-            _ => Operand::Lease(self.signed_or_none(name)?),
+            "version" => Operand::Version(self.number(name, None)?),
+            "create" => Operand::CreateRevision(self.number(name, None)?),
+            "mod" => Operand::ModRevision(self.number(name, None)?),
+            _ => Operand::Lease(self.lease()?),
         };
-        let relation = match self.get("is").map(|is| is.as_name().unwrap_or_default()) {
-            None | Some("=") => Relation::Equal,
-            Some("!=") => Relation::NotEqual,
-            Some(">") => Relation::Greater,
-            Some("<") => Relation::Less,
-            Some(_) => return self.bad("\"is\" to be =, !=, < or >"),
-        };
+        let known = |sign: &Datum| Some(RELATIONS.iter().find(|(_, known)| sign.as_name() == Some(known))?.0);
+        let relation = self.member("is", "one of =, !=, < and >", Some(Relation::Equal), known)?;
         Ok(Compare { span: self.span()?, operand, relation })
     }
 
@@ -408,34 +351,30 @@ impl<'a> Members<'a> {
         Ok(match request {
             Request::Range { .. } => {
                 let pairs = self.pairs("kvs")?;
-                let count = self.get("count").map_or(Ok(pairs.len() as u64), |_| self.number("count"))?;
-                Reply::Range { pairs, count }
+                Reply::Range { count: self.number("count", Some(pairs.len() as u64))?, pairs }
             }
             Request::Put { .. } => {
                 let previous = self.get("prev").map(|previous| self.pair(previous));
                 Reply::Put { previous: previous.transpose()? }
             }
             Request::Delete { .. } => {
-                Reply::Delete { deleted: self.number_or_none("deleted")?, previous: self.pairs("prev")? }
+                Reply::Delete { deleted: self.number("deleted", Some(0))?, previous: self.pairs("prev")? }
             }
             Request::Txn { success, failure, .. } => {
-                let Some(Datum::Bool(succeeded)) = self.get("succeeded") else {
-                    return self.bad("\"succeeded\", true or false");
-                };
-                let asked = if *succeeded { success } else { failure };
+                let succeeded = self.flag("succeeded", None)?;
+                let (list, requested) = if succeeded { ("then", success) } else { ("else", failure) };
                 let answers = self.list("answers")?;
-                if answers.len() != asked.len() {
-                    let list = if *succeeded { "then" } else { "else" };
-                    return self.bad(format!("{} answers, as \"{list}\" has requests", asked.len()));
+                if answers.len() != requested.len() {
+                    return self.bad(format!("{} answers, as \"{list}\" has requests", requested.len()));
                 }
-                let replies = asked.iter().zip(answers).map(|(asked, answer)| {
-                    let name = etcd_name(asked);
+                let replies = requested.iter().zip(answers).map(|(requested, answer)| {
+                    let name = etcd_name(requested);
                     match single(answer) {
-                        Some((same, answer)) if same == name => self.within(answer, name).reply(asked),
+                        Some((same, answer)) if same == name => self.within(answer, name).reply(requested),
                         _ => Err(self.fault(format!("{{\"{name}\":{{…}}}} in its place"), answer)),
                     }
                 });
-                Reply::Txn { succeeded: *succeeded, replies: replies.collect::<Result<_, _>>()? }
+                Reply::Txn { succeeded, replies: replies.collect::<Result<_, _>>()? }
             }
             Request::Revoke { .. } => Reply::Revoke,
         })
@@ -473,21 +412,13 @@ fn example(name: &str) -> &'static str {
 
 /// The name and the value of a map with one member.
 fn single(value: &Datum) -> Option<(&str, &Datum)> {
-    match value {
-        Datum::Map(entries) => match &entries[..] {
-            [(name, value)] => Some((name.as_name()?, value)),
-            _ => None,
-        },
-        _ => None,
-    }
+    let [(name, value)] = value.as_map()? else { return None };
+    Some((name.as_name()?, value))
 }
 
 fn pair_of(value: &Datum) -> Option<Pair> {
-    let number = |name| value.get(name)?.as_integer().and_then(|number| u64::try_from(number).ok());
-    let lease = match value.get("lease") {
-        None | Some(Datum::Nil) => 0,
-        Some(lease) => lease.as_integer()?,
-    };
+    let number = |name| value.get(name)?.as_unsigned();
+    let lease = value.get("lease").filter(|lease| !lease.is_nil()).map_or(Some(0), Datum::as_integer)?;
     Some(Pair {
         key: bytes_of(value.get("key")?)?,
         value: bytes_of(value.get("value")?)?,
@@ -531,14 +462,8 @@ mod tests {
     }
 
     fn some_pair(value: &[u8]) -> Pair {
-        Pair {
-            key: b"k"[..].into(),
-            value: value.into(),
-            create_revision: 2,
-            mod_revision: 7,
-            version: 3,
-            lease: -4,
-        }
+        let (key, value) = (b"k"[..].into(), value.into());
+        Pair { key, value, create_revision: 2, mod_revision: 7, version: 3, lease: -4 }
     }
 
     #[test]

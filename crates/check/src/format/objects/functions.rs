@@ -8,9 +8,6 @@ use super::super::members::plain;
 
 /// The canonical name of an operation, or its own if it has none.
 pub(in crate::format) fn canonical(name: &str) -> &str {
-    if KNOWN.contains(&name) {
-        return name;
-    }
     match &*plain(name) {
         "read" | "load" | "fetch" | "lookup" => "read",
         "get" => "get",
@@ -46,30 +43,6 @@ pub(in crate::format) fn amount(name: &str, value: Datum) -> Datum {
         other => other,
     }
 }
-
-/// Names that are known as they are.
-const KNOWN: [&str; 20] = [
-    "read",
-    "write",
-    "cas",
-    "r",
-    "w",
-    "get",
-    "put",
-    "append",
-    "delete",
-    "txn",
-    "enqueue",
-    "dequeue",
-    "add",
-    "add-and-get",
-    "remove",
-    "contains",
-    "elements",
-    "acquire",
-    "release",
-    "use",
-];
 
 /// Whether an operation only reads: its argument can only name the object.
 pub(crate) fn is_question(function: &str) -> bool {

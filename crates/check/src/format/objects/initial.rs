@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::super::datum::Datum;
-use super::super::log::{Ending, Log, Operation};
+use super::super::log::{Log, Operation};
 use super::keys::{Keying, keying};
 use super::{Object, returned};
 
@@ -67,23 +67,15 @@ fn of_operation<'a>(keying: Keying, operation: &'a Operation, access: &mut dyn F
     let Ok(parts) = keying.split(operation) else { return };
     let key = parts.key.unwrap_or(ALONE);
     match &*operation.function {
-        "read" | "r" | "get" => {
-            if let Some(value) = parts.answer {
-                access(Access::Read(key, value));
-            }
-        }
-        "cas" => {
-            if let Some((_, new)) = parts.argument.as_pair() {
-                access(Access::Write(key, new));
-            }
-        }
+        "read" | "r" | "get" => parts.answer.into_iter().for_each(|value| access(Access::Read(key, value))),
+        "cas" => parts.argument.as_pair().into_iter().for_each(|(_, new)| access(Access::Write(key, new))),
         _ => access(Access::Write(key, parts.argument)),
     }
 }
 
 fn of_transaction<'a>(_: Keying, operation: &'a Operation, access: &mut dyn FnMut(Access<'a>)) {
     let answered = returned(operation).filter(|value| !value.is_nil());
-    let is_answered = matches!(operation.ending, Ending::Returned { .. }) && answered.is_some();
+
     let list = answered.unwrap_or(&operation.argument);
     let mut own: BTreeSet<&Datum> = BTreeSet::new();
     for part in list.as_list().unwrap_or_default() {
@@ -93,7 +85,9 @@ fn of_transaction<'a>(_: Keying, operation: &'a Operation, access: &mut dyn FnMu
                 own.insert(key);
                 access(Access::Write(key, value));
             }
-            Some("r" | "read") if is_answered && !own.contains(key) => access(Access::Read(key, value)),
+            Some("r" | "read") if answered.is_some() && !own.contains(key) => {
+                access(Access::Read(key, value))
+            }
             _ => {}
         }
     }

@@ -29,18 +29,13 @@ pub fn keying(log: &Log) -> Keying {
         return Keying::Field;
     }
     // A read's argument is only its key.
-    let mut reads = log.operations.iter().filter(|operation| &*operation.function == "read").peekable();
-    let is_tuple = |value: &Datum| value.as_pair().is_some();
-    let of_reads = reads.peek().is_some() && reads.all(|operation| is_tuple(&operation.argument));
-    let mut swaps = log.operations.iter().filter(|operation| &*operation.function == "cas").peekable();
-    let of_swaps = swaps.peek().is_some()
-        && swaps.all(|operation| {
-            operation
-                .argument
-                .as_pair()
-                .is_some_and(|(key, value)| key.as_list().is_none() && is_tuple(value))
-        });
-    if !of_reads && !of_swaps {
+    let are_all = |function: &str, is_keyed: fn((&Datum, &Datum)) -> bool| {
+        let mut all = log.operations.iter().filter(|operation| &*operation.function == function).peekable();
+        all.peek().is_some() && all.all(|operation| operation.argument.as_pair().is_some_and(is_keyed))
+    };
+    if !are_all("read", |_| true)
+        && !are_all("cas", |(key, value)| key.as_list().is_none() && value.as_pair().is_some())
+    {
         return Keying::Single;
     }
     Keying::Tuple { is_versioned: log.operations.iter().any(has_version) }
@@ -69,13 +64,9 @@ impl Keying {
             }
             return Ok(Parts { key, argument: &operation.argument, answer });
         };
-        let Some((key, argument)) = operation.argument.as_pair() else {
-            return Err(misfit(
-                operation,
-                "a tuple `[key value]`, as other operations have",
-                &operation.argument,
-            ));
-        };
+        let no_tuple =
+            || misfit(operation, "a tuple `[key value]`, as other operations have", &operation.argument);
+        let (key, argument) = operation.argument.as_pair().ok_or_else(no_tuple)?;
         // A result may lack the key.
         let answer = answer.map(|answer| match answer.as_pair() {
             Some((same, value)) if same == key => value,

@@ -6,24 +6,23 @@
 
 use super::super::Format;
 use super::super::datum::Datum;
-use super::super::error::Fault;
 use super::super::log::Operation;
 use super::keys::{Keying, Parts};
-use super::{Object, has_failed, misfit};
+use super::{Converted, Object, has_failed, misfit};
 use crate::specification::{ANYBODY, LockInput, LockOutput};
 
 /// An operation of a lock.
 ///
 /// # Errors
-/// It is something else.
+/// The operation does not fit this object.
 pub fn lock(
     object: Object,
     format: Format,
     keying: Keying,
     operation: &Operation,
-) -> Result<Option<(LockInput, Option<LockOutput>)>, Fault> {
+) -> Converted<LockInput, LockOutput> {
     let Parts { argument, answer, .. } = keying.split(operation)?;
-    let owner = match argument.as_integer().and_then(|owner| u64::try_from(owner).ok()) {
+    let owner = match argument.as_unsigned() {
         _ if object == Object::Mutex => ANYBODY,
         Some(owner) => owner,
         None => operation.client.0,
@@ -32,20 +31,16 @@ pub fn lock(
     let choose = |refused, granted| answer.map(|_| if is_refused { refused } else { granted });
     let (input, output) = match &*operation.function {
         "acquire" => {
-            let token = match answer {
-                Some(Datum::Integer(token)) if format == Format::Lines => u64::try_from(*token).ok(),
-                _ => None,
-            };
+            let token = answer.and_then(Datum::as_unsigned).filter(|_| format == Format::Lines);
             (LockInput::Acquire { owner }, choose(LockOutput::Busy, LockOutput::Acquired(token)))
         }
         "release" => (LockInput::Release { owner }, choose(LockOutput::NotHeld, LockOutput::Released)),
         "use" if object == Object::Lock => {
-            let token = argument.as_integer().and_then(|token| u64::try_from(token).ok());
             let token =
-                token.ok_or_else(|| misfit(operation, "the fencing token, a whole number", argument))?;
+                argument.as_unsigned().ok_or_else(|| misfit(operation, "a fencing token", argument))?;
             (LockInput::Use { token }, choose(LockOutput::Fenced, LockOutput::Used))
         }
-        other => return Err(misfit(operation, "acquire or release, which a lock is asked", other)),
+        other => return Err(misfit(operation, "acquire or release", other)),
     };
     Ok((!has_failed(operation)).then_some((input, output)))
 }

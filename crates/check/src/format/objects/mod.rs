@@ -15,13 +15,14 @@ mod store;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::str::FromStr;
 
 use super::datum::Datum;
 use super::error::Fault;
 use super::log::{Ending, Log, Operation};
 use crate::history::{History, OperationId, Recorder};
+use crate::words::joined;
 
+pub use super::header::Object;
 pub(super) use etcd::FUNCTIONS as ETCD_FUNCTIONS;
 pub use etcd::{etcd, etcd_answer, etcd_request, etcd_store};
 pub(crate) use functions::is_question;
@@ -34,71 +35,7 @@ pub use plain::{counter, queue, set};
 pub use register::{cas_register, tells_refusals};
 pub use store::{entries, entry};
 
-/// A kind of object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Object {
-    /// Read and write.
-    Register,
-    /// Read, write, compare-and-swap.
-    CasRegister,
-    /// Get, put, append, delete, compare-and-swap of texts at keys.
-    KeyValue,
-    /// Requests and answers of an etcd, with revisions.
-    Etcd,
-    /// Enqueue and dequeue.
-    Queue,
-    /// Add, remove, contains, and all elements.
-    Set,
-    /// Add, and read.
-    Counter,
-    /// Acquire and release, and use with a fencing token; owners count.
-    Lock,
-    /// Acquire and release, by anybody.
-    Mutex,
-    /// Transactions that append to lists and read them.
-    ListAppend,
-    /// Transactions that write registers and read them.
-    ReadWrite,
-}
-
 impl Object {
-    /// All of them.
-    pub const ALL: [Self; 11] = [
-        Self::Register,
-        Self::CasRegister,
-        Self::KeyValue,
-        Self::Etcd,
-        Self::Queue,
-        Self::Set,
-        Self::Counter,
-        Self::Lock,
-        Self::Mutex,
-        Self::ListAppend,
-        Self::ReadWrite,
-    ];
-
-    /// Its name on the command line and in files.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Register => "register",
-            Self::CasRegister => "cas-register",
-            Self::KeyValue => "kv",
-            Self::Etcd => "etcd",
-            Self::Queue => "queue",
-            Self::Set => "set",
-            Self::Counter => "counter",
-            Self::Lock => "lock",
-            Self::Mutex => "mutex",
-            Self::ListAppend => "list-append",
-            Self::ReadWrite => "rw-register",
-        }
-    }
-
-    /// Whether its operations are transactions.
-    pub fn is_transactional(self) -> bool {
-        matches!(self, Self::ListAppend | Self::ReadWrite)
-    }
-
     /// What a log is about: what its header says, or what its operations look like.
     ///
     /// # Errors
@@ -111,10 +48,8 @@ impl Object {
         let is_among = |names: &[&str]| functions.iter().all(|function| names.contains(function));
         let has = |name: &str| functions.contains(name);
         if functions.is_empty() {
-            return Err(format!(
-                "line 1: expected operations, {}, found none in the whole history",
-                log.format.operation()
-            ));
+            let example = log.format.operation();
+            return Err(format!("line 1: expected operations, {example}, found none in the whole history"));
         }
         let is_request = |operation: &Operation| matches!(operation.argument, Datum::Map(_));
         if is_among(&etcd::FUNCTIONS) && log.operations.iter().all(is_request) {
@@ -129,13 +64,13 @@ impl Object {
             }
             return Ok(transactional(log));
         }
-        if let Some(read) = log.operations.iter().find(|operation| returned_map(operation)) {
+        let returned_map =
+            |read: &&Operation| &*read.function == "read" && returned(read).and_then(Datum::as_map).is_some();
+        if let Some(read) = log.operations.iter().find(returned_map) {
             return Err(format!(
-                "the read of line {} returned several values at once, as in a test of bank accounts; such an object is \
-                 not known here, but the same reads and writes are, written as transactions ({} or {})",
-                read.place.line,
-                Self::ListAppend,
-                Self::ReadWrite
+                "the read of line {} returned several values at once, as in a test of bank accounts; write the \
+                 reads and writes of such an object as transactions (list-append or rw-register)",
+                read.place.line
             ));
         }
         if let Some(object) = read_at_once(log)? {
@@ -166,52 +101,26 @@ impl Object {
         }
         Err(unknown_object(log, &functions))
     }
-
-    /// All names, for a sentence.
-    pub fn names() -> String {
-        Self::ALL.map(Self::name).join(", ")
-    }
 }
 
 /// The message for operations that fit no object: what is known of such tests, or the kinds of
 /// objects.
 fn unknown_object(log: &Log, functions: &BTreeSet<&str>) -> String {
-    let first = |name: &str| log.operations.iter().find(|operation| &*operation.function == name);
-    let names = functions.iter().take(FUNCTIONS_SHOWN_MAX).map(|name| match first(name) {
-        Some(operation) => format!("{name} (line {})", operation.place.line),
-        None => (*name).to_owned(),
-    });
-    let asked = names.collect::<Vec<_>>().join(", ");
+    let first = |name: &&str| log.operations.iter().find(|operation| &*operation.function == *name);
+    let names = functions.iter().take(FUNCTIONS_SHOWN_MAX).filter_map(first);
+    let names = joined(names.map(|first| format!("{} (line {})", first.function, first.place.line)), ", ");
     let hint = if functions.contains("drain") {
-        "a drain of a queue is many dequeues at once, and it is not known in which order they were: write it as one dequeue each".to_owned()
+        "a drain is many dequeues in an unknown order: write it as one dequeue each"
     } else if functions.contains("transfer") {
-        format!(
-            "tests of bank accounts are judged if they are written as transactions ({})",
-            Object::ReadWrite
-        )
+        "write the operations of a test of bank accounts as transactions (rw-register)"
     } else {
-        format!("say with --spec what it is ({})", Object::names())
+        &format!("say with --spec what it is ({})", Object::names())
     };
-    format!("no object is known that is asked {asked}; {hint}")
+    format!("no known object has the operations {names}; {hint}")
 }
 
 /// How many functions a sentence names.
 const FUNCTIONS_SHOWN_MAX: usize = 8;
-
-impl fmt::Display for Object {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl FromStr for Object {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        let known = Self::ALL.into_iter().find(|object| object.name() == name);
-        known.ok_or_else(|| format!("one of {}", Self::names()))
-    }
-}
 
 /// The names of plain reads and writes.
 const ACCESSES: [&str; 6] = ["read", "r", "get", "write", "w", "put"];
@@ -243,10 +152,8 @@ fn read_at_once(log: &Log) -> Result<Option<Object>, String> {
         (_, None) => Ok(None),
         (None, Some(_)) => Ok(Some(Object::Set)),
         (Some(one), Some(several)) => Err(format!(
-            "the read of line {one} returned one value and that of line {several} a list, though none was written: say with --spec what \
-             it is ({} or {})",
-            Object::Register,
-            Object::Set
+            "the read of line {one} returned one value and that of line {several} a list, though none was \
+             written: say with --spec what it is (register or set)"
         )),
     }
 }
@@ -270,17 +177,18 @@ fn is_integer(value: &Datum) -> bool {
 
 /// Whether the argument or the result is a list of micro-operations: `[[r x nil] [w y 3]]`.
 fn is_transaction(operation: &Operation) -> bool {
-    let is_list =
-        |value: &Datum| value.as_list().is_some_and(|parts| !parts.is_empty() && parts.iter().all(is_part));
-    is_list(&operation.argument) || returned(operation).is_some_and(is_list)
+    has_parts(&operation.argument) || returned(operation).is_some_and(has_parts)
+}
+
+/// Whether a value is a list of micro-operations.
+pub(crate) fn has_parts(value: &Datum) -> bool {
+    value.as_list().is_some_and(|parts| !parts.is_empty() && parts.iter().all(is_part))
 }
 
 /// Whether a value is a micro-operation: its name, a key, and a value, which a read may leave out.
 pub(crate) fn is_part(value: &Datum) -> bool {
     let Some([name, _key, rest @ ..]) = value.as_list() else { return false };
-    rest.len() <= 1
-        && matches!(name, Datum::Word(_) | Datum::Text(_))
-        && name.as_name().is_some_and(|name| PARTS.contains(&name))
+    rest.len() <= 1 && name.as_name().is_some_and(|name| PARTS.contains(&name))
 }
 
 /// The names of micro-operations.
@@ -292,27 +200,21 @@ fn is_transaction_or_empty(operation: &Operation) -> bool {
     is_transaction(operation) || &*operation.function == "txn" || is_empty(&operation.argument)
 }
 
-/// Whether a read returned a map: values of many objects, by name.
-fn returned_map(operation: &Operation) -> bool {
-    &*operation.function == "read" && matches!(returned(operation), Some(Datum::Map(_)))
-}
-
 /// Which kind of transactions: those with appends are of lists.
 fn transactional(log: &Log) -> Object {
-    let is_append = |operation: &Operation| {
-        let of_lists = |part: &Datum| match part.as_list() {
-            // A read that returns a list is of a key to which elements were appended.
-            Some([name, _, value]) => name.as_name() == Some("append") || value.as_list().is_some(),
-            _ => false,
-        };
-        [Some(&operation.argument), returned(operation)]
-            .into_iter()
-            .flatten()
-            .filter_map(Datum::as_list)
-            .any(|parts| parts.iter().any(of_lists))
-    };
-    if log.operations.iter().any(is_append) { Object::ListAppend } else { Object::ReadWrite }
+    // A read that returns a list is of a key to which elements were appended.
+    let is_of_list = |part: &Datum| matches!(part.as_list(), Some([name, _, value]) if name.as_name() == Some("append") || value.as_list().is_some());
+    let values = log.operations.iter().flat_map(|operation| [Some(&operation.argument), returned(operation)]);
+    if values.flatten().filter_map(Datum::as_list).flatten().any(is_of_list) {
+        Object::ListAppend
+    } else {
+        Object::ReadWrite
+    }
 }
+
+/// An operation in the terms of a specification: its input and, if it returned, its output. Nothing
+/// if it is no part of the history, as failed operations usually are not.
+pub type Converted<I, O> = Result<Option<(I, Option<O>)>, Fault>;
 
 /// A history of a specification, with the index of each operation in the log.
 #[derive(Clone, Debug)]
@@ -323,15 +225,13 @@ pub struct Typed<I, O> {
     pub sources: Vec<usize>,
 }
 
-/// Converts a log into a history. `convert` returns the input and, if the operation returned, the
-/// output. It returns nothing for an operation that is not part of the history, as failed ones
-/// usually are not.
+/// Converts a log into a history, with `convert` for each operation.
 ///
 /// # Errors
-/// Those of `convert`.
+/// `convert` rejects an operation.
 pub fn typed<I, O>(
     log: &Log,
-    mut convert: impl FnMut(&Operation) -> Result<Option<(I, Option<O>)>, Fault>,
+    mut convert: impl FnMut(&Operation) -> Converted<I, O>,
 ) -> Result<Typed<I, O>, Fault> {
     let mut recorder = Recorder::new();
     let mut sources = Vec::new();
@@ -355,15 +255,12 @@ pub fn typed<I, O>(
 }
 
 /// The value with which an operation returned; nothing if it failed or is unknown.
-fn returned(operation: &Operation) -> Option<&Datum> {
-    match &operation.ending {
-        Ending::Returned { value, .. } => Some(value),
-        Ending::Failed { .. } | Ending::Unknown { .. } => None,
-    }
+pub(crate) fn returned(operation: &Operation) -> Option<&Datum> {
+    if let Ending::Returned { value, .. } = &operation.ending { Some(value) } else { None }
 }
 
 /// Whether an operation certainly did not happen.
-fn has_failed(operation: &Operation) -> bool {
+pub(crate) fn has_failed(operation: &Operation) -> bool {
     matches!(operation.ending, Ending::Failed { .. })
 }
 
@@ -374,9 +271,6 @@ fn misfit(operation: &Operation, expected: &str, found: impl fmt::Display) -> Fa
 
 /// The error for an unexpected result.
 fn strange_answer(operation: &Operation, expected: &str, found: impl fmt::Display) -> Fault {
-    let place = match &operation.ending {
-        Ending::Returned { place, .. } => *place,
-        Ending::Failed { .. } | Ending::Unknown { .. } => operation.place,
-    };
+    let place = if let Ending::Returned { place, .. } = operation.ending { place } else { operation.place };
     Fault::new(place, expected, format!("`{found}`"))
 }

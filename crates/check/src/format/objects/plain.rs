@@ -6,17 +6,14 @@ use super::super::datum::Datum;
 use super::super::error::Fault;
 use super::super::log::{Log, Operation};
 use super::keys::{Keying, Parts};
-use super::{has_failed, misfit, strange_answer};
+use super::{Converted, has_failed, misfit, strange_answer};
 use crate::specification::{CounterInput, CounterOutput, QueueInput, QueueOutput, SetInput, SetOutput};
 
 /// An operation of a queue.
 ///
 /// # Errors
-/// It is something else.
-pub fn queue(
-    keying: Keying,
-    operation: &Operation,
-) -> Result<Option<(QueueInput<Datum>, Option<QueueOutput<Datum>>)>, Fault> {
+/// The operation does not fit this object.
+pub fn queue(keying: Keying, operation: &Operation) -> Converted<QueueInput<Datum>, QueueOutput<Datum>> {
     let Parts { argument, answer, .. } = keying.split(operation)?;
     let (input, output) = match &*operation.function {
         "enqueue" => (QueueInput::Enqueue(argument.clone()), answer.map(|_| QueueOutput::Enqueued)),
@@ -24,7 +21,7 @@ pub fn queue(
             let taken = |answer: &Datum| (!answer.is_nil()).then(|| answer.clone());
             (QueueInput::Dequeue, answer.map(|answer| QueueOutput::Dequeued(taken(answer))))
         }
-        other => return Err(misfit(operation, "enqueue or dequeue, which a queue is asked", other)),
+        other => return Err(misfit(operation, "enqueue or dequeue", other)),
     };
     Ok((!has_failed(operation)).then_some((input, output)))
 }
@@ -34,12 +31,12 @@ pub fn queue(
 /// could have changed this value before.
 ///
 /// # Errors
-/// It is something else, or its response leaves open what must be known.
+/// The operation does not fit this object, or its response leaves open what must be known.
 pub fn set(
     keying: Keying,
     times_changed: &BTreeMap<(Option<Datum>, Datum), u64>,
     operation: &Operation,
-) -> Result<Option<(SetInput<Datum>, Option<SetOutput<Datum>>)>, Fault> {
+) -> Converted<SetInput<Datum>, SetOutput<Datum>> {
     let Parts { key, argument, answer } = keying.split(operation)?;
     let value = argument.clone();
     let changed = || match answer {
@@ -72,9 +69,7 @@ pub fn set(
             });
             (SetInput::Elements, elements.transpose()?)
         }
-        other => {
-            return Err(misfit(operation, "add, remove, contains or elements, which a set is asked", other));
-        }
+        other => return Err(misfit(operation, "add, remove, contains or elements", other)),
     };
     Ok((!has_failed(operation)).then_some((input, output)))
 }
@@ -101,11 +96,8 @@ pub(crate) fn times_changed(
 /// An operation of a counter.
 ///
 /// # Errors
-/// It is something else.
-pub fn counter(
-    keying: Keying,
-    operation: &Operation,
-) -> Result<Option<(CounterInput, Option<CounterOutput>)>, Fault> {
+/// The operation does not fit this object.
+pub fn counter(keying: Keying, operation: &Operation) -> Converted<CounterInput, CounterOutput> {
     let Parts { argument, answer, .. } = keying.split(operation)?;
     let amount = || argument.as_integer().ok_or_else(|| misfit(operation, "a whole number to add", argument));
     let shown = || {
@@ -121,9 +113,7 @@ pub fn counter(
         "read" => (CounterInput::Read, shown()?),
         "add" => (CounterInput::Add(amount()?), answer.map(|_| CounterOutput::Added)),
         "add-and-get" => (CounterInput::AddAndGet(amount()?), shown()?),
-        other => {
-            return Err(misfit(operation, "read, add or add-and-get, which a counter is asked", other));
-        }
+        other => return Err(misfit(operation, "read, add or add-and-get", other)),
     };
     Ok((!has_failed(operation)).then_some((input, output)))
 }

@@ -12,7 +12,7 @@ use super::super::datum::Datum;
 use super::super::error::Fault;
 use super::super::log::{Ending, Log, Operation};
 use super::keys::{Keying, Parts};
-use super::{Object, misfit};
+use super::{Converted, Object, has_failed, misfit};
 use crate::specification::{CasInput, CasOutput};
 
 /// Whether in this log a compare-and-swap that failed without a reason has observed another value.
@@ -27,41 +27,34 @@ pub fn tells_refusals(log: &Log) -> bool {
 /// whether one that failed without a reason is an observation ([`tells_refusals`]).
 ///
 /// # Errors
-/// It is something else.
+/// The operation does not fit this object.
 pub fn cas_register(
     object: Object,
     tells_refusals: bool,
     keying: Keying,
     operation: &Operation,
-) -> Result<Option<(CasInput<Datum>, Option<CasOutput<Datum>>)>, Fault> {
+) -> Converted<CasInput<Datum>, CasOutput<Datum>> {
     let Parts { argument, answer, .. } = keying.split(operation)?;
     let is_refusal = tells_refusals
         && matches!(&operation.ending, Ending::Failed { error: None, value, .. } if *value == operation.argument);
-    match &*operation.function {
-        "read" | "r" | "get" => {
-            Ok((!super::has_failed(operation))
-                .then(|| (CasInput::Read, answer.cloned().map(CasOutput::Value))))
-        }
-        "write" | "w" | "put" => Ok((!super::has_failed(operation))
-            .then(|| (CasInput::Write(argument.clone()), answer.map(|_| CasOutput::Written)))),
+    let (input, output) = match &*operation.function {
+        "read" | "r" | "get" => (CasInput::Read, answer.cloned().map(CasOutput::Value)),
+        "write" | "w" | "put" => (CasInput::Write(argument.clone()), answer.map(|_| CasOutput::Written)),
         "cas" if object == Object::CasRegister => {
-            let Some((expected, new)) = argument.as_pair() else {
-                return Err(misfit(operation, "a compare-and-swap of `[expected new]`", argument));
-            };
+            let (expected, new) = swap(operation, argument)?;
             let input = CasInput::CompareAndSwap { expected: expected.clone(), new: new.clone() };
-            Ok(match answer {
-                Some(answer) => Some((input, Some(CasOutput::Swapped(*answer != Datum::Bool(false))))),
-                None if is_refusal => Some((input, Some(CasOutput::Swapped(false)))),
-                None if super::has_failed(operation) => None,
-                None => Some((input, None)),
-            })
+            if is_refusal {
+                return Ok(Some((input, Some(CasOutput::Swapped(false)))));
+            }
+            (input, answer.map(|answer| CasOutput::Swapped(*answer != Datum::Bool(false))))
         }
-        other => {
-            let expected = match object {
-                Object::CasRegister => "read, write or cas, which a cas-register is asked",
-                _ => "read or write, which a register is asked",
-            };
-            Err(misfit(operation, expected, other))
-        }
-    }
+        other if object == Object::CasRegister => return Err(misfit(operation, "read, write or cas", other)),
+        other => return Err(misfit(operation, "read or write", other)),
+    };
+    Ok((!has_failed(operation)).then_some((input, output)))
+}
+
+/// The expected and the new value of a compare-and-swap.
+pub(super) fn swap<'a>(operation: &Operation, argument: &'a Datum) -> Result<(&'a Datum, &'a Datum), Fault> {
+    argument.as_pair().ok_or_else(|| misfit(operation, "a compare-and-swap of `[expected new]`", argument))
 }

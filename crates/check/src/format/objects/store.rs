@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use super::super::datum::Datum;
-use super::super::error::Fault;
 use super::super::log::{Ending, Log, Operation};
 use super::keys::{Keying, Parts};
-use super::{has_failed, misfit};
+use super::{Converted, has_failed, misfit};
 use crate::specification::{Entry, EntryInput, EntryOutput};
 
 /// The initial text at a key. If some reads return an empty text and none returns nil, the store
@@ -31,11 +30,8 @@ pub fn entry(log: &Log) -> Entry {
 /// An operation of a key-value store, at its key.
 ///
 /// # Errors
-/// It is something else.
-pub fn entries(
-    keying: Keying,
-    operation: &Operation,
-) -> Result<Option<(EntryInput, Option<EntryOutput>)>, Fault> {
+/// The operation does not fit this object.
+pub fn entries(keying: Keying, operation: &Operation) -> Converted<EntryInput, EntryOutput> {
     let Parts { argument, answer, .. } = keying.split(operation)?;
     let needed = || text(argument).ok_or_else(|| misfit(operation, "a text to put or to append", argument));
     let done = answer.map(|_| EntryOutput::Done);
@@ -45,16 +41,12 @@ pub fn entries(
         "append" => (EntryInput::Append(needed()?), done),
         "delete" => (EntryInput::Delete, done),
         "cas" => {
-            let Some((expected, new)) = argument.as_pair() else {
-                return Err(misfit(operation, "a compare-and-swap of `[expected new]`", argument));
-            };
+            let (expected, new) = super::register::swap(operation, argument)?;
             let new = text(new).ok_or_else(|| misfit(operation, "a text to swap in", new))?;
             let swapped = answer.map(|answer| EntryOutput::Swapped(*answer != Datum::Bool(false)));
             (EntryInput::CompareAndSwap { expected: text(expected), new }, swapped)
         }
-        other => {
-            return Err(misfit(operation, "get, put, append, delete or cas, which a kv is asked", other));
-        }
+        other => return Err(misfit(operation, "get, put, append, delete or cas", other)),
     };
     Ok((!has_failed(operation)).then_some((input, output)))
 }

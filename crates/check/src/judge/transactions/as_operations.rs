@@ -7,7 +7,7 @@
 //! but needs nothing from the values.
 
 use super::{expected, parts};
-use crate::format::objects::{Typed, typed};
+use crate::format::objects::{Converted, Typed, has_failed, typed};
 use crate::format::{Datum, Ending, Fault, Log, Object, Operation};
 use crate::judge::Question;
 use crate::judge::names::renamed;
@@ -29,17 +29,13 @@ pub(super) fn settle(
     question: &Question<'_>,
     judgements: &mut [Judgement],
 ) -> Result<(), Fault> {
-    let is_open = |judgement: &Judgement| matches!(judgement.finding, Finding::Unknown { .. });
+    let is_open = Judgement::is_unknown;
     if !judgements.iter().any(is_open) {
         return Ok(());
     }
     let typed = typed(log, convert)?;
     let spec = MultiRegister::new(initial.clone());
-    let wants = |model: Model| {
-        judgements.iter().any(|judgement| {
-            is_open(judgement) && (judgement.model == model || model.implies(judgement.model))
-        })
-    };
+    let wants = |model: Model| judgements.iter().any(|open| is_open(open) && model.implies(open.model));
     let limits = question.effort.limits;
     let configurations_max = limits.configurations_max.min(CONFIGURATIONS_MAX);
     let effort = Effort { limits: Limits { configurations_max, ..limits }, ..question.effort };
@@ -48,8 +44,7 @@ pub(super) fn settle(
         let verdict = check_with(&spec, &typed.history, effort);
         found.push(in_terms_of_transactions(Judgement::from(verdict), Model::StrictSerializable, &typed));
     }
-    let is_settled = |found: &[Judgement]| found.iter().any(|judgement| judgement.finding == Finding::Kept);
-    if !is_settled(&found) && wants(Model::StrongSessionSerializable) {
+    if !found.iter().any(Judgement::is_kept) && wants(Model::StrongSessionSerializable) {
         let judgement = sequential::check(&spec, &typed.history, effort);
         found.push(in_terms_of_transactions(judgement, Model::StrongSessionSerializable, &typed));
     }
@@ -65,25 +60,18 @@ pub(super) fn settle(
 
 /// The same finding for the model of transactions, with the numbers of the log.
 fn in_terms_of_transactions(judgement: Judgement, model: Model, typed: &Typed<Input, Output>) -> Judgement {
-    let finding = match judgement.finding {
-        Finding::Broken(breach) => {
-            let mut breach = renamed(*breach, &typed.sources, 'T');
-            if let (Model::StrictSerializable, Some(last)) = (model, breach.witness.first()) {
-                let transaction = last.id.0;
-                breach.sentence = format!(
-                    "T{transaction} cannot have taken effect at any moment between its invocation and its return"
-                );
-            }
-            Finding::Broken(Box::new(breach))
-        }
-        other => other,
-    };
+    let mut finding = renamed(judgement, &typed.sources, 'T').finding;
+    if let (Model::StrictSerializable, Finding::Broken(breach)) = (model, &mut finding) {
+        let last = breach.witness[0].id.0;
+        breach.sentence =
+            format!("T{last} cannot have taken effect at any moment between its invocation and its return");
+    }
     Judgement { model, finding }
 }
 
 /// A transaction that may have happened, and what its reads returned.
-fn convert(operation: &Operation) -> Result<Option<(Input, Option<Output>)>, Fault> {
-    if matches!(operation.ending, Ending::Failed { .. }) {
+fn convert(operation: &Operation) -> Converted<Input, Output> {
+    if has_failed(operation) {
         return Ok(None);
     }
     let (parts, was_answered) = parts(Object::ReadWrite, operation)?;

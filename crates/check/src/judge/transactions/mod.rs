@@ -10,7 +10,7 @@ mod as_operations;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Anomalous, Explained, Question, without_core};
+use super::{Anomalous, Explained, Question};
 use crate::format::objects::initial_value;
 use crate::format::{Datum, Ending, Fault, Log, Object, Operation};
 use crate::model::{Judgement, Model};
@@ -43,7 +43,10 @@ pub(super) fn judge(
         breaks: witness.breaks,
         operations: witness.transactions.iter().map(|transaction| transaction.index()).collect(),
     });
-    Ok((report.judgements.into_iter().map(without_core).collect(), anomalies.collect()))
+    Ok((
+        report.judgements.into_iter().map(|judgement| Explained { judgement, core: None }).collect(),
+        anomalies.collect(),
+    ))
 }
 
 /// If the initial value was also written to a register, the sentence that says so. Then it cannot
@@ -97,10 +100,8 @@ fn times(log: &Log, builder: &mut Builder) -> Vec<(Duration, Duration)> {
     let mut times = vec![(Duration::ZERO, Duration::MAX); log.operations.len()];
     for (rank, end) in log.ends().enumerate() {
         let at = if is_exact { end.at } else { Duration::from_nanos(rank as u64) };
-        match end.is_invocation {
-            true => times[end.operation].0 = at,
-            false => times[end.operation].1 = at,
-        }
+        let (invoked, ended) = &mut times[end.operation];
+        *(if end.is_invocation { invoked } else { ended }) = at;
     }
     times
 }
@@ -193,7 +194,7 @@ const NAMED_KEYS_FROM: u64 = 1 << 63;
 
 impl Numbers {
     fn key(&mut self, key: &Datum, builder: &mut Builder) -> Key {
-        if let Some(number) = key.as_integer().and_then(|number| u64::try_from(number).ok()) {
+        if let Some(number) = key.as_unsigned() {
             return Key(number);
         }
         let next = NAMED_KEYS_FROM + self.keys.len() as u64;

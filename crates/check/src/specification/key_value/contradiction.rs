@@ -50,44 +50,35 @@ impl KeyValue {
     /// The shortest reason that a rule finds for the impossibility of `last`, with whose return the
     /// history ends.
     pub(super) fn reason(&self, history: &KeyValueHistory, last: usize) -> Option<Contradiction> {
-        let said = |index: usize| {
+        let response = |index: usize| {
             let operation = &history.operations()[index];
-            operation.output().map(|answer| Said::new(index, &operation.input, answer))
+            operation.output().map(|answer| Response::new(index, &operation.input, answer))
         };
-        let blamed = said(last)?;
-        let alone = |()| Contradiction { operations: vec![last], needs_answers: false };
-        if let Some(reason) = self.is_impossible_alone(history, &blamed).then_some(()).map(alone) {
-            return Some(reason);
+        let blamed = response(last)?;
+        if self.is_impossible_alone(history, &blamed) {
+            return Some(Contradiction { operations: vec![last], needs_answers: false });
         }
-        let with = |other: usize, needs_answers| {
-            let mut operations = vec![other, last];
-            operations.sort_unstable();
-            Some(Contradiction { operations, needs_answers })
+        let with = |other: &Response<'_>, needs_answers| Contradiction {
+            operations: vec![other.index.min(last), other.index.max(last)],
+            needs_answers,
         };
-        let before = returned_before(history, last);
-        let newer = before.iter().filter_map(|&index| said(index)).filter(|other| {
+        let before = history.events().iter().take_while(|event| **event != Event::Invoked(last));
+        let newer = before.filter_map(|event| response(event.returned()?)).filter(|other| {
             other.revision > blamed.revision || other.revision == blamed.revision && blamed.change.is_some()
         });
-        let newer: Vec<Said<'_>> = newer.collect();
-        // A change of what `last` asked for is the clearest reason.
-        let told = newer.iter().find(|other| blamed.asks_for_change_of(other));
-        if let Some(other) = told {
-            return with(other.index, false);
-        }
-        let others = (0..history.len()).filter(|index| *index != last).filter_map(said);
-        if let Some(other) = others.clone().find(|other| contradict(other, &blamed)) {
-            return with(other.index, false);
-        }
-        if let Some(other) = newer.first() {
-            return with(other.index, false);
-        }
-        let others: Vec<Said<'_>> = others.collect();
-        let other = others.iter().find(|other| is_lost_between(history, &others, other, &blamed))?;
-        with(other.index, true)
+        let newer: Vec<Response<'_>> = newer.collect();
+        let others: Vec<Response<'_>> =
+            (0..history.len()).filter(|index| *index != last).filter_map(response).collect();
+        // A change of a key of `last` is the clearest reason.
+        let direct = newer.iter().find(|other| blamed.concerns_change_of(other));
+        let direct =
+            direct.or_else(|| others.iter().find(|other| contradict(other, &blamed))).or(newer.first());
+        let lost = || others.iter().find(|other| is_lost_between(history, &others, other, &blamed));
+        direct.map(|other| with(other, false)).or_else(|| Some(with(lost()?, true)))
     }
 
     /// Whether a response is impossible whatever the others were.
-    fn is_impossible_alone(&self, history: &KeyValueHistory, blamed: &Said<'_>) -> bool {
+    fn is_impossible_alone(&self, history: &KeyValueHistory, blamed: &Response<'_>) -> bool {
         let changes = history.operations().iter().filter(|each| each.input.may_change()).count() as u64;
         if blamed.revision > self.initial.revision + changes {
             return true;
@@ -111,18 +102,8 @@ impl KeyValue {
     }
 }
 
-/// The operations that returned before another one was invoked.
-fn returned_before(history: &KeyValueHistory, last: usize) -> Vec<usize> {
-    let before = history.events().iter().take_while(|event| **event != Event::Invoked(last));
-    let returned = before.filter_map(|event| match *event {
-        Event::Returned(index) => Some(index),
-        Event::Invoked(_) => None,
-    });
-    returned.collect()
-}
-
 /// What an answer says.
-struct Said<'a> {
+struct Response<'a> {
     index: usize,
     request: &'a Request,
     reply: &'a Reply,
@@ -147,20 +128,20 @@ struct Sight<'a> {
 
 /// What a request, with its answer, did to a key.
 #[derive(PartialEq, Eq)]
-enum Deed<'a> {
+enum Change<'a> {
     Put(&'a Blob),
     Deleted,
     MayHaveDeleted,
     Nothing,
 }
 
-impl<'a> Said<'a> {
+impl<'a> Response<'a> {
     fn new(index: usize, request: &'a Request, answer: &'a Answer) -> Self {
         let Answer { revision, reply } = answer;
         let change = certainly_changed(request, reply).then_some(*revision);
-        let mut said = Self { index, request, reply, revision: *revision, change, sights: Vec::new() };
-        said.look(request, reply, !may_have_changed(request, reply));
-        said
+        let mut response = Self { index, request, reply, revision: *revision, change, sights: Vec::new() };
+        response.look(request, reply, !may_have_changed(request, reply));
+        response
     }
 
     /// Takes in what a reply shows. `is_whole` says that nothing was changed, so that all of it is
@@ -202,8 +183,8 @@ impl<'a> Said<'a> {
         }
     }
 
-    fn did(&self, key: &Blob) -> Deed<'a> {
-        deed(self.request, self.reply, key)
+    fn did(&self, key: &Blob) -> Change<'a> {
+        change(self.request, self.reply, key)
     }
 
     /// The keys and the versions of them that are shown, each with the revision at which that is
@@ -215,8 +196,8 @@ impl<'a> Said<'a> {
         })
     }
 
-    fn asks_for_change_of(&self, other: &Said<'_>) -> bool {
-        let is_changed = |key: &Blob| matches!(other.did(key), Deed::Put(_) | Deed::Deleted);
+    fn concerns_change_of(&self, other: &Response<'_>) -> bool {
+        let is_changed = |key: &Blob| matches!(other.did(key), Change::Put(_) | Change::Deleted);
         let span_is_changed = |span: &Span| match (&span.end, other.request) {
             (SpanEnd::Single, _) => is_changed(&span.from),
             (_, Request::Put { key, .. }) => span.contains(key),
@@ -230,36 +211,36 @@ impl<'a> Said<'a> {
 
 /// What it shows that compares held.
 fn compared(compares: &[Compare], revision: u64) -> Sight<'_> {
-    let told = compares.iter().filter_map(|compare| match (&compare.operand, &compare.span.end) {
+    let known = compares.iter().filter_map(|compare| match (&compare.operand, &compare.span.end) {
         (Operand::ModRevision(version), SpanEnd::Single) if compare.relation == Relation::Equal => {
             Some((&compare.span.from, *version))
         }
         _ => None,
     });
-    let (missing, versions): (Vec<_>, Vec<_>) = told.partition(|(_, version)| *version == 0);
+    let (missing, versions): (Vec<_>, Vec<_>) = known.partition(|(_, version)| *version == 0);
     let missing = missing.into_iter().map(|(key, _)| key).collect();
     Sight { revision, versions, missing, ..Sight::default() }
 }
 
-fn deed<'a>(request: &'a Request, reply: &'a Reply, key: &Blob) -> Deed<'a> {
+fn change<'a>(request: &'a Request, reply: &'a Reply, key: &Blob) -> Change<'a> {
     match (request, reply) {
-        (Request::Put { key: put, value, .. }, _) if put == key => Deed::Put(value),
+        (Request::Put { key: put, value, .. }, _) if put == key => Change::Put(value),
         (Request::Delete { span, .. }, Reply::Delete { deleted, previous }) if span.contains(key) => {
             match deleted {
-                0 => Deed::Nothing,
+                0 => Change::Nothing,
                 _ if span.end == SpanEnd::Single || previous.iter().any(|pair| pair.key == *key) => {
-                    Deed::Deleted
+                    Change::Deleted
                 }
-                _ => Deed::MayHaveDeleted,
+                _ => Change::MayHaveDeleted,
             }
         }
         (Request::Txn { success, failure, .. }, Reply::Txn { succeeded, replies }) => {
             let branch = if *succeeded { success } else { failure };
-            let deeds = branch.iter().zip(replies).map(|(request, reply)| deed(request, reply, key));
-            deeds.into_iter().find(|deed| *deed != Deed::Nothing).unwrap_or(Deed::Nothing)
+            let changes = branch.iter().zip(replies).map(|(request, reply)| change(request, reply, key));
+            changes.into_iter().find(|change| *change != Change::Nothing).unwrap_or(Change::Nothing)
         }
-        (Request::Revoke { .. }, _) => Deed::MayHaveDeleted,
-        _ => Deed::Nothing,
+        (Request::Revoke { .. }, _) => Change::MayHaveDeleted,
+        _ => Change::Nothing,
     }
 }
 
@@ -287,19 +268,19 @@ fn may_delete(request: &Request, key: &Blob) -> bool {
 }
 
 /// Rules 2 to 6.
-fn contradict(one: &Said<'_>, other: &Said<'_>) -> bool {
+fn contradict(one: &Response<'_>, other: &Response<'_>) -> bool {
     let both_changed = one.change.is_some() && one.change == other.change;
     both_changed || refutes(one, other) || refutes(other, one)
 }
 
 /// Whether what `one` did or shows makes impossible what `other` shows.
-fn refutes(one: &Said<'_>, other: &Said<'_>) -> bool {
-    let deed_refutes = || {
+fn refutes(one: &Response<'_>, other: &Response<'_>) -> bool {
+    let change_refutes = || {
         let Some(revision) = one.change else { return false };
         let put_otherwise =
-            |pair: &&Pair| pair.mod_revision == revision && one.did(&pair.key) != Deed::Put(&pair.value);
+            |pair: &&Pair| pair.mod_revision == revision && one.did(&pair.key) != Change::Put(&pair.value);
         let misses = |sight: &Sight<'_>| {
-            let put = |key: &Blob| matches!(one.did(key), Deed::Put(_));
+            let put = |key: &Blob| matches!(one.did(key), Change::Put(_));
             sight.revision == revision
                 && keys_put(one.request).into_iter().any(|key| put(key) && is_missing(sight, key))
         };
@@ -307,7 +288,7 @@ fn refutes(one: &Said<'_>, other: &Said<'_>) -> bool {
             || other.versions().any(|(key, version, seen_at)| {
                 version < revision
                     && revision <= seen_at
-                    && matches!(one.did(key), Deed::Put(_) | Deed::Deleted)
+                    && matches!(one.did(key), Change::Put(_) | Change::Deleted)
             })
     };
     let shown_refutes = || {
@@ -332,7 +313,7 @@ fn refutes(one: &Said<'_>, other: &Said<'_>) -> bool {
             sight.pairs.iter().any(differs) || shown().any(is_missing)
         })
     };
-    deed_refutes() || shown_refutes()
+    change_refutes() || shown_refutes()
 }
 
 /// Whether a sight shows that a key is not there.
@@ -354,13 +335,13 @@ fn keys_put(request: &Request) -> Vec<&Blob> {
 /// have deleted it in between.
 fn is_lost_between(
     history: &KeyValueHistory,
-    others: &[Said<'_>],
-    one: &Said<'_>,
-    blamed: &Said<'_>,
+    others: &[Response<'_>],
+    one: &Response<'_>,
+    blamed: &Response<'_>,
 ) -> bool {
     let put =
         one.change.into_iter().flat_map(|at| keys_put(one.request).into_iter().map(move |key| (key, at)));
-    let put = put.filter(|(key, _)| matches!(one.did(key), Deed::Put(_)));
+    let put = put.filter(|(key, _)| matches!(one.did(key), Change::Put(_)));
     let shown =
         one.sights.iter().flat_map(|sight| sight.pairs.iter().map(move |pair| (&pair.key, sight.revision)));
     let mut there = put.chain(shown);
@@ -368,8 +349,8 @@ fn is_lost_between(
         blamed.sights.iter().any(|sight| {
             let is_lost = from < sight.revision && is_missing(sight, key);
             let between = |revision: u64| from < revision && revision <= sight.revision;
-            let deleted = |other: &Said<'_>| {
-                between(other.revision) && !matches!(other.did(key), Deed::Nothing | Deed::Put(_))
+            let deleted = |other: &Response<'_>| {
+                between(other.revision) && !matches!(other.did(key), Change::Nothing | Change::Put(_))
             };
             let taken =
                 || others.iter().filter_map(|other| other.change).filter(|at| between(*at)).count() as u64;

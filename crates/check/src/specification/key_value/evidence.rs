@@ -25,7 +25,7 @@ struct Facts {
 impl Evidence {
     /// Adds the facts of a response.
     pub fn add_answer(&mut self, id: OperationId, request: &Request, answer: &Answer) {
-        if super::may_have_changed(request, &answer.reply) && certainly_changed(request, &answer.reply) {
+        if certainly_changed(request, &answer.reply) {
             self.at.entry(answer.revision).or_default().taken_by.get_or_insert(id);
         }
         self.add_reply(&answer.reply);

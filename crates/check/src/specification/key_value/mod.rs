@@ -28,7 +28,7 @@ pub use store::Store;
 
 use super::{Contradiction, Effect, Specification};
 use crate::history::{History, OperationId};
-use std::fmt::Write as _;
+use crate::words::joined;
 
 /// The specification of an etcd-like store.
 #[derive(Clone, Debug, Default)]
@@ -120,27 +120,22 @@ impl Specification for KeyValue {
     }
 
     fn describe_operation(&self, input: &Request, output: Option<&Answer>) -> String {
-        match output {
-            Some(answer) => format!("{input} → {answer}"),
-            None => format!("{input} → ?"),
-        }
+        format!("{input} → {}", output.map_or_else(|| "?".to_owned(), Answer::to_string))
     }
 
     fn describe_state(&self, state: &Store) -> String {
         let mut text = format!("revision {}", state.revision);
-        let mut shown = 0;
-        let Reply::Range { pairs, count } = state.execute(&Request::range(Span::everything())).1 else {
-            return text;
-        };
-        // Show the latest changes, which are the most likely cause of a wrong response.
-        let mut pairs = pairs;
-        pairs.sort_by_key(|pair| std::cmp::Reverse(pair.mod_revision));
-        for pair in pairs.iter().take(PAIRS_SHOWN_MAX) {
-            shown += 1;
-            let _ = write!(text, "{} {pair}", if shown == 1 { " with" } else { "," });
-        }
-        if count > shown {
-            let _ = write!(text, " and {} more keys", count - shown);
+        if let Reply::Range { mut pairs, count: count @ 1.. } =
+            state.execute(&Request::range(Span::everything())).1
+        {
+            // Show the latest changes, which are the most likely cause of a wrong response.
+            pairs.sort_by_key(|pair| std::cmp::Reverse(pair.mod_revision));
+            pairs.truncate(PAIRS_SHOWN_MAX);
+            text += &format!(" with {}", joined(&pairs, ", "));
+            text.extend(
+                (count > pairs.len() as u64)
+                    .then(|| format!(" and {} more keys", count - pairs.len() as u64)),
+            );
         }
         text
     }

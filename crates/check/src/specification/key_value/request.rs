@@ -7,6 +7,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::words::joined;
+
 /// A key or a value. A recorder of large values may record their digests instead: only equality
 /// matters.
 pub type Blob = Arc<[u8]>;
@@ -299,12 +301,7 @@ impl fmt::Display for Request {
             }
             Self::Delete { span, .. } => write!(f, "delete {span}"),
             Self::Txn { compares, success, failure } => {
-                f.write_str("txn if ")?;
-                list(f, compares)?;
-                f.write_str(" then ")?;
-                list(f, success)?;
-                f.write_str(" else ")?;
-                list(f, failure)
+                write!(f, "txn if {} then {} else {}", list(compares), list(success), list(failure))
             }
             Self::Revoke { lease } => write!(f, "revoke lease {lease}"),
         }
@@ -345,29 +342,20 @@ impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Range { pairs, count } if pairs.is_empty() => write!(f, "{count} keys"),
-            Self::Range { pairs, count } => {
-                list(f, pairs)?;
-                if pairs.len() as u64 == *count { Ok(()) } else { write!(f, " of {count} keys") }
-            }
+            Self::Range { pairs, count } if pairs.len() as u64 == *count => f.write_str(&list(pairs)),
+            Self::Range { pairs, count } => write!(f, "{} of {count} keys", list(pairs)),
             Self::Put { previous: None } => f.write_str("ok"),
             Self::Put { previous: Some(previous) } => write!(f, "ok, before: {previous}"),
             Self::Delete { deleted, .. } => write!(f, "{deleted} deleted"),
-            Self::Txn { succeeded, replies } => {
-                f.write_str(if *succeeded { "then " } else { "else " })?;
-                list(f, replies)
-            }
+            Self::Txn { succeeded: true, replies } => write!(f, "then {}", list(replies)),
+            Self::Txn { succeeded: false, replies } => write!(f, "else {}", list(replies)),
             Self::Revoke => f.write_str("revoked"),
         }
     }
 }
 
-fn list<T: fmt::Display>(f: &mut fmt::Formatter<'_>, items: &[T]) -> fmt::Result {
-    f.write_str("{")?;
-    for (index, item) in items.iter().enumerate() {
-        f.write_str(if index == 0 { "" } else { "; " })?;
-        item.fmt(f)?;
-    }
-    f.write_str("}")
+fn list<T: fmt::Display>(items: &[T]) -> String {
+    format!("{{{}}}", joined(items, "; "))
 }
 
 #[cfg(test)]

@@ -74,14 +74,8 @@ impl Store {
 }
 
 fn pair(key: &Blob, stored: &Stored) -> Pair {
-    Pair {
-        key: key.clone(),
-        value: stored.value.clone(),
-        create_revision: stored.create_revision,
-        mod_revision: stored.mod_revision,
-        version: stored.version,
-        lease: stored.lease,
-    }
+    let Stored { value, create_revision, mod_revision, version, lease } = stored.clone();
+    Pair { key: key.clone(), value, create_revision, mod_revision, version, lease }
 }
 
 /// A request in execution: its later parts see the effects of its earlier ones.

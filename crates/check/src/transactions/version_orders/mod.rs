@@ -27,17 +27,15 @@
 mod topological_order;
 mod versions;
 
-use std::collections::{BinaryHeap, HashMap};
-use std::hash::BuildHasherDefault;
-
-use crate::hashing::FastHasher;
+use std::collections::BinaryHeap;
 
 use super::Effort;
-use super::facts::NONE;
+use super::facts::{NONE, distinct};
 use super::graph::View;
-use super::search::{Question, Readers, overtime};
+use super::question::{Precedence, Question};
+use crate::numbering::Numbering;
 use topological_order::{Literal, TopologicalOrder};
-use versions::{Pair, Versions};
+use versions::Versions;
 
 /// The result.
 pub(super) enum Outcome {
@@ -56,12 +54,12 @@ const LEARNED_LITERALS_MAX: usize = 16 << 20;
 /// Searches for a version order. `order` is a topological order of the view.
 pub(super) fn search(
     question: &Question<'_>,
-    readers: &Readers<'_>,
+
     view: &View<'_>,
     order: &[u32],
     effort: &Effort<'_>,
 ) -> Outcome {
-    let mut solver = Solver::new(Versions::new(question, readers), TopologicalOrder::new(view, order));
+    let mut solver = Solver::new(Versions::new(question), TopologicalOrder::new(view, order));
     let mut decisions = 0u64;
     loop {
         while let Err(conflict) = solver.propagate() {
@@ -71,20 +69,15 @@ pub(super) fn search(
         }
         decisions += 1;
         if solver.steps + solver.ranking.steps > effort.steps_max {
+            let limit = effort.steps_max;
             return Outcome::GivenUp(format!(
-                "the limit of {} steps was reached in the search for an order of versions",
-                effort.steps_max
+                "the search for a version order reached its limit of {limit} steps"
             ));
         }
-        if decisions.is_multiple_of(CLOCK_INTERVAL) && overtime(effort) {
-            return Outcome::GivenUp(
-                "the time limit was reached in the search for an order of versions".into(),
-            );
+        if decisions.is_multiple_of(CLOCK_INTERVAL) && effort.is_over() {
+            return Outcome::GivenUp("the search for a version order reached the time limit".into());
         }
-        if solver.restarts() {
-            continue;
-        }
-        if !solver.decide() {
+        if !solver.restarts() && !solver.decide() {
             return Outcome::Found;
         }
     }
@@ -94,8 +87,7 @@ struct Solver<'a> {
     versions: Versions<'a>,
     ranking: TopologicalOrder,
     /// The variables: pairs that were decided or implied, or are to be decided.
-    pairs: Vec<Pair>,
-    numbers: HashMap<Pair, u32, BuildHasherDefault<FastHasher>>,
+    pairs: Numbering<Precedence>,
     /// By literal: whether it holds. By variable: its level, and the clause that implied it.
     is_true: Vec<bool>,
     level: Vec<u32>,
@@ -129,8 +121,7 @@ impl<'a> Solver<'a> {
         Self {
             versions,
             ranking,
-            pairs: Vec::new(),
-            numbers: HashMap::default(),
+            pairs: Numbering::default(),
             is_true: Vec::new(),
             level: Vec::new(),
             reason: Vec::new(),
@@ -170,7 +161,7 @@ impl<'a> Solver<'a> {
             if self.is_true[forth as usize] || self.is_true[forth as usize + 1] {
                 continue;
             }
-            let pair = self.pairs[variable as usize];
+            let pair = self.pairs.values()[variable as usize];
             let ranked = self.versions.as_ranked(&self.ranking, pair);
             if !self.versions.is_followed(&self.ranking, ranked) {
                 self.levels.push(self.trail.len());
@@ -182,14 +173,11 @@ impl<'a> Solver<'a> {
     }
 
     /// The number of a pair.
-    fn variable(&mut self, pair: Pair) -> u32 {
-        let pair = pair.named();
-        if let Some(&known) = self.numbers.get(&pair) {
-            return known;
+    fn variable(&mut self, pair: Precedence) -> u32 {
+        let variable = self.pairs.number(pair.min(pair.reversed()));
+        if (variable as usize) < self.level.len() {
+            return variable;
         }
-        let variable = self.pairs.len() as u32;
-        self.numbers.insert(pair, variable);
-        self.pairs.push(pair);
         self.is_true.extend([false, false]);
         self.watches.extend([Vec::new(), Vec::new()]);
         self.level.push(0);
@@ -203,14 +191,14 @@ impl<'a> Solver<'a> {
     fn enqueue(&mut self, variable: u32) {
         // Bits of non-negative floats are in the order of the floats.
         let activity = self.activity[variable as usize].to_bits();
-        let pair = self.versions.as_ranked(&self.ranking, self.pairs[variable as usize]);
-        let early = u32::MAX - self.ranking.rank(self.versions.commit(pair.first));
+        let pair = self.versions.as_ranked(&self.ranking, self.pairs.values()[variable as usize]);
+        let early = u32::MAX - self.ranking.rank(self.versions.question.commit(pair.before));
         self.queue.push((activity, early, variable));
     }
 
     fn edges(&self, literal: Literal) -> Vec<(u32, u32)> {
-        let pair = self.pairs[literal as usize / 2];
-        self.versions.edges(if literal.is_multiple_of(2) { pair } else { pair.swapped() }).collect()
+        let pair = self.pairs.values()[literal as usize / 2];
+        self.versions.question.edges(if literal.is_multiple_of(2) { pair } else { pair.reversed() }).collect()
     }
 
     fn set(&mut self, literal: Literal, reason: u32) {
@@ -255,9 +243,9 @@ impl<'a> Solver<'a> {
                 index += 1;
                 continue;
             }
-            let other = (2..clause.len()).find(|&place| !self.is_true[(clause[place] ^ 1) as usize]);
-            if let Some(place) = other {
-                clause.swap(1, place);
+            let other = (2..clause.len()).find(|&position| !self.is_true[(clause[position] ^ 1) as usize]);
+            if let Some(position) = other {
+                clause.swap(1, position);
                 self.watches[clause[1] as usize].push(number);
                 watching.swap_remove(index);
             } else if self.is_true[(first ^ 1) as usize] {
@@ -278,10 +266,9 @@ impl<'a> Solver<'a> {
         for (added, &(from, to)) in edges.iter().enumerate() {
             if let Err(mut cycle) = self.ranking.add(from, to, literal) {
                 cycle.push(literal);
-                cycle.sort_unstable();
-                cycle.dedup();
+
                 edges[..added].iter().rev().for_each(|&(from, to)| self.ranking.take_back(from, to));
-                return Err(cycle);
+                return Err(distinct(cycle));
             }
         }
         Ok(())
@@ -300,7 +287,7 @@ impl<'a> Solver<'a> {
         let mut learned: Vec<Literal> = vec![NONE];
         let mut open = 0;
         let mut pending = conflict;
-        let mut place = self.trail.len();
+        let mut position = self.trail.len();
         let point = loop {
             for literal in pending.drain(..) {
                 let variable = literal as usize / 2;
@@ -316,8 +303,8 @@ impl<'a> Solver<'a> {
                 }
             }
             let literal = loop {
-                place -= 1;
-                let literal = self.trail[place];
+                position -= 1;
+                let literal = self.trail[position];
                 if self.marked[literal as usize / 2] == self.conflicts {
                     break literal;
                 }
@@ -335,19 +322,13 @@ impl<'a> Solver<'a> {
         learned[1..].sort_unstable_by_key(|literal| std::cmp::Reverse(self.level[*literal as usize / 2]));
         let back_to = learned.get(1).map_or(0, |literal| self.level_of(*literal));
         self.undo_to(back_to as usize);
-        self.conclude(learned);
+        self.keep(learned);
+        self.set(point ^ 1, self.clauses.len() as u32 - 1);
         true
     }
 
     fn level_of(&self, literal: Literal) -> u32 {
         self.level[literal as usize / 2]
-    }
-
-    /// Keeps a clause, and sets its first literal, which is all that is left of it.
-    fn conclude(&mut self, learned: Vec<Literal>) {
-        let asserted = learned[0];
-        self.keep(learned);
-        self.set(asserted, self.clauses.len() as u32 - 1);
     }
 
     fn keep(&mut self, clause: Vec<Literal>) {
@@ -398,7 +379,7 @@ impl<'a> Solver<'a> {
         self.restart_in = RESTART_CONFLICTS * luby(self.restarts);
         self.undo_to(0);
         self.queue.clear();
-        (0..self.pairs.len() as u32).for_each(|variable| self.enqueue(variable));
+        (0..self.level.len() as u32).for_each(|variable| self.enqueue(variable));
         if self.clause_literals > LEARNED_LITERALS_MAX {
             self.forget_clauses();
         }

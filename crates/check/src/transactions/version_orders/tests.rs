@@ -1,11 +1,9 @@
 //! The search against all orders of the writers of each key, without anything inferred before it.
 
-use super::super::edges;
-use super::super::facts::Facts;
-use super::super::graph::{Kinds, Points, components};
+use super::super::graph::{Kinds, Points};
 use super::super::history::{Builder, History};
 use super::super::operation::{Header, Key, Operation, Value};
-use super::super::schedule;
+use super::super::{registers, schedule};
 use super::*;
 use crate::generate::Random;
 
@@ -47,54 +45,36 @@ fn random_history(random: &mut Random) -> History {
 
 /// Whether some order of the writers, key by key from `key` on, makes no cycle with those chosen
 /// before.
-fn is_possible(question: &Question<'_>, chosen: &mut Vec<Vec<u32>>) -> bool {
+fn is_possible(question: &Question<'_>, chosen: &[Vec<u32>]) -> bool {
     let unordered = &question.facts.unordered;
-    if chosen.len() == unordered.len() {
-        return question.is_explained_by(chosen);
+    // The orders of some writers constrain no more than those of all.
+    if !question.is_explained_by(chosen) {
+        return false;
     }
-    let mut writers = unordered.get(chosen.len()).to_vec();
-    chosen.push(Vec::new());
-    let found = permutations(&mut writers, 0, &mut |order| {
-        *chosen.last_mut().expect("one was just pushed") = order.to_vec();
-        question.is_explained_by(chosen) && is_possible(question, chosen)
-    });
-    chosen.pop();
-    found
-}
-
-fn permutations(items: &mut [u32], from: usize, is_good: &mut dyn FnMut(&[u32]) -> bool) -> bool {
-    if from == items.len() {
-        return is_good(items);
+    let Some((last, others)) = chosen.split_last() else { return is_possible(question, &[Vec::new()]) };
+    let writers = unordered.get(others.len() as u32);
+    if last.len() == writers.len() {
+        return chosen.len() == unordered.len() as usize
+            || is_possible(question, &[chosen, &[Vec::new()]].concat());
     }
-    (from..items.len()).any(|other| {
-        items.swap(from, other);
-        let found = permutations(items, from + 1, is_good);
-        items.swap(from, other);
-        found
-    })
+    let mut left = writers.iter().filter(|writer| !last.contains(writer));
+    left.any(|&next| is_possible(question, &[others, &[[&last[..], &[next]].concat()]].concat()))
 }
 
 /// A bad order to begin with: one that all edges follow, with the latest transactions first.
 fn latest_first(view: &View<'_>) -> Vec<u32> {
     let mut incoming = vec![0u32; view.len()];
-    let each = |point: u32, with: &mut dyn FnMut(u32)| {
-        let mut cursor = 0;
-        while let Some((to, _, next)) = view.next(point, cursor) {
-            cursor = next;
-            with(to);
-        }
-    };
-    (0..view.len() as u32).for_each(|point| each(point, &mut |to| incoming[to as usize] += 1));
+    (0..view.len() as u32)
+        .flat_map(|point| view.successors(point))
+        .for_each(|(to, _)| incoming[to as usize] += 1);
     let mut ready: Vec<u32> = (0..view.len() as u32).filter(|point| incoming[*point as usize] == 0).collect();
     let mut order = Vec::new();
     while let Some(point) = ready.pop() {
         order.push(point);
-        each(point, &mut |to| {
+        for (to, _) in view.successors(point) {
             incoming[to as usize] -= 1;
-            if incoming[to as usize] == 0 {
-                ready.push(to);
-            }
-        });
+            ready.extend((incoming[to as usize] == 0).then_some(to));
+        }
     }
     order
 }
@@ -105,20 +85,18 @@ fn a_search_agrees_with_trying_everything() {
     let (mut found, mut refuted) = (0, 0);
     for _ in 0..3_000 {
         let history = random_history(&mut random);
-        let facts = Facts::new(&history);
+        let facts = registers::facts(&history);
         let sessions = if random.below(2) == 0 { Kinds::NO_ORDER } else { Kinds::PROCESS };
         for points in [Points::One, Points::Two] {
-            let kinds = Kinds::DATA.and(sessions);
-            let question = Question { history: &history, facts: &facts, kinds, points };
-            let graph = edges::graph(&history, &facts);
-            let view = View { graph: &graph, kinds, points };
-            if !components(&view).is_empty() {
+            let question = Question::new(&history, &facts, (Kinds::DATA.and(sessions), points));
+            let graph = question.graph(&[]);
+            let view = question.view(&graph);
+            if view.has_cycle() {
                 continue;
             }
-            let is_possible = is_possible(&question, &mut Vec::new());
-            let readers = Readers::new(&facts);
+            let is_possible = is_possible(&question, &[]);
             for order in [schedule::guess(&question, &graph).points, latest_first(&view)] {
-                let outcome = search(&question, &readers, &view, &order, &Effort::default());
+                let outcome = search(&question, &view, &order, &Effort::default());
                 match outcome {
                     Outcome::Found => found += 1,
                     Outcome::Impossible => refuted += 1,
@@ -134,29 +112,17 @@ fn a_search_agrees_with_trying_everything() {
 #[test]
 fn a_limit_is_no_answer() {
     let mut builder = Builder::new();
-    // The ranking has a write between another and its reader: to find out what comes first takes
-    // more than no step.
-    for (session, operations) in [
-        vec![Operation::Write(Key(0), Value(1))],
-        vec![Operation::Write(Key(0), Value(2))],
-        vec![Operation::Read(Key(0), Some(Value(2)))],
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        builder.push(Header::committed(session as u64), &operations).expect("a good transaction");
+    let (write, read) =
+        (|value| Operation::Write(Key(0), Value(value)), Operation::Read(Key(0), Some(Value(2))));
+    for (operation, session) in [write(1), write(2), read].into_iter().zip(0..) {
+        builder.push(Header::committed(session), &[operation]).expect("a good transaction");
     }
     let history = builder.finish();
-    let facts = Facts::new(&history);
-    let question = Question { history: &history, facts: &facts, kinds: Kinds::DATA, points: Points::One };
-    let graph = edges::graph(&history, &facts);
-    let view = View { graph: &graph, kinds: Kinds::DATA, points: Points::One };
+    let facts = registers::facts(&history);
+    let question = Question::new(&history, &facts, (Kinds::DATA, Points::One));
     let effort = Effort { steps_max: 0, time: None };
-    let mut order = latest_first(&view);
-    order.retain(|point| *point != 0);
-    let reader = order.iter().position(|point| *point == 2).expect("the reader is a point");
-    order.insert(reader, 0);
-    let outcome = search(&question, &Readers::new(&facts), &view, &order, &effort);
+    // The order has a write between another and its reader, so the search has to make a step.
+    let outcome = search(&question, &question.view(&question.graph(&[])), &[1, 0, 2], &effort);
     assert!(matches!(outcome, Outcome::GivenUp(_)));
 }
 

@@ -16,7 +16,7 @@ pub(super) struct TopologicalOrder {
     /// By point: edges out and in, each with the literal that it depends on ([`NONE`] if none).
     outgoing: Vec<Vec<(u32, Literal)>>,
     incoming: Vec<Vec<(u32, Literal)>>,
-    /// By point: its place in the order.
+    /// By point: its position in the order.
     rank: Vec<u32>,
     /// Points that have moved since [`take_moved`](Self::take_moved).
     moved: Vec<u32>,
@@ -33,29 +33,19 @@ impl TopologicalOrder {
     pub fn new(view: &View<'_>, order: &[u32]) -> Self {
         let points = view.len();
         let mut rank = vec![0; points];
-        order.iter().enumerate().for_each(|(place, point)| rank[*point as usize] = place as u32);
+        order.iter().enumerate().for_each(|(position, point)| rank[*point as usize] = position as u32);
         let (mut outgoing, mut incoming) = (vec![Vec::new(); points], vec![Vec::new(); points]);
         for point in 0..points as u32 {
-            let mut cursor = 0;
-            while let Some((to, _, next)) = view.next(point, cursor) {
-                cursor = next;
+            for (to, _) in view.successors(point) {
                 outgoing[point as usize].push((to, NONE));
                 incoming[to as usize].push((point, NONE));
             }
         }
-        Self {
-            outgoing,
-            incoming,
-            rank,
-            moved: Vec::new(),
-            visited: vec![0; points],
-            parent: vec![(NONE, NONE); points],
-            round: 0,
-            steps: 0,
-        }
+        let (visited, parent) = (vec![0; points], vec![(NONE, NONE); points]);
+        Self { outgoing, incoming, rank, moved: Vec::new(), visited, parent, round: 0, steps: 0 }
     }
 
-    /// The place of a point.
+    /// The position of a point.
     pub fn rank(&self, point: u32) -> u32 {
         self.rank[point as usize]
     }
@@ -64,7 +54,7 @@ impl TopologicalOrder {
         self.rank(one) < self.rank(two)
     }
 
-    /// Points that have moved since this was asked last, some of them more than once.
+    /// Points that have moved since the last call, some of them more than once.
     pub fn take_moved(&mut self) -> Vec<u32> {
         std::mem::take(&mut self.moved)
     }

@@ -1,76 +1,44 @@
 //! The writers of each key in topological order, and where that order does not explain who read
 //! from whom.
 
-use super::super::anomaly::Dependency;
-use super::super::facts::{Groups, Source};
-use super::super::search::{Question, Readers};
+use super::super::facts::{Read, Source};
+use super::super::graph::Points;
+use super::super::question::{Precedence, Question, neighbours};
 use super::topological_order::TopologicalOrder;
-
-/// Two writers of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Pair {
-    pub key: u32,
-    pub first: u32,
-    pub second: u32,
-}
-
-impl Pair {
-    /// The same for both orders of a pair.
-    pub fn named(self) -> Self {
-        if self.first < self.second { self } else { self.swapped() }
-    }
-
-    pub fn swapped(self) -> Self {
-        Self { key: self.key, first: self.second, second: self.first }
-    }
-}
+use crate::groups::Groups;
 
 /// Writers by key, and which keys have to be looked at again.
 pub(super) struct Versions<'a> {
-    question: &'a Question<'a>,
-    readers: &'a Readers<'a>,
+    pub question: &'a Question<'a>,
     /// By key: its unordered writers as they were ordered when it was looked at last.
     writers: Vec<Vec<u32>>,
-    /// By transaction: keys of which it is a unordered writer, or read one.
+    /// By transaction: keys of which it is an unordered writer, or read one.
     keys: Groups,
     is_pending: Vec<bool>,
     pending: Vec<u32>,
 }
 
 impl<'a> Versions<'a> {
-    pub fn new(question: &'a Question<'a>, readers: &'a Readers<'a>) -> Self {
+    pub fn new(question: &'a Question<'a>) -> Self {
         let unordered = &question.facts.unordered;
-        let writers: Vec<Vec<u32>> = (0..unordered.len()).map(|key| unordered.get(key).to_vec()).collect();
-        let mut concerned: Vec<(u32, u32)> = Vec::new();
-        for (key, writers) in writers.iter().enumerate() {
-            concerned.extend(writers.iter().map(|&writer| (writer, key as u32)));
-        }
-        for read in &question.facts.reads {
-            if let Source::Unordered(_) = read.source {
-                concerned.push((read.transaction, read.key));
-            }
-        }
-        concerned.sort_unstable();
-        concerned.dedup();
-        let mut keys = Groups::default();
-        let mut rest = concerned.as_slice();
-        for transaction in 0..question.history.len() as u32 {
-            let (own, others) = rest.split_at(rest.partition_point(|(other, _)| *other <= transaction));
-            keys.push(own.iter().map(|(_, key)| *key));
-            rest = others;
-        }
-        let is_pending = vec![true; writers.len()];
-        let pending = (0..writers.len() as u32).rev().collect();
-        Self { question, readers, writers, keys, is_pending, pending }
+        let writers: Vec<Vec<u32>> = unordered.iter().map(|(_, writers)| writers.to_vec()).collect();
+        let written =
+            unordered.iter().flat_map(|(key, writers)| writers.iter().map(move |&writer| (writer, key)));
+        let is_unordered = |read: &&Read| matches!(read.source, Source::Unordered(_));
+        let read =
+            question.facts.reads.items().iter().filter(is_unordered).map(|read| (read.transaction, read.key));
+        let keys = Groups::new(question.history.len(), written.chain(read)).sorted();
+        let (is_pending, pending) = (vec![true; writers.len()], (0..unordered.len()).rev().collect());
+        Self { question, writers, keys, is_pending, pending }
     }
 
     /// Marks the keys of this point to be looked at again.
     pub fn touch(&mut self, point: u32) {
-        let node = self.question.node(point);
-        if node as usize >= self.question.history.len() {
+        let node = if self.question.points == Points::One { point } else { point / 2 };
+        if node >= self.keys.len() {
             return;
         }
-        for &key in self.keys.get(node as usize) {
+        for &key in self.keys.get(node) {
             if !std::mem::replace(&mut self.is_pending[key as usize], true) {
                 self.pending.push(key);
             }
@@ -79,46 +47,28 @@ impl<'a> Versions<'a> {
 
     /// Looks at all changed keys. Passes on every two consecutive writers of which the first is
     /// still to be read when the second writes. If there are none, the order explains all keys.
-    pub fn unexplained(&mut self, ranking: &TopologicalOrder, mut with: impl FnMut(Pair)) -> u64 {
+    pub fn unexplained(&mut self, ranking: &TopologicalOrder, mut with: impl FnMut(Precedence)) -> u64 {
         let mut steps = 0;
         while let Some(key) = self.pending.pop() {
             self.is_pending[key as usize] = false;
             let mut writers = std::mem::take(&mut self.writers[key as usize]);
             steps += writers.len() as u64;
-            writers.sort_by_key(|writer| ranking.rank(self.commit(*writer)));
-            for pair in writers.windows(2) {
-                let pair = Pair { key, first: pair[0], second: pair[1] };
-                if !self.is_followed(ranking, pair) {
-                    with(pair);
-                }
-            }
+            writers.sort_by_key(|writer| ranking.rank(self.question.commit(*writer)));
+            neighbours(key, &writers).filter(|&pair| !self.is_followed(ranking, pair)).for_each(&mut with);
             self.writers[key as usize] = writers;
         }
         steps
     }
 
     /// Whether the topological order agrees with all edges of this order of two writers.
-    pub fn is_followed(&self, ranking: &TopologicalOrder, pair: Pair) -> bool {
-        self.edges(pair).all(|(from, to)| ranking.is_before(from, to))
+    pub fn is_followed(&self, ranking: &TopologicalOrder, pair: Precedence) -> bool {
+        self.question.edges(pair).all(|(from, to)| ranking.is_before(from, to))
     }
 
     /// The pair in topological order.
-    pub fn as_ranked(&self, ranking: &TopologicalOrder, pair: Pair) -> Pair {
-        let is_before = ranking.is_before(self.commit(pair.first), self.commit(pair.second));
-        if is_before { pair } else { pair.swapped() }
-    }
-
-    /// The edges of an order of two writers: the earlier and its readers come before the later.
-    pub fn edges(&self, pair: Pair) -> impl Iterator<Item = (u32, u32)> + use<'a> {
-        let Pair { key, first, second } = pair;
-        let question = self.question;
-        let written = question.edge(first, second, Dependency::WriteWrite);
-        let readers = self.readers.of(key, first).iter().filter(move |reader| **reader != second);
-        let read = readers.map(move |&reader| question.edge(reader, second, Dependency::ReadWrite));
-        std::iter::once(written).chain(read)
-    }
-
-    pub fn commit(&self, writer: u32) -> u32 {
-        self.question.commit(writer)
+    pub fn as_ranked(&self, ranking: &TopologicalOrder, pair: Precedence) -> Precedence {
+        let is_before =
+            ranking.is_before(self.question.commit(pair.before), self.question.commit(pair.after));
+        if is_before { pair } else { pair.reversed() }
     }
 }

@@ -1,0 +1,103 @@
+//! What a check may cost, and the meter that enforces it.
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use crate::verdict::Unknown;
+
+/// What a check may cost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// The most steps of the specification. Time is proportional to it.
+    pub steps_max: u64,
+    /// How many configurations may be possible at once, or be visited to explain one return. Memory
+    /// is proportional to it.
+    pub configurations_max: usize,
+}
+
+impl Default for Limits {
+    /// A few seconds and some hundred megabytes, for small states.
+    fn default() -> Self {
+        Self { steps_max: 200_000_000, configurations_max: 1_000_000 }
+    }
+}
+
+/// A limit on time. The caller provides the clock, since this crate has none.
+#[derive(Clone, Copy)]
+pub struct TimeLimit<'a> {
+    /// The longest time.
+    pub time_max: Duration,
+    /// How long the check has lasted. The check calls it now and then.
+    pub elapsed: &'a (dyn Fn() -> Duration + Sync),
+}
+
+impl TimeLimit<'_> {
+    pub(crate) fn is_over(&self) -> bool {
+        (self.elapsed)() > self.time_max
+    }
+}
+
+/// The limits and the threads of a check.
+#[derive(Clone, Copy)]
+pub struct Effort<'a> {
+    /// The limits for each part of the object, where it is divided.
+    pub limits: Limits,
+    /// The time limit for the whole check.
+    pub time: Option<TimeLimit<'a>>,
+    /// How many threads check parts in parallel.
+    pub threads: NonZeroUsize,
+}
+
+impl Default for Effort<'_> {
+    /// One thread, the default limits, any time.
+    fn default() -> Self {
+        Self { limits: Limits::default(), time: None, threads: NonZeroUsize::MIN }
+    }
+}
+
+/// The clock is read after so much work. The unit is a configuration, or
+/// [`OPERATIONS_PER_WORK`] operations in flight that could take effect in it.
+const WORK_PER_TIME_CHECK: usize = 2_048;
+pub(super) const OPERATIONS_PER_WORK: usize = 8;
+
+/// What a search has cost so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Meter {
+    pub limits: Limits,
+    pub steps: u64,
+    /// The work since the clock was last read.
+    pub work: usize,
+    /// The returns that were explained.
+    pub returned: u64,
+}
+
+impl Meter {
+    /// Checks the limits of a search that holds so many configurations and operations in flight.
+    #[inline]
+    pub fn check(
+        &mut self,
+        configurations: usize,
+        open: usize,
+        time: Option<TimeLimit<'_>>,
+    ) -> Result<(), Unknown> {
+        let (Limits { steps_max, configurations_max }, operations_returned) = (self.limits, self.returned);
+        if self.steps > steps_max {
+            return Err(Unknown::Steps { steps_max, operations_returned, open });
+        }
+        if configurations > configurations_max {
+            return Err(Unknown::Configurations { configurations_max, operations_returned, open });
+        }
+        self.check_time(open, time)
+    }
+
+    /// Reads the clock, if enough work was done since the last time.
+    #[inline]
+    pub fn check_time(&mut self, open: usize, time: Option<TimeLimit<'_>>) -> Result<(), Unknown> {
+        if self.work < WORK_PER_TIME_CHECK {
+            return Ok(());
+        }
+        self.work = 0;
+        let Some(TimeLimit { time_max, .. }) = time.filter(TimeLimit::is_over) else { return Ok(()) };
+        Err(Unknown::Time { time_max, operations_returned: self.returned, open })
+    }
+}
