@@ -34,6 +34,9 @@ const GROW_ONLY_EVENTS_SEARCHED_MAX: usize = 1_000;
 const RELAXED_STEPS_PER_EVENT: u64 = 32;
 /// The greatest frontier under the relaxed condition.
 pub(super) const RELAXED_CONFIGURATIONS_MAX: usize = 4_096;
+/// The same limit for each event of a short history. Repeating one open enqueue makes ever longer
+/// queues, and comparing thousands of them takes seconds.
+const RELAXED_CONFIGURATIONS_PER_EVENT: usize = 16;
 
 /// A check of a history, or of a part of it.
 pub(super) struct Checker<'a> {
@@ -125,9 +128,33 @@ impl<'a> Checker<'a> {
     /// times. The time is nearly linear in the events, however many operations are open.
     pub fn is_refuted(&self, events: &[Event]) -> bool {
         let steps_max = self.limits.steps_max.max(RELAXED_STEPS_PER_EVENT * events.len() as u64);
-        let mut progress = self.begin(Limits { steps_max, configurations_max: RELAXED_CONFIGURATIONS_MAX });
+        let configurations_max =
+            RELAXED_CONFIGURATIONS_MAX.min(RELAXED_CONFIGURATIONS_PER_EVENT * events.len());
+        let mut progress = self.begin(Limits { steps_max, configurations_max });
         progress.search.relax();
-        let stop = self.advance(&mut progress, events, RELAXED_CONFIGURATIONS_MAX);
+        let stop = self.advance(&mut progress, events, configurations_max);
         matches!(stop, Stop::Ended(Verdict::Violation(_)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::super::is_refuted;
+    use super::*;
+    use crate::history::{Client, History, Operation};
+    use crate::specification::{Queue, QueueInput, QueueOutput};
+
+    #[test]
+    fn the_relaxed_check_of_a_short_queue_history_gives_up_early() {
+        let at = Duration::from_millis;
+        let history = History::from_operations(vec![
+            Operation::open(Client(1), at(0), QueueInput::Enqueue(7)),
+            Operation::returned(Client(2), at(1), at(2), QueueInput::Dequeue, QueueOutput::Dequeued(Some(7))),
+        ]);
+        let elapsed = || -> Duration { panic!("the clock is read only after thousands of configurations") };
+        let time = Some(TimeLimit { time_max: Duration::MAX, elapsed: &elapsed });
+        assert!(!is_refuted(&Queue::default(), &history.unwrap(), Effort { time, ..Effort::default() }));
     }
 }
