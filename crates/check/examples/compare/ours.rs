@@ -11,10 +11,10 @@ use synod_check::verdict::Verdict;
 
 use super::rows::Generated;
 
-/// A register as all checkers are told of it.
+/// The register that all checkers use.
 pub const REGISTER: CasRegister<u64> = CasRegister { initial: 0 };
 
-/// A store as all checkers are told of it: where nothing was written there is an empty text.
+/// The store that all checkers use. A key that was never written holds an empty string.
 pub fn store() -> Keyed<Entry, u64> {
     Keyed::new(Entry { initial: Some("".into()) })
 }
@@ -40,9 +40,9 @@ pub fn judge(history: &Generated) -> Option<bool> {
 }
 
 fn decided(verdict: &Verdict) -> Option<bool> {
-    (verdict.is_linearizable() || verdict.is_violation()).then(|| verdict.is_linearizable())
+    (!verdict.is_unknown()).then(|| verdict.is_linearizable())
 }
 
 fn judged(judgement: &Judgement) -> Option<bool> {
-    (judgement.is_kept() || judgement.is_broken()).then(|| judgement.is_kept())
+    (!judgement.is_unknown()).then(|| judgement.is_kept())
 }

@@ -21,18 +21,18 @@ pub type RegisterHistory = History<CasInput<u64>, CasOutput<u64>>;
 /// A history of a key-value store.
 pub type StoreHistory = History<At<u64, EntryInput>, EntryOutput>;
 
-/// A kind of history, with what is to be reached on it and what is known of Porcupine.
+/// A kind of history, with its target times and the recorded times of Porcupine.
 #[derive(Clone, Copy)]
 pub struct Row {
-    /// What is checked.
+    /// The history to check.
     pub workload: Workload,
-    /// How long it may take: the correct version, and the other.
+    /// The target times for the correct and the broken version.
     pub to_reach: Option<(Duration, Duration)>,
-    /// What Porcupine took on a machine of this kind.
+    /// Porcupine's times on a machine of this kind.
     pub recorded: &'static str,
 }
 
-/// What a history is about, and how long it is.
+/// The kind and size of a history.
 #[derive(Clone, Copy)]
 pub enum Workload {
     /// One register of so many values; with none, each write has a value of its own.
@@ -47,13 +47,13 @@ pub enum Workload {
 
 /// A history.
 pub enum Generated {
-    /// Of a register.
+    /// Operations on a register.
     Register(RegisterHistory),
-    /// Of a key-value store.
+    /// Operations on a key-value store.
     KeyValue(StoreHistory),
-    /// Of a replicated store, to be judged by a model.
+    /// Operations on a replicated store, and the model to check.
     Replicated(ReadWriteHistory, Model),
-    /// Of transactions, to be judged by a model.
+    /// Transactions, and the model to check.
     Transactions(transactions::History, Model),
 }
 
@@ -158,7 +158,7 @@ const REPLICATED: (u64, u64) = (20, 1_000);
 const PLANTED_AT_TENTHS: usize = 9;
 
 impl Workload {
-    /// What the table calls it.
+    /// The name in the table.
     pub fn name(self) -> String {
         match self {
             Self::Register { operations, clients, lost_per_mille, swaps, values } => {
@@ -183,7 +183,7 @@ impl Workload {
         }
     }
 
-    /// Operations or transactions.
+    /// The number of operations or transactions.
     pub fn len(self) -> usize {
         match self {
             Self::Register { operations, .. }
@@ -216,7 +216,13 @@ impl Workload {
             Self::Replicated { model, operations } => {
                 let (clients, keys) = REPLICATED;
                 let shape = Shape { seed: 1, clients, operations, lost_per_mille: 0 };
-                let history = generate::replicated(shape, keys, Delivery::CausalLastWriter);
+                let delivery = match model {
+                    Model::Sequential => Delivery::Total,
+                    Model::CausalMemory => Delivery::CausalArrival,
+                    Model::Pram => Delivery::Fifo,
+                    _ => Delivery::CausalLastWriter,
+                };
+                let history = generate::replicated(shape, keys, delivery);
                 let history = if broken {
                     generate::with_anomaly(&history, generate::Anomaly::AnswerBeforeQuestion)
                 } else {
@@ -253,7 +259,7 @@ fn grouped(number: usize) -> String {
 fn forbidden(model: Model) -> Anomaly {
     match model {
         Model::SnapshotIsolation => Anomaly::LostUpdate,
-        Model::TransactionalCausal => Anomaly::G1c,
+        Model::ReadCommitted | Model::ReadAtomic | Model::TransactionalCausal => Anomaly::G1c,
         _ => Anomaly::WriteSkew,
     }
 }

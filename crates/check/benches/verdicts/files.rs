@@ -1,76 +1,47 @@
-//! Measures how the time from file to verdict grows with the size of the history, for each kind of
-//! object: `cargo bench -p synod-check --bench sizes -- [OPERATIONS]`.
+//! Histories in EDN for each kind of object, to measure the time from file to verdict.
 //!
 //! Five clients invoke operations at once, on an object that executes them one after the other.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
-use std::time::{Duration, Instant};
 
-use synod_check::format::read;
 use synod_check::generate::Random;
-use synod_check::judge::{Models, Question, judge};
-use synod_check::linearizability::{Effort, Limits, TimeLimit};
 
 const CLIENTS: usize = 5;
-/// Longest time for one verdict.
-const TIME_MAX: Duration = Duration::from_secs(30);
 
-/// One operation: its name, what it is given, and what comes back, as EDN.
+/// One operation: its name, argument and result, in EDN.
 type Done = (&'static str, String, String);
 
 /// The operation with a given number, on some object.
-type Object = Box<dyn FnMut(&mut Random, usize) -> Done>;
-
-fn main() {
-    let first: usize = arguments().next().and_then(|text| text.parse().ok()).unwrap_or(10_000);
-    println!("{:<34} {:>12} {:>12}", "seconds for so many operations:", first, first * 10);
-    for (name, object) in objects() {
-        let times = [first, first * 10].map(|operations| took(&text(object(), operations)));
-        println!("{name:<34} {:>12} {:>12}", times[0], times[1]);
-    }
-}
-
-fn took(text: &str) -> String {
-    let began = Instant::now();
-    let log = read(text.as_bytes(), |_| {}).expect("a history");
-    let elapsed = || began.elapsed();
-    let effort = Effort {
-        limits: Limits { steps_max: u64::MAX, configurations_max: 2_000_000 },
-        time: Some(TimeLimit { time_max: TIME_MAX, elapsed: &elapsed }),
-        ..Effort::default()
-    };
-    let question = Question { models: Models::Usual, object: None, effort, wants_order: false };
-    let answer = judge(&log, &question).expect("it fits its object");
-    format!("{:.2} {:?}", began.elapsed().as_secs_f64(), answer.worst())
-}
+pub type Object = Box<dyn FnMut(&mut Random, usize) -> Done>;
 
 /// A history in which clients invoke together and return in the opposite order.
-fn text(mut object: Object, operations: usize) -> String {
+pub fn text(mut object: Object, operations: usize) -> String {
     let mut random = Random::new(1);
     let mut text = String::new();
     for round in 0..operations / CLIENTS {
         let done: Vec<Done> =
             (0..CLIENTS).map(|client| object(&mut random, round * CLIENTS + client)).collect();
-        for (client, (function, asked, _)) in done.iter().enumerate() {
-            let _ = writeln!(text, "{{:process {client} :type :invoke :f :{function} :value {asked}}}");
+        for (client, (function, argument, _)) in done.iter().enumerate() {
+            let _ = writeln!(text, "{{:process {client} :type :invoke :f :{function} :value {argument}}}");
         }
-        for (client, (function, _, answered)) in done.iter().enumerate().rev() {
-            let _ = writeln!(text, "{{:process {client} :type :ok :f :{function} :value {answered}}}");
+        for (client, (function, _, result)) in done.iter().enumerate().rev() {
+            let _ = writeln!(text, "{{:process {client} :type :ok :f :{function} :value {result}}}");
         }
     }
     text
 }
 
-fn objects() -> Vec<(&'static str, fn() -> Object)> {
+/// The kinds of object, by name.
+pub fn objects() -> Vec<(&'static str, fn() -> Object)> {
     vec![
         ("register, 5 values", || register(5)),
         ("register, each value once", || register(usize::MAX)),
         ("compare-and-swap, 5 values", swaps),
         ("counter", counter),
-        ("set, additions and one read", || set(usize::MAX, false)),
-        ("set, a read each 100 operations", || set(100, false)),
-        ("set, with removals, a read each 100", || set(100, true)),
+        ("set, additions and one read", || set(|number| number == 9_000, false)),
+        ("set, a read each 100 operations", || set(is_hundredth, false)),
+        ("set, with removals, a read each 100", || set(is_hundredth, true)),
         ("queue", queue),
         ("mutex", mutex),
         ("lists, 2 operations a transaction", lists),
@@ -120,14 +91,15 @@ fn counter() -> Object {
     })
 }
 
-fn set(each: usize, has_removals: bool) -> Object {
+fn is_hundredth(number: usize) -> bool {
+    number > 0 && number.is_multiple_of(100)
+}
+
+fn set(is_read: fn(usize) -> bool, has_removals: bool) -> Object {
     let mut held = BTreeSet::new();
-    let mut is_read = false;
+
     Box::new(move |random, number| {
-        if number > 0 && number % each.min(1_000_000) == 0
-            || (each == usize::MAX && number == 9_000 && !is_read)
-        {
-            is_read = true;
+        if is_read(number) {
             let all: Vec<String> = held.iter().map(usize::to_string).collect();
             return ("read", "nil".into(), format!("[{}]", all.join(" ")));
         }
@@ -190,9 +162,4 @@ fn registers() -> Object {
             format!("[[:r {read} {seen}] [:w {written} {number}]]"),
         )
     })
-}
-
-/// The arguments without the one that `cargo bench` adds.
-fn arguments() -> impl Iterator<Item = String> {
-    std::env::args().skip(1).filter(|argument| argument != "--bench")
 }
