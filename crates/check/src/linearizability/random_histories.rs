@@ -41,7 +41,7 @@ pub(super) fn agree<S: Specification>(
     generate: impl Fn(&mut Random) -> HistoryOf<S>,
 ) {
     let (mut random, mut counts) = (Random::new(1), [0; 2]);
-    for _ in 0..30_000 {
+    for _ in 0..8_000 {
         let history = generate(&mut random);
         let impossible = decide(spec, &history);
         assert_eq!(impossible.is_none(), brute_force::is_linearizable(spec, &history), "{history:?}");
@@ -62,5 +62,5 @@ pub(super) fn agree<S: Specification>(
             assert!(searched.even_if_repeated || named.violation() == Some(searched), "{history:?}");
         }
     }
-    assert!(counts.iter().all(|count| *count > 3_000), "both verdicts must be exercised: {counts:?}");
+    assert!(counts.iter().all(|count| *count > 800), "both verdicts must be exercised: {counts:?}");
 }

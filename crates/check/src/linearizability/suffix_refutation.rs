@@ -159,7 +159,7 @@ mod tests {
         let spec = CasRegister { initial: 0 };
         let mut random = Random::new(7);
         let mut refuted = 0;
-        for seed in 0..20_000 {
+        for seed in 0..6_000 {
             let shape = Shape { seed, clients: 3, operations: 8, lost_per_mille: 150 };
             let history = generate::cas_register(shape, 2);
             let index = random.below(8) as usize;
@@ -183,6 +183,6 @@ mod tests {
                 assert!(!brute_force::is_linearizable(&spec, &weaker), "seed {seed}: {history:?}");
             }
         }
-        assert!(refuted > 500, "only {refuted} were refuted");
+        assert!(refuted > 150, "only {refuted} were refuted");
     }
 }

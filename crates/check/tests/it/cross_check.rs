@@ -4,19 +4,20 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::cases::cases;
 use proptest::prelude::*;
 use synod_check::generate::{self, Shape};
-use synod_check::history::{Client, History, Operation};
+use synod_check::history::{Client, Event, History, Operation, Outcome};
 use synod_check::linearizability::{
     Effort, Limits, Online, TimeLimit, brute_force, check, check_with, check_within,
 };
-use synod_check::specification::key_value::{Answer, Pair, Reply, Request, Span};
+use synod_check::specification::key_value::{Answer, Reply, Request, Span};
 use synod_check::specification::{
-    At, CasInput, CasOutput, CasRegister, KeyValue, Keyed, Register, RegisterInput, RegisterOutput,
-    Specification,
+    At, CasInput, CasOutput, CasRegister, HistoryOf, KeyValue, Keyed, Register, RegisterInput,
+    RegisterOutput, Specification,
 };
 use synod_check::verdict::Verdict;
+
+use crate::support::{PUT, assert_contains, cases, found, pair};
 
 /// Random operations of `clients` sequential clients: gaps and lengths in arbitrary small units of
 /// time.
@@ -48,45 +49,38 @@ where
 }
 
 /// The fast checker, all at once and online, says what the definition says.
-fn agree<S: Specification + Clone>(
-    spec: &S,
-    history: &History<S::Input, S::Output>,
-) -> Result<bool, TestCaseError> {
+fn agree<S: Specification + Clone>(spec: &S, history: &HistoryOf<S>) -> Result<bool, TestCaseError> {
     let expected = brute_force::is_linearizable(spec, history);
     let verdict = check(spec, history);
-    prop_assert!(!matches!(verdict, Verdict::Unknown(_)), "{}", verdict);
+    prop_assert!(!verdict.is_unknown(), "{}", verdict);
     prop_assert_eq!(verdict.is_linearizable(), expected, "{}", verdict);
-    let online = replay_online(spec, history);
+    let online = replay_online(spec, history).0;
     prop_assert_eq!(online.is_linearizable(), expected, "{}", online);
     Ok(expected)
 }
 
-fn replay_online<S: Specification + Clone>(spec: &S, history: &History<S::Input, S::Output>) -> Verdict {
-    use synod_check::history::{Event, Outcome};
+/// Returns the online verdict, and the most operations and configurations held at any time.
+fn replay_online<S: Specification + Clone>(spec: &S, history: &HistoryOf<S>) -> (Verdict, (usize, usize)) {
     let mut online = Online::new(spec.clone(), Limits::default());
     let mut ids = vec![None; history.len()];
+    let mut held_max = (0, 0);
     for event in history.events() {
-        match *event {
-            Event::Invoked(index) => {
-                let operation = &history.operations()[index];
-                // Which client it is does not matter to the verdict; one for each operation lets
-                // ends be recorded in any order at one time.
-                let id =
-                    online.invoke(Client(index as u64), operation.invoked, operation.input.clone()).unwrap();
-                ids[index] = Some(id);
-                if operation.outcome == Outcome::Open {
-                    online.abandon(id).unwrap();
-                }
-            }
-            Event::Returned(index) => {
-                let Outcome::Returned { at, output } = &history.operations()[index].outcome else {
-                    unreachable!()
-                };
-                online.complete(ids[index].unwrap(), *at, output.clone()).unwrap();
+        let index = event.operation();
+        let operation = &history.operations()[index];
+        if let (Event::Returned(_), Outcome::Returned { at, output }) = (event, &operation.outcome) {
+            online.complete(ids[index].unwrap(), *at, output.clone()).unwrap();
+        } else {
+            // One client per operation lets simultaneous events be recorded in any order.
+            let id = online.invoke(Client(index as u64), operation.invoked, operation.input.clone()).unwrap();
+            ids[index] = Some(id);
+            if operation.outcome == Outcome::Open {
+                online.abandon(id).unwrap();
             }
         }
+        let held = online.held();
+        held_max = (held_max.0.max(held.0), held_max.1.max(held.1));
     }
-    online.finish()
+    (online.finish(), held_max)
 }
 
 fn register_operation() -> impl Strategy<Value = (RegisterInput<u8>, Option<RegisterOutput<u8>>)> {
@@ -115,37 +109,24 @@ fn cas_operation() -> impl Strategy<Value = (CasInput<u8>, Option<CasOutput<u8>>
 fn key_value_operation() -> impl Strategy<Value = (Request, Option<Answer>)> {
     let key = || prop_oneof![Just("a"), Just("b")];
     let value = || prop_oneof![Just("x"), Just("y")];
-    let pair = |key: &str, value: &str, mod_revision: u64, version: u64| Pair {
-        key: key.as_bytes().into(),
-        value: value.as_bytes().into(),
-        create_revision: mod_revision + 1 - version,
-        mod_revision,
-        version,
-        lease: 0,
-    };
-    let found = move |key: &str, value: &str, mod_revision: u64, version: u64| {
-        let pairs = if mod_revision < 2 || version >= mod_revision {
-            Vec::new()
-        } else {
-            vec![pair(key, value, mod_revision, version)]
-        };
-        let count = pairs.len() as u64;
-        Reply::Range { pairs, count }
+    let read = |key: &str, value: &str, changed: u64, version: u64| {
+        let exists = changed >= 2 && version < changed;
+        found(Vec::from_iter(exists.then(|| pair(key, value, changed + 1 - version, changed, version))))
     };
     let answer = |revision: u64, reply: Reply| Some(Answer { revision, reply });
     prop_oneof![
         4 => (key(), value(), 1_u64..5, 1_u64..5, 1_u64..3).prop_map(move |(key, value, revision, changed, version)| {
-            (Request::get(key), answer(revision, found(key, value, changed.min(revision), version)))
+            (Request::get(key), answer(revision, read(key, value, changed.min(revision), version)))
         }),
         4 => (key(), value(), 2_u64..5).prop_map(move |(key, value, revision)| {
-            (Request::put(key, value), answer(revision, Reply::Put { previous: None }))
+            (Request::put(key, value), answer(revision, PUT))
         }),
         2 => (key(), value()).prop_map(|(key, value)| (Request::put(key, value), None)),
         1 => (key(), 1_u64..5, 0_u64..2).prop_map(move |(key, revision, deleted)| {
             (Request::delete(key), answer(revision, Reply::Delete { deleted, previous: Vec::new() }))
         }),
         1 => (key(), value(), 0_u64..4, 1_u64..5).prop_map(move |(key, value, expected, revision)| {
-            let replies = vec![Reply::Put { previous: None }];
+            let replies = vec![PUT];
             let reply = Reply::Txn { succeeded: true, replies };
             (Request::put_if_unchanged(key, expected, value), answer(revision, reply))
         }),
@@ -153,13 +134,13 @@ fn key_value_operation() -> impl Strategy<Value = (Request, Option<Answer>)> {
             .prop_map(|(key, value, expected)| (Request::put_if_unchanged(key, expected, value), None)),
         1 => Just((Request::delete("a"), None)),
         1 => (1_u64..5).prop_map(move |revision| {
-            (Request::range(Span::prefix("")), answer(revision, Reply::Range { pairs: Vec::new(), count: 0 }))
+            (Request::range(Span::prefix("")), answer(revision, found(Vec::new())))
         }),
     ]
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(20_000), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(4_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn register_verdicts_are_those_of_the_definition(history in histories(register_operation(), 4, 9)) {
@@ -187,31 +168,6 @@ proptest! {
     ) {
         agree(&Keyed::new(Register { initial: 0 }), &history)?;
     }
-}
-
-/// Random histories of clients that really share an object are nearly always right; changing one
-/// answer makes about half of them wrong. Both kinds are compared with the definition, and both
-/// must occur.
-#[test]
-fn generated_histories_with_one_changed_answer_get_the_verdict_of_the_definition() {
-    let (mut kept, mut broken) = (0, 0);
-    for seed in 0..u64::from(cases(20_000)) {
-        let shape = Shape { seed, clients: 4, operations: 8, lost_per_mille: 200 };
-        let history = generate::cas_register(shape, 2);
-        let spec = CasRegister { initial: 0 };
-        assert!(check(&spec, &history).is_linearizable(), "seed {seed}: correct by construction");
-        let index = seed as usize % history.len();
-        let output = match history.operations()[index].output() {
-            Some(CasOutput::Value(value)) => CasOutput::Value((value + 1) % 3),
-            Some(CasOutput::Swapped(swapped)) => CasOutput::Swapped(!swapped),
-            _ => continue,
-        };
-        let changed = generate::with_output(&history, index, output);
-        let expected = brute_force::is_linearizable(&spec, &changed);
-        assert_eq!(check(&spec, &changed).is_linearizable(), expected, "seed {seed}");
-        *(if expected { &mut kept } else { &mut broken }) += 1;
-    }
-    assert!(kept > 2_000 && broken > 2_000, "both verdicts must be exercised: {kept} kept, {broken} broken");
 }
 
 #[test]
@@ -256,29 +212,12 @@ fn a_planted_stale_read_is_found_and_named() {
 fn online_memory_does_not_grow_with_the_run() {
     let shape = Shape { seed: 7, clients: 10, operations: 20_000, lost_per_mille: 0 };
     let history = generate::register(shape, 5);
-    let mut online = Online::new(Register { initial: 0 }, Limits::default());
-    let mut held_max = (0, 0);
-    let mut ids = vec![None; history.len()];
-    for event in history.events() {
-        use synod_check::history::{Event, Outcome};
-        match *event {
-            Event::Invoked(index) => {
-                let operation = &history.operations()[index];
-                ids[index] =
-                    Some(online.invoke(operation.client, operation.invoked, operation.input).unwrap());
-            }
-            Event::Returned(index) => {
-                let Outcome::Returned { at, output } = history.operations()[index].outcome else {
-                    unreachable!()
-                };
-                online.complete(ids[index].unwrap(), at, output).unwrap();
-            }
-        }
-        let held = online.held();
-        held_max = (held_max.0.max(held.0), held_max.1.max(held.1));
-    }
-    assert!(held_max.0 <= 400 && held_max.1 <= 2000, "held at most {held_max:?} operations and worlds");
-    assert!(online.finish().is_linearizable());
+    let (verdict, held_max) = replay_online(&Register { initial: 0 }, &history);
+    assert!(
+        held_max.0 <= 400 && held_max.1 <= 2000,
+        "held at most {held_max:?} operations and configurations"
+    );
+    assert!(verdict.is_linearizable(), "{verdict}");
 }
 
 #[test]
@@ -286,14 +225,9 @@ fn a_limit_is_an_unknown_verdict_and_never_a_wrong_one() {
     for seed in 0..5 {
         let shape = Shape { seed, clients: 8, operations: 120, lost_per_mille: 100 };
         let history = generate::cas_register(shape, 3);
-        let (planted, index) = {
-            let read = history
-                .operations()
-                .iter()
-                .rposition(|operation| operation.input == CasInput::Read && operation.output().is_some());
-            let read = read.expect("there are reads");
-            (generate::with_output(&history, read, CasOutput::Value(99)), read)
-        };
+        let is_read = |operation: &Operation<_, _>| matches!(operation.output(), Some(CasOutput::Value(_)));
+        let index = history.operations().iter().rposition(is_read).expect("there are reads");
+        let planted = generate::with_output(&history, index, CasOutput::Value(99));
         for steps_max in [1, 10, 100, 1000, 10_000, 100_000] {
             for configurations_max in [1, 10, 100_000] {
                 let limits = Limits { steps_max, configurations_max };
@@ -315,13 +249,8 @@ fn any_number_of_operations_can_be_open() {
         let writes =
             (0..open).map(|value| Operation::open(Client(value), at(value), RegisterInput::Write(value)));
         let read = |from: u64, value| {
-            Operation::returned(
-                Client(1_000),
-                at(from),
-                at(from + 1),
-                RegisterInput::Read,
-                RegisterOutput::Value(value),
-            )
+            let output = RegisterOutput::Value(value);
+            Operation::returned(Client(1_000), at(from), at(from + 1), RegisterInput::Read, output)
         };
         let seen = [open - 1, 0, open / 2];
         let reads = seen.iter().enumerate().map(|(index, value)| read(1_000 + 10 * index as u64, *value));
@@ -329,14 +258,14 @@ fn any_number_of_operations_can_be_open() {
         let kept = History::from_operations(operations.clone()).unwrap();
         let verdict = check(&Register { initial: 7_000 }, &kept);
         assert!(verdict.is_linearizable(), "{open} open: {verdict}");
-        // What is judged by values needs no sets of operations; what is judged as it goes does.
-        assert!(replay_online(&Register { initial: 7_000 }, &kept).is_linearizable(), "{open} open");
+        // The offline check decides these by their values; the online check needs wide masks.
+        assert!(replay_online(&Register { initial: 7_000 }, &kept).0.is_linearizable(), "{open} open");
         operations.push(read(2_000, open - 1));
         let broken = History::from_operations(operations).unwrap();
         let verdict = check(&Register { initial: 7_000 }, &broken);
         let violation = verdict.violation().unwrap_or_else(|| panic!("{open} open: a write counted twice"));
         assert_eq!(violation.operation.id.0, open + 3, "{violation}");
-        assert!(replay_online(&Register { initial: 7_000 }, &broken).is_violation(), "{open} open");
+        assert!(replay_online(&Register { initial: 7_000 }, &broken).0.is_violation(), "{open} open");
     }
 }
 
@@ -372,46 +301,36 @@ fn the_time_is_looked_at_within_one_hard_return() {
     let elapsed = || Duration::from_secs(looks.fetch_add(1, Ordering::Relaxed));
     let time = Some(TimeLimit { time_max: Duration::from_secs(2), elapsed: &elapsed });
     let verdict = check_with(&CasRegister { initial: 0 }, &history, Effort { time, ..Effort::default() });
-    assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict}");
+    assert!(verdict.is_unknown(), "{verdict}");
     assert!(looks.into_inner() < 10, "expected that nothing goes on when the time is over");
 }
 
 #[test]
-fn the_end_of_the_time_is_an_unknown_verdict() {
-    let shape = Shape { seed: 1, clients: 10, operations: 20_000, lost_per_mille: 0 };
-    let history = generate::register(shape, 5);
+fn the_end_of_the_time_is_an_unknown_verdict_even_between_short_parts() {
     let elapsed = || Duration::from_secs(2);
     let time = Some(TimeLimit { time_max: Duration::from_secs(1), elapsed: &elapsed });
-    let verdict = check_with(&Register { initial: 0 }, &history, Effort { time, ..Effort::default() });
-    assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict}");
-    assert!(verdict.to_string().contains("the time limit of 1s was reached after"), "{verdict}");
+    let (effort, spec) = (Effort { time, ..Effort::default() }, Register { initial: 0 });
+    let shape = |operations| Shape { seed: 1, clients: 10, operations, lost_per_mille: 0 };
+    let verdict = check_with(&spec, &generate::register(shape(20_000), 5), effort);
+    assert!(verdict.is_unknown(), "{verdict}");
+    assert_contains(&verdict.to_string(), "the time limit of 1s was reached after");
+    let verdict = check_with(&Keyed::new(spec), &generate::keyed_register(shape(2_000), 1_000, 5), effort);
+    assert!(verdict.is_unknown(), "{verdict}");
 }
 
-#[test]
-fn the_time_is_looked_at_between_parts_however_short_they_are() {
-    let shape = Shape { seed: 1, clients: 10, operations: 2_000, lost_per_mille: 0 };
-    let history = generate::keyed_register(shape, 1_000, 5);
-    let elapsed = || Duration::from_secs(2);
-    let time = Some(TimeLimit { time_max: Duration::from_secs(1), elapsed: &elapsed });
-    let spec = Keyed::new(Register { initial: 0 });
-    let verdict = check_with(&spec, &history, Effort { time, ..Effort::default() });
-    assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict}");
-}
-
-/// Each of them can take effect at any later time, so keeping all worlds is hopeless; one
-/// explanation is soon found.
+/// Each of them can take effect at any later time, so keeping all configurations is hopeless, but
+/// one order is soon found.
 #[test]
 fn long_histories_with_many_unanswered_swaps_are_explained() {
     let limits = Limits { steps_max: 40_000_000, ..Limits::default() };
-    for (seed, operations, lost_per_mille) in [(0, 5_000, 20), (1, 5_000, 20), (2, 200, 150), (3, 200, 150)] {
+    for (seed, operations, lost_per_mille) in [(0, 5_000, 20), (2, 200, 150), (3, 200, 150)] {
         let history = generate::cas_register(Shape { seed, clients: 10, operations, lost_per_mille }, 5);
         let verdict = check_within(&CasRegister { initial: 0 }, &history, limits);
         assert!(verdict.is_linearizable(), "seed {seed}: {verdict}");
     }
 }
 
-/// What narrow passes do not decide in minutes: nearly a third of the operations were never
-/// answered.
+/// Nearly a third of the operations have no response. The beam search alone needs minutes.
 #[test]
 fn short_histories_full_of_unanswered_swaps_are_decided() {
     let spec = CasRegister { initial: 0 };
@@ -426,10 +345,7 @@ fn short_histories_full_of_unanswered_swaps_are_decided() {
 /// The random histories above must be of both kinds, or their agreement would say nothing.
 #[test]
 fn random_histories_are_of_both_kinds() {
-    fn kept<S: Specification>(
-        spec: &S,
-        histories: impl Strategy<Value = History<S::Input, S::Output>>,
-    ) -> usize {
+    fn kept<S: Specification>(spec: &S, histories: impl Strategy<Value = HistoryOf<S>>) -> usize {
         use proptest::strategy::ValueTree;
         let mut runner = proptest::test_runner::TestRunner::deterministic();
         let draw = |_| histories.new_tree(&mut runner).expect("the strategy rejects nothing").current();

@@ -5,7 +5,9 @@ use std::time::Duration;
 use synod_check::etcd::*;
 use synod_check::generate::{self, Shape};
 use synod_check::history::OperationId;
-use synod_check::specification::key_value::{Pair, Span};
+use synod_check::specification::key_value::Span;
+
+use crate::support::{PUT, found, pair};
 
 fn history() -> StoreHistory {
     StoreHistory::new(vec![
@@ -248,14 +250,7 @@ fn old_read(at_revision: u64, compaction_requested: u64, answer: OldReadAnswer) 
 }
 
 fn a(value: &str, create_revision: u64, mod_revision: u64, version: u64) -> OldReadAnswer {
-    OldReadAnswer::Pairs(vec![Pair {
-        key: b"a"[..].into(),
-        value: value.as_bytes().into(),
-        create_revision,
-        mod_revision,
-        version,
-        lease: 0,
-    }])
+    OldReadAnswer::Pairs(vec![pair("a", value, create_revision, mod_revision, version)])
 }
 
 #[test]
@@ -321,23 +316,13 @@ fn the_history_of_the_store_is_evidence_about_operations_without_answer() {
     use synod_check::history::{Client, History, Operation};
     use synod_check::linearizability::check;
     use synod_check::specification::KeyValue;
-    use synod_check::specification::key_value::{Answer, Reply, Request};
+    use synod_check::specification::key_value::{Answer, Request};
 
     // Of two puts without answer one made revision 2. The answers leave open which; the store
     // knows.
     let at = Duration::from_millis;
-    let answer = Answer { revision: 3, reply: Reply::Put { previous: None } };
-    let read = |value: &str| {
-        let pair = Pair {
-            key: b"a"[..].into(),
-            value: value.as_bytes().into(),
-            create_revision: 2,
-            mod_revision: 2,
-            version: 1,
-            lease: 0,
-        };
-        Answer { revision: 3, reply: Reply::Range { pairs: vec![pair], count: 1 } }
-    };
+    let answer = Answer { revision: 3, reply: PUT };
+    let read = |value: &str| Answer { revision: 3, reply: found(vec![pair("a", value, 2, 2, 1)]) };
     let history = |seen: &str| {
         History::from_operations(vec![
             Operation::open(Client(1), at(0), Request::put("a", "x")),

@@ -1,16 +1,14 @@
 //! The histories that come with the crate, one for each kind of violation, with their verdicts.
 
-use std::fs::File;
-use std::io::BufReader;
 use std::path::PathBuf;
 
-use synod_check::format::{self, Log};
-use synod_check::judge::{Answer, Models, Question, describe, judge, report};
-use synod_check::linearizability::Effort;
-use synod_check::model::{Model, Summary};
+use synod_check::judge::{Models, describe};
+use synod_check::model::Model;
+
+use crate::support::{assert_contains, boundary, judged, log};
 
 /// The file, the strongest models that it keeps, and the weakest that it breaks.
-const EXAMPLES: &[(&str, &str, &str)] = &[
+pub const EXAMPLES: &[(&str, &str, &str)] = &[
     ("one-order.txt", "linearizable", ""),
     ("stale-read.txt", "sequential", "linearizable"),
     ("both-missed.txt", "causal-convergence causal-memory", "sequential"),
@@ -40,30 +38,18 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("circle.edn", "", "read-committed"),
 ];
 
-fn folder() -> PathBuf {
+pub fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("examples/histories")
 }
 
-fn judged(name: &str, models: Models) -> (Log, Answer) {
-    let file = File::open(folder().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
-    let log = format::read(BufReader::new(file), |_| {}).unwrap_or_else(|error| panic!("{name}: {error}"));
-    let question = Question { models, object: None, effort: Effort::default(), wants_order: false };
-    let answer = judge(&log, &question).unwrap_or_else(|error| panic!("{name}: {error}"));
-    (log, answer)
-}
-
-fn summary(answer: &Answer) -> Summary {
-    Summary::new(answer.findings.iter().map(|explained| explained.judgement.clone()).collect())
+fn text(name: &str) -> String {
+    std::fs::read_to_string(folder().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
 #[test]
 fn each_keeps_and_breaks_what_it_is_an_example_of() {
     for (name, kept, broken) in EXAMPLES {
-        let (_, answer) = judged(name, Models::All);
-        let summary = summary(&answer);
-        let names = |models: &[Model]| models.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-        assert_eq!(names(&summary.strongest_kept), *kept, "{name}: strongest kept");
-        assert_eq!(names(&summary.weakest_broken), *broken, "{name}: weakest broken");
+        assert_eq!(boundary(&judged(&text(name), Models::All).0), [*kept, *broken], "{name}");
     }
 }
 
@@ -86,43 +72,30 @@ fn every_file_is_an_example_and_every_model_is_broken_by_one() {
 }
 
 #[test]
-fn reports_stay_within_eighty_columns_but_for_words_that_do_not() {
+fn reports_fit_eighty_columns_and_describe_every_operation() {
     for (name, ..) in EXAMPLES {
         for models in [Models::Usual, Models::All] {
-            let (log, answer) = judged(name, models);
-            for line in report(&log, &answer, 80).lines() {
-                assert!(line.chars().count() <= 80, "{name}: {line}");
+            let (answer, report) = judged(&text(name), models);
+            assert!(report.lines().all(|line| line.chars().count() <= 80), "{name}:\n{report}");
+            assert!(!report.contains("``"), "{name}:\n{report}");
+            for operation in &log(&text(name)).operations {
+                assert!(!describe(operation, answer.keying).is_empty(), "{name}: {operation:?}");
             }
         }
     }
 }
 
 #[test]
-fn every_operation_that_is_told_has_words() {
-    for (name, ..) in EXAMPLES {
-        let (log, answer) = judged(name, Models::Usual);
-        let text = report(&log, &answer, 80);
-        assert!(!text.contains("``"), "{name}:\n{text}");
-        for operation in &log.operations {
-            assert!(!describe(operation, answer.keying).is_empty(), "{name}: {operation:?}");
-        }
-    }
-    let (log, answer) = judged("set-lost.jsonl", Models::Usual);
-    assert!(report(&log, &answer, 80).contains("elements → []  <- cannot be placed"));
-    let (log, answer) = judged("mutex-both.jsonl", Models::Usual);
-    assert!(report(&log, &answer, 80).contains("Where the state was held, the lock was held."));
-}
-
-#[test]
-fn a_stale_read_of_an_etcd_is_told_with_the_change_that_it_missed() {
-    let (log, answer) = judged("etcd-stale-read.jsonl", Models::Usual);
-    let text = report(&log, &answer, 80);
-    for part in [
-        "`get [config/, config0) → 0 keys at revision 2` of process 3",
-        "These 2 operations are impossible already",
-        "put config/a 1 → ok at revision 3",
-        "in flight",
+fn reports_name_the_impossible_operation_and_the_reason() {
+    for (name, part) in [
+        ("set-lost.jsonl", "elements → []  <- cannot be placed"),
+        ("mutex-both.jsonl", "Where the state was held, the lock was held."),
+        ("etcd-stale-read.jsonl", "`get [config/, config0) → 0 keys at revision 2` of process 3"),
+        ("etcd-stale-read.jsonl", "These 2 operations are impossible already"),
+        ("etcd-stale-read.jsonl", "put config/a 1 → ok at revision 3"),
+        ("etcd-stale-read.jsonl", "in flight"),
     ] {
-        assert!(text.replace('\n', " ").to_lowercase().contains(&part.to_lowercase()), "{part}:\n{text}");
+        let (_, report) = judged(&text(name), Models::Usual);
+        assert_contains(&report.replace('\n', " ").to_lowercase(), &part.to_lowercase());
     }
 }

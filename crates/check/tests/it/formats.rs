@@ -6,21 +6,19 @@ use proptest::prelude::*;
 use synod_check::format::objects::keying;
 use synod_check::format::{Datum, Ending, Format, Log, Object, lines, read};
 use synod_check::judge::{Models, Question, Worst, describe, judge};
-use synod_check::linearizability::Effort;
+
 use synod_check::model::Model;
 
-fn log(text: &str) -> Log {
-    read(text.as_bytes(), |_| {}).unwrap_or_else(|error| panic!("{error} in\n{text}"))
-}
+use crate::support::{edn, log, question};
 
 fn fault(text: &str) -> String {
     read(text.as_bytes(), |_| {}).expect_err("expected a fault").to_string()
 }
 
 fn worst(log: &Log) -> Worst {
-    let models = Models::These(vec![Model::Linearizable]);
-    let question = Question { models, object: None, effort: Effort::default(), wants_order: false };
-    judge(log, &question).unwrap_or_else(|error| panic!("{error}")).worst()
+    judge(log, &question(Models::These(vec![Model::Linearizable])))
+        .unwrap_or_else(|error| panic!("{error}"))
+        .worst()
 }
 
 fn described(log: &Log) -> Vec<String> {
@@ -205,11 +203,8 @@ fn operations_without_invocations_claim_no_order_in_time() {
 #[test]
 fn other_objects_are_guessed() {
     let of = |function: &str, value: &str, other: &str| {
-        let text = format!(
-            "{{:process 0 :type :invoke :f :{function} :value {value}}} {{:process 0 :type :ok :f :{function} :value {value}}}
-             {{:process 0 :type :invoke :f :{other} :value nil}}"
-        );
-        Object::guess(&log(&text))
+        let open = format!("{{:process 0 :type :invoke :f :{other} :value nil}}");
+        Object::guess(&log(&(edn(0, function, value, value) + &open)))
     };
     assert_eq!(of("enqueue", "1", "dequeue"), Ok(Object::Queue));
     assert_eq!(of("acquire", "nil", "release"), Ok(Object::Mutex));
@@ -221,7 +216,7 @@ fn other_objects_are_guessed() {
     assert_eq!(of("txn", "[[:w 1 2] [:r 1 nil]]", "txn"), Ok(Object::ReadWrite));
     let unknown = of("juggle", "1", "read").unwrap_err();
     assert!(
-        unknown.starts_with("no object is known that is asked juggle (line 1), read (line 2)"),
+        unknown.starts_with("no known object has the operations juggle (line 1), read (line 2)"),
         "{unknown}"
     );
 }
@@ -248,7 +243,7 @@ fn a_bad_line_is_named() {
         ),
         (
             "{\"synod_history\":1}\n{\"t\":0,\"client\":1,\"type\":\"invoke\"}\n",
-            "line 2, column 1: expected what is asked, in \"f\", found none",
+            "line 2, column 1: expected the name of the operation in \"f\", found none",
         ),
         (
             "{\"synod_history\":1}\n{\"t\":-1}\n",
@@ -298,7 +293,7 @@ fn a_bad_line_is_named() {
         ),
         (
             "INFO  jepsen.util - 0\t:invoke\t:read\tnil\nINFO  jepsen.util - 0\tok\t:read\t3\n",
-            "line 2, column 21: expected an operation: a process, then :invoke, :ok, :fail or :info, then what is asked, found `0ok:read3`",
+            "line 2, column 21: expected an operation: a process, then :invoke, :ok, :fail or :info, then its name, found `0ok:read3`",
         ),
         (
             "INFO  jepsen.util - 0\t:invoke\t:cas\t[1 \n",
@@ -325,8 +320,7 @@ fn an_operation_that_does_not_fit_is_named() {
     let log = log(
         "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n  {:process 0 :type :invoke :f :cas :value 3}",
     );
-    let question =
-        Question { models: Models::Usual, object: None, effort: Effort::default(), wants_order: false };
+    let question = question(Models::Usual);
     let error = judge(&log, &question).unwrap_err().to_string();
     assert_eq!(
         error,
@@ -335,7 +329,7 @@ fn an_operation_that_does_not_fit_is_named() {
     let error = judge(&log, &Question { object: Some(Object::Queue), ..question }).unwrap_err().to_string();
     assert_eq!(
         error,
-        "this is no history of a queue: line 1, column 1: expected enqueue or dequeue, which a queue is asked, found `write`"
+        "this is no history of a queue: line 1, column 1: expected enqueue or dequeue, found `write`"
     );
 }
 
@@ -346,44 +340,22 @@ fn the_last_end_of_a_history_that_was_cut_is_unknown() {
     assert_eq!(log.operations[0].argument, Datum::Integer(1));
 }
 
-/// Pieces of all notations, so that random texts come close to being histories.
-const PIECES: &[&str] = &[
-    "{",
-    "}",
-    "[",
-    "]",
-    "(",
-    ")",
-    "\"",
-    "\\",
-    "#_",
-    "#",
-    ";",
-    "\n",
-    " ",
-    "\t",
-    ",",
-    ":",
-    "nil",
-    "null",
-    "-1",
-    "3",
-    "1e9",
-    "{\"synod_history\":1}\n",
-    "{\"t\":1,\"client\":1,\"type\":\"invoke\",\"f\":\"read\"}\n",
-    "\"value\":",
-    "\\u12",
-    "\\ud800\\u0041",
-    "{:process 0 :type :invoke :f :read}\n",
-    "{:process 0 :type :ok :f :read :value ",
-    "INFO  jepsen.util - ",
-    "0\t:invoke\t:cas\t[0 1]\n",
-    "0\t:ok\t:read\t",
-    ":nemesis\t:info\t:start\tnil\n",
-    "é",
-    "\u{feff}",
-    "\u{0}",
-];
+/// Fragments of all notations, so that random texts come close to being histories.
+fn pieces() -> Vec<&'static str> {
+    let syntax = r#"{ } [ ] ( ) " \ #_ # ; , : nil null -1 3 1e9 "value": \u12 \ud800\u0041 é"#;
+    let blanks = ["\n", " ", "\t", "\u{feff}", "\u{0}"];
+    let lines = [
+        "{\"synod_history\":1}\n",
+        "{\"t\":1,\"client\":1,\"type\":\"invoke\",\"f\":\"read\"}\n",
+        "{:process 0 :type :invoke :f :read}\n",
+        "{:process 0 :type :ok :f :read :value ",
+        "INFO  jepsen.util - ",
+        "0\t:invoke\t:cas\t[0 1]\n",
+        "0\t:ok\t:read\t",
+        ":nemesis\t:info\t:start\tnil\n",
+    ];
+    syntax.split(' ').chain(blanks).chain(lines).collect()
+}
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
@@ -394,14 +366,14 @@ proptest! {
     }
 
     #[test]
-    fn nothing_that_looks_like_a_history_is_trusted(pieces in prop::collection::vec(prop::sample::select(PIECES), 0..40)) {
+    fn nothing_that_looks_like_a_history_is_trusted(pieces in prop::collection::vec(prop::sample::select(pieces()), 0..40)) {
         let text = pieces.concat();
         if let Ok(log) = read(text.as_bytes(), |_| {}) {
             for operation in &log.operations {
                 describe(operation, keying(&log));
             }
             let models = Models::These(vec![Model::Linearizable]);
-            let _ = judge(&log, &Question { models, object: None, effort: Effort::default(), wants_order: true });
+            let _ = judge(&log, &Question { wants_order: true, ..question(models) });
         }
     }
 

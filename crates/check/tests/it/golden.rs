@@ -4,14 +4,14 @@
 //! One operation per line: client, from-to in milliseconds (`?`: no response), operation. `w1`
 //! writes 1, `r1` reads 1, `c1>2` swaps 1 for 2, and `f1>2` fails to.
 
-use std::time::Duration;
-
 use synod_check::history::{Client, History, Operation};
 use synod_check::linearizability::{brute_force, check};
-use synod_check::specification::key_value::{Answer, Pair, Reply, Request, Span};
+use synod_check::specification::key_value::{Answer, Reply, Request, Span};
 use synod_check::specification::{At, CasInput, CasOutput, CasRegister, KeyValue, Keyed, Register};
 use synod_check::specification::{RegisterInput, RegisterOutput};
 use synod_check::verdict::Verdict;
+
+use crate::support::{PUT, found, in_turn, ms, pair};
 
 type CasHistory = History<CasInput<u8>, CasOutput<u8>>;
 
@@ -21,7 +21,7 @@ fn parse(script: &str) -> CasHistory {
         let [client, times, operation] = words[..] else { panic!("expected three words in {line:?}") };
         let client = Client(client.parse().expect("a client is a number"));
         let (from, to) = times.split_once('-').expect("times are from-to");
-        let millis = |text: &str| Duration::from_millis(text.parse().expect("a time is a number"));
+        let millis = |text: &str| ms(text.parse().expect("a time is a number"));
         let value = |text: &str| text.parse().expect("a value is a small number");
         let (kind, rest) = operation.split_at(1);
         let swap = || {
@@ -94,7 +94,7 @@ fn a_value_that_nobody_wrote_is_impossible() {
 
 #[test]
 fn two_readers_must_agree_on_the_order_of_concurrent_writes() {
-    // Sequentially consistent for neither reader alone, but not for both: the textbook case.
+    // Either read is possible alone, but not both.
     breaks("1 0-10 w1\n2 0-10 w2\n3 11-12 r1\n4 13-14 r2", 3);
     keeps("1 0-10 w1\n2 0-10 w2\n3 2-3 r1\n4 4-5 r2\n3 11-12 r2");
     breaks("1 0-20 w1\n2 0-20 w2\n3 2-3 r1\n4 4-5 r2\n3 6-7 r1", 4);
@@ -173,16 +173,9 @@ fn the_verdict_is_a_text_for_people() {
 
 #[test]
 fn keys_are_judged_apart_and_the_broken_one_is_named() {
-    let ms = Duration::from_millis;
-    let write = |key: &'static str, value: u8| At { key, input: RegisterInput::Write(value) };
-    let read = |key: &'static str| At { key, input: RegisterInput::Read };
-    let operations = vec![
-        Operation::returned(Client(1), ms(0), ms(1), write("left", 1), RegisterOutput::Written),
-        Operation::returned(Client(1), ms(2), ms(3), write("right", 1), RegisterOutput::Written),
-        Operation::returned(Client(2), ms(4), ms(5), read("left"), RegisterOutput::Value(1)),
-        Operation::returned(Client(2), ms(6), ms(7), read("right"), RegisterOutput::Value(0)),
-    ];
-    let history = History::from_operations(operations).unwrap();
+    let write = |key| (1, At { key, input: RegisterInput::Write(1_u8) }, Some(RegisterOutput::Written));
+    let read = |key, value| (2, At { key, input: RegisterInput::Read }, Some(RegisterOutput::Value(value)));
+    let history = in_turn([write("left"), write("right"), read("left", 1), read("right", 0)]);
     let verdict = check(&Keyed::new(Register { initial: 0 }), &history);
     let violation = verdict.violation().expect("the second read is stale");
     assert_eq!(violation.partition.as_deref(), Some("\"right\""));
@@ -191,36 +184,8 @@ fn keys_are_judged_apart_and_the_broken_one_is_named() {
 }
 
 /// A sequence of requests and answers of one client, one millisecond each.
-fn key_value(requests: Vec<(Request, u64, Reply)>) -> History<Request, Answer> {
-    let operations = requests.into_iter().enumerate().map(|(index, (request, revision, reply))| {
-        let from = Duration::from_millis(2 * index as u64);
-        Operation::returned(
-            Client(1),
-            from,
-            from + Duration::from_millis(1),
-            request,
-            Answer { revision, reply },
-        )
-    });
-    History::from_operations(operations.collect()).unwrap()
-}
-
-fn pair(key: &str, value: &str, create_revision: u64, mod_revision: u64, version: u64) -> Pair {
-    Pair {
-        key: key.as_bytes().into(),
-        value: value.as_bytes().into(),
-        create_revision,
-        mod_revision,
-        version,
-        lease: 0,
-    }
-}
-
-const PUT: Reply = Reply::Put { previous: None };
-
-fn found(pairs: Vec<Pair>) -> Reply {
-    let count = pairs.len() as u64;
-    Reply::Range { pairs, count }
+fn key_value(rows: Vec<(Request, u64, Reply)>) -> History<Request, Answer> {
+    in_turn(rows.into_iter().map(|(request, revision, reply)| (1, request, Some(Answer { revision, reply }))))
 }
 
 fn then(reply: Reply) -> Reply {
@@ -282,7 +247,7 @@ fn a_revision_that_skips_repeats_or_rises_without_change_is_impossible() {
 #[test]
 fn the_expiry_of_a_lease_is_an_open_revocation() {
     let put = Request::Put { key: b"a"[..].into(), value: b"x"[..].into(), lease: 9, return_previous: false };
-    let ms = Duration::from_millis;
+
     let answer = |revision, reply| Answer { revision, reply };
     let mut operations = vec![
         Operation::returned(Client(1), ms(1), ms(2), put, answer(2, PUT)),

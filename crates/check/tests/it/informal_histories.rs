@@ -2,24 +2,13 @@
 //! order. Each gets the correct verdict, or is rejected with what was expected.
 
 use synod_check::format::{Object, read};
-use synod_check::judge::{Answer, Models, Question, Worst, judge, report};
-use synod_check::linearizability::Effort;
+use synod_check::judge::{Answer, Models, Worst, judge};
+
+use crate::support::{is, question};
 
 fn judged(text: &[u8]) -> Result<Answer, String> {
     let log = read(text, |_| {}).map_err(|error| error.to_string())?;
-    let question =
-        Question { models: Models::Usual, object: None, effort: Effort::default(), wants_order: false };
-    let answer = judge(&log, &question).map_err(|error| error.to_string())?;
-    // It can be told, whatever it is.
-    assert!(!report(&log, &answer, 80).is_empty());
-    Ok(answer)
-}
-
-#[track_caller]
-fn is(text: &str, expected: Worst) -> Answer {
-    let answer = judged(text.as_bytes()).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    assert_eq!(answer.worst(), expected, "{:?}\n{text}", answer.findings);
-    answer
+    judge(&log, &question(Models::Usual)).map_err(|error| error.to_string())
 }
 
 #[track_caller]
@@ -76,19 +65,17 @@ fn other_names_say_the_same() {
             let operations =
                 [(0, "write", "1", "1"), (1, "write", "2", "2"), (2, "read", "null", &*last.to_string())];
             let mut text = String::new();
-            for (number, (process, function, asked, answered)) in operations.into_iter().enumerate() {
+            for (number, (process, function, argument, result)) in operations.into_iter().enumerate() {
                 let named = form.replace('P', &process.to_string()).replace('#', &number.to_string());
                 let named =
                     named.replace(":F", &format!(":{function}")).replace("\"F\"", &format!("\"{function}\""));
                 text += &named
-                    .replace(":V", &format!(":{asked}"))
-                    .replace(":A", &format!(":{answered}"))
+                    .replace(":V", &format!(":{argument}"))
+                    .replace(":A", &format!(":{result}"))
                     .replace('|', "\n");
                 text.push('\n');
             }
-            let answer =
-                judged(lines(&text).as_bytes()).unwrap_or_else(|error| panic!("{what}: {error}\n{text}"));
-            assert_eq!((answer.object, answer.worst()), (Object::Register, expected), "{what}\n{text}");
+            assert_eq!(is(&lines(&text), expected).object, Object::Register, "{what}");
         }
     }
 }
@@ -135,7 +122,7 @@ fn an_answer_that_fits_two_questions_is_refused_with_their_lines() {
         &lines("type:invoke f:write value:1\ntype:invoke f:write value:2\ntype:ok f:write"),
         &["line 3", "`process`", "write of line 1", "write of line 2"],
     );
-    // With the value it is told.
+    // The value tells them apart.
     is(&lines("type:invoke f:write value:1\ntype:invoke f:write value:2\ntype:ok f:write value:2\ntype:ok f:write value:1
                type:invoke f:read\ntype:ok f:read value:1"), Worst::Kept);
 }
@@ -324,10 +311,10 @@ fn times_tell_the_order_of_lines_that_stand_otherwise() {
              process:1 type:ok f:read value:{read} time:40"
         ))
     };
-    // By their places the read is stale, by their times it is not.
+    // The read is stale by the order of the lines, but not by their times.
     is(&text(1), Worst::Unknown);
     is(&text(3), Worst::Broken);
-    // With their indices it is told.
+    // Indices settle the order.
     let mut number = 0;
     let numbered: String = text(1)
         .lines()
@@ -420,10 +407,10 @@ fn lines_that_stand_twice_count_once_if_they_say_when() {
 #[test]
 fn what_is_missing_is_named_with_what_is_there() {
     for (text, expected) in [
-        ("client:1 type:invoke f:write what:1", "what is given to the write, as `value`"),
+        ("client:1 type:invoke f:write what:1", "the argument of the write, as `value`"),
         (
             "client:1 type:invoke f:read\nclient:1 type:ok f:read found:1",
-            "what the read returned, as `value`",
+            "the result of the read, as `value`",
         ),
         ("client:1 f:write value:1", "an operation with a `:type`"),
         ("client:1 type:juggle f:write value:1", "`:type` to be :invoke"),
@@ -451,7 +438,7 @@ fn what_was_not_answered_is_not_kept() {
         &(many("write", "ok", 50) + &lines("process:99 type:invoke f:read\nprocess:99 type:info f:read")),
         Worst::Unknown,
     );
-    // Nobody asked for anything: it is kept, and that is worth little.
+    // Without reads the history is kept, which proves little.
     let answer = is(&many("write", "ok", 50), Worst::Kept);
     assert!(answer.assumptions[0].contains("Nothing was read"), "{:?}", answer.assumptions);
     is(&many("write", "info", 5).replace("\"info\"", "\"ok\""), Worst::Kept);

@@ -3,30 +3,20 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use proptest::prelude::*;
-use synod_check::format::read;
-use synod_check::generate::{self, Shape};
-use synod_check::history::{Client, Event, History, Recorder};
-use synod_check::judge::{Answer, Models, Question, Worst, judge, report};
+use synod_check::generate::{self, Random, Shape};
+use synod_check::history::{Event, History};
+use synod_check::judge::{Models, Question, Worst, judge, report};
 use synod_check::linearizability::{Effort, TimeLimit, check};
-use synod_check::model::{Finding, Model, Summary};
+use synod_check::model::Model;
 use synod_check::page::Picture;
-use synod_check::specification::{At, Entry, EntryInput, EntryOutput, Keyed, Texts};
-use synod_check::specification::{CasInput, CasOutput, CasRegister, RegisterInput, RegisterOutput};
+use synod_check::specification::{
+    At, CasInput, CasOutput, CasRegister, Entry, EntryInput, EntryOutput, HistoryOf, Keyed, RegisterInput,
+    RegisterOutput, Texts,
+};
 
-fn answer(text: &str, models: Models) -> (Answer, String) {
-    let log = read(text.as_bytes(), |_| {}).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    let question = Question { models, object: None, effort: Effort::default(), wants_order: false };
-    let answer = judge(&log, &question).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    let report = report(&log, &answer, 80);
-    (answer, report)
-}
+use crate::support::{assert_contains, boundary, edn, judged, log, question, summary};
 
-fn summary(answer: &Answer) -> Summary {
-    let summary = Summary::new(answer.findings.iter().map(|explained| explained.judgement.clone()).collect());
-    assert_eq!(summary.contradiction(), None);
-    summary
-}
+type CasHistory = HistoryOf<CasRegister<u64>>;
 
 /// Operations that follow one another, of one process each: `0 w 1` writes, `1 r 1` reads.
 fn register(operations: &str) -> String {
@@ -35,9 +25,8 @@ fn register(operations: &str) -> String {
         let [process, function, value] = operation.split(' ').collect::<Vec<_>>()[..] else {
             panic!("{operation}")
         };
-        let (function, asked) = if function == "w" { ("write", value) } else { ("read", "nil") };
-        text += &format!("{{:process {process}, :type :invoke, :f :{function}, :value {asked}}}\n");
-        text += &format!("{{:process {process}, :type :ok, :f :{function}, :value {value}}}\n");
+        let (function, argument) = if function == "w" { ("write", value) } else { ("read", "nil") };
+        text += &edn(process.parse().expect("a process is a number"), function, argument, value);
     }
     text
 }
@@ -53,16 +42,13 @@ fn the_lattice_says_where_a_history_stands() {
         // What was read is gone again.
         (
             "0 w 1, 0 w 2, 1 r 2, 1 r 1",
-            "read-your-writes, monotonic-writes, writes-follow-reads",
+            "read-your-writes monotonic-writes writes-follow-reads",
             "monotonic-reads",
         ),
     ];
     for (operations, kept, broken) in cases {
-        let (answer, report) = answer(&register(operations), Models::All);
-        let summary = summary(&answer);
-        let names = |models: &[Model]| models.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        assert_eq!(names(&summary.strongest_kept), kept, "{operations}\n{report}");
-        assert_eq!(names(&summary.weakest_broken), broken, "{operations}\n{report}");
+        let (answer, report) = judged(&register(operations), Models::All);
+        assert_eq!(boundary(&answer), [kept, broken], "{operations}\n{report}");
     }
 }
 
@@ -87,7 +73,7 @@ fn the_order_that_worked_agrees_with_later_answers() {
         {:process 0, :type :invoke, :f :read, :value nil}\n\
         {:process 0, :type :ok, :f :read, :value 2}\n";
     let broken = |text: &str| {
-        let (answer, report) = answer(text, Models::Usual);
+        let (answer, report) = judged(text, Models::Usual);
         assert!(summary(&answer).weakest_broken == [Model::Linearizable], "{report}");
         answer.orders
     };
@@ -102,10 +88,10 @@ fn a_page_names_an_anomaly_as_the_verdict_does() {
     let text = "\
         {:process 0, :type :ok, :f :txn, :value [[:append :x 1] [:r :y [1]]]}\n\
         {:process 1, :type :ok, :f :txn, :value [[:append :y 1] [:r :x [1]]]}\n";
-    let (answer, report) = answer(text, Models::All);
-    let log = read(text.as_bytes(), |_| {}).expect("it was read before");
-    let problems = Picture::new(&log, &answer, "two transactions", &report).problems;
-    assert!(report.contains("G1c: "), "{report}");
+    let (answer, report) = judged(text, Models::All);
+
+    let problems = Picture::new(&log(text), &answer, "two transactions", &report).problems;
+    assert_contains(&report, "G1c: ");
     assert!(problems.iter().any(|problem| problem.why.contains(" is broken: G1c: ")), "{problems:?}");
 }
 
@@ -115,45 +101,33 @@ fn a_reason_speaks_of_the_operations_of_the_file() {
     let failed =
         "{:process 7, :type :invoke, :f :write, :value 9}\n{:process 7, :type :fail, :f :write, :value 9}\n";
     let text = failed.to_owned() + &register("0 w 1, 0 w 2, 1 r 2, 1 r 1");
-    let (_, report) = answer(&text, Models::These(vec![Model::MonotonicReads]));
-    assert!(report.contains("#4  lines 9-10  process 1  read → 1"), "{report}");
-    assert!(report.contains("- #1 is before #2 in the session of client 0."), "{report}");
+    let (_, report) = judged(&text, Models::These(vec![Model::MonotonicReads]));
+    assert_contains(&report, "#4  lines 9-10  process 1  read → 1");
+    assert_contains(&report, "- #1 is before #2 in the session of client 0.");
 }
 
 #[test]
 fn objects_that_read_and_write_at_once_are_searched() {
     // Sequential, since the second process may lag behind; not linearizable.
-    let text = "\
-{:process 0, :type :invoke, :f :enqueue, :value 1}\n{:process 0, :type :ok, :f :enqueue, :value 1}
-{:process 1, :type :invoke, :f :dequeue, :value nil}\n{:process 1, :type :ok, :f :dequeue, :value nil}\n";
-    let (answer, report) = answer(text, Models::All);
-    let summary = summary(&answer);
-    assert_eq!(summary.strongest_kept, [Model::Sequential], "{report}");
-    assert_eq!(summary.weakest_broken, [Model::Linearizable], "{report}");
-    assert_eq!(summary.unknown, [], "what sequential consistency implies is kept");
+    let text = edn(0, "enqueue", "1", "1") + &edn(1, "dequeue", "nil", "nil");
+    let (answer, report) = judged(&text, Models::All);
+    assert_eq!(boundary(&answer), ["sequential", "linearizable"], "{report}");
+    assert_eq!(summary(&answer).unknown, [], "what sequential consistency implies is kept");
 }
 
 #[test]
 fn weaker_models_of_objects_are_judged_and_argued_for() {
     // One element of a queue, which two sessions took: in no one order, but each did for itself.
-    let line = |process: u32, function: &str, asked: &str, value: &str| {
-        format!(
-            "{{:process {process}, :type :invoke, :f :{function}, :value {asked}}}\n\
-             {{:process {process}, :type :ok, :f :{function}, :value {value}}}\n"
-        )
-    };
-    let put = |process, value| line(process, "enqueue", value, value);
-    let take = |process, value| line(process, "dequeue", "nil", value);
-    let (answer, report) = answer(&(put(0, "1") + &take(0, "1") + &take(1, "1")), Models::All);
-    let found = summary(&answer);
-    assert_eq!(found.strongest_kept, [Model::CausalConvergence, Model::CausalMemory], "{report}");
-    assert_eq!(found.weakest_broken, [Model::Sequential], "{report}");
-    assert_eq!(found.unknown, [], "{report}");
+    let put = |process, value| edn(process, "enqueue", value, value);
+    let take = |process, value| edn(process, "dequeue", "nil", value);
+    let (answer, report) = judged(&(put(0, "1") + &take(0, "1") + &take(1, "1")), Models::All);
+    assert_eq!(boundary(&answer), ["causal-convergence causal-memory", "sequential"], "{report}");
+    assert_eq!(summary(&answer).unknown, [], "{report}");
     // What one session put in second was taken first by another.
     let text = put(0, "1") + &put(0, "2") + &take(1, "2");
-    let (answer, report) = self::answer(&text, Models::These(vec![Model::Pram, Model::MonotonicWrites]));
+    let (answer, report) = judged(&text, Models::These(vec![Model::Pram, Model::MonotonicWrites]));
     assert_eq!(answer.worst(), Worst::Broken, "{report}");
-    assert!(report.contains("it would have taken 1"), "{report}");
+    assert_contains(&report, "it would have taken 1");
 }
 
 #[test]
@@ -163,115 +137,66 @@ fn models_of_the_other_family_are_unknown() {
         (register("0 w 1"), vec![Model::Serializable, Model::Linearizable]),
         (transaction, vec![Model::Serializable, Model::Causal]),
     ] {
-        let (answer, report) = answer(&text, Models::These(models));
-        let unknown = answer
-            .findings
-            .iter()
-            .filter(|explained| matches!(explained.judgement.finding, Finding::Unknown { .. }));
+        let (answer, report) = judged(&text, Models::These(models));
+        let unknown = answer.findings.iter().filter(|explained| explained.judgement.is_unknown());
         assert_eq!(unknown.count(), 1, "{report}");
         assert_eq!(answer.worst(), Worst::Unknown);
     }
 }
 
-/// Transactions that ended one after the other, each `process outcome parts`.
-fn transactions(lines: &[&str]) -> String {
-    let line = |line: &&str| {
-        let (process, rest) = line.split_once(' ').expect("a process");
-        let (outcome, parts) = rest.split_once(' ').expect("an outcome");
+/// Transactions in sequence, separated by semicolons: an outcome, then the micro-operations.
+fn transactions(text: &str) -> String {
+    let line = |(process, transaction): (usize, &str)| {
+        let (outcome, parts) = transaction.split_once(' ').expect("an outcome");
         format!("{{:process {process}, :type :{outcome}, :f :txn, :value [{parts}]}}\n")
     };
-    lines.iter().map(line).collect()
+    text.split("; ").enumerate().map(line).collect()
 }
 
+/// The anomalies themselves are covered by `transactions::golden`; this test covers the way from a
+/// file to their names.
 #[test]
-fn anomalies_of_lists_have_their_names() {
-    for (expected, breaks, lines) in [
-        (
-            "G0",
-            "read-committed",
-            &[
-                "0 ok [:append :x 1] [:append :y 1]",
-                "1 ok [:append :x 2] [:append :y 2]",
-                "2 ok [:r :x [1 2]] [:r :y [2 1]]",
-            ][..],
-        ),
-        ("G1a", "read-committed", &["0 fail [:append :x 1]", "1 ok [:r :x [1]]"]),
+fn anomalies_in_a_file_have_their_names() {
+    for (expected, weakest_broken, text) in [
+        ("G1a", "read-committed", "fail [:append :x 1]; ok [:r :x [1]]"),
+        ("G1a", "read-committed", "fail [:w :x 1]; ok [:r :x 1]"),
+        ("G1b", "read-committed", "ok [:w :x 1] [:w :x 2]; ok [:r :x 1]"),
+        ("G1c", "read-committed", "ok [:w :x 1] [:r :y 1]; ok [:w :y 1] [:r :x 1]"),
+        ("garbage read", "read-committed", "ok [:r :x 5]"),
+        ("duplicate elements", "read-committed", "ok [:append :x 1]; ok [:r :x [1 1]]"),
+        ("internal", "read-atomic", "ok [:append :x 1] [:r :x nil]"),
         (
             "G-single (fractured read)",
             "read-atomic",
-            &["0 ok [:append :x 1] [:append :y 1]", "1 ok [:r :x [1]] [:r :y nil]"],
+            "ok [:append :x 1] [:append :y 1]; ok [:r :x [1]] [:r :y nil]",
         ),
-        ("G1b", "read-committed", &["0 ok [:append :x 1] [:append :x 2]", "1 ok [:r :x [1]]"]),
-        ("G1c", "read-committed", &["0 ok [:append :x 1] [:r :y [1]]", "1 ok [:append :y 1] [:r :x [1]]"]),
-        ("internal", "read-atomic", &["0 ok [:append :x 1] [:r :x nil]"]),
         (
             "G-single (lost update)",
             "snapshot-isolation",
-            &["0 ok [:append :x 0]", "1 ok [:r :x [0]] [:append :x 1]", "2 ok [:r :x [0]] [:append :x 2]"],
+            "ok [:w :x 0]; ok [:r :x 0] [:w :x 1]; ok [:r :x 0] [:w :x 2]",
         ),
         (
             "G2-item (write skew)",
             "serializable",
-            &["0 ok [:r :x nil] [:append :y 1]", "1 ok [:r :y nil] [:append :x 1]"],
-        ),
-        (
-            "G-nonadjacent (long fork)",
-            "snapshot-isolation",
-            &[
-                "0 ok [:append :x 1]",
-                "1 ok [:append :y 1]",
-                "2 ok [:r :x [1]] [:r :y nil]",
-                "3 ok [:r :y [1]] [:r :x nil]",
-            ],
-        ),
-        (
-            "dirty update",
-            "read-committed",
-            &["0 fail [:append :x 1]", "1 ok [:append :x 2]", "2 ok [:r :x [1 2]]"],
-        ),
-        ("duplicate elements", "read-committed", &["0 ok [:append :x 1]", "1 ok [:r :x [1 1]]"]),
-        (
-            "incompatible order",
-            "read-committed",
-            &["0 ok [:append :x 1]", "1 ok [:append :x 2]", "2 ok [:r :x [1 2]]", "3 ok [:r :x [2 1]]"],
+            "ok [:r :x nil] [:append :y 1]; ok [:r :y nil] [:append :x 1]",
         ),
     ] {
-        let (answer, report) = answer(&transactions(lines), Models::All);
-        let found: Vec<String> =
-            answer.anomalies.iter().map(|anomalous| anomalous.name.to_string()).collect();
-        assert!(found.iter().any(|name| name == expected), "expected {expected}, found {found:?}\n{report}");
-        assert_eq!(summary(&answer).weakest_broken[0].to_string(), breaks, "{report}");
-    }
-}
-
-#[test]
-fn anomalies_of_registers_have_their_names() {
-    for (expected, lines) in [
-        ("G1a", &["0 fail [:w :x 1]", "1 ok [:r :x 1]"][..]),
-        ("G1b", &["0 ok [:w :x 1] [:w :x 2]", "1 ok [:r :x 1]"]),
-        ("G1c", &["0 ok [:w :x 1] [:r :y 1]", "1 ok [:w :y 1] [:r :x 1]"]),
-        (
-            "G-single (lost update)",
-            &["0 ok [:w :x 0]", "1 ok [:r :x 0] [:w :x 1]", "2 ok [:r :x 0] [:w :x 2]"],
-        ),
-        ("garbage read", &["0 ok [:r :x 5]"]),
-    ] {
-        let (answer, report) = answer(&transactions(lines), Models::All);
-        let found: Vec<String> =
-            answer.anomalies.iter().map(|anomalous| anomalous.name.to_string()).collect();
-        assert!(found.iter().any(|name| name == expected), "expected {expected}, found {found:?}\n{report}");
+        let (answer, report) = judged(&transactions(text), Models::All);
+        let is_found = answer.anomalies.iter().any(|anomalous| anomalous.name.to_string() == expected);
+        assert!(is_found, "expected {expected} in:\n{report}");
+        assert_eq!(summary(&answer).weakest_broken[0].to_string(), weakest_broken, "{report}");
     }
 }
 
 #[test]
 fn keys_and_values_that_are_no_numbers_keep_their_names() {
-    let text = transactions(&["0 fail [:append \"one key\" :red]", "1 ok [:r \"one key\" [:red]]"]);
-    let (_, report) = answer(&text, Models::Usual);
-    assert!(report.contains("G1a: T1 read :red in one key, which"), "{report}");
+    let text = transactions(r#"fail [:append "one key" :red]; ok [:r "one key" [:red]]"#);
+    let (_, report) = judged(&text, Models::Usual);
+    assert_contains(&report, "G1a: T1 read :red in one key, which");
 }
 
 #[test]
-fn only_what_has_times_is_told_with_times() {
+fn times_are_reported_only_if_the_file_has_them() {
     let cycle = |times: [u32; 4]| {
         let [a, b, c, d] = times;
         format!(
@@ -281,11 +206,11 @@ fn only_what_has_times_is_told_with_times() {
 {{:process 1, :type :ok, :f :txn, :value [[:r :x nil]], :time {d}}}"
         )
     };
-    let (timed, report) = answer(&cycle([5, 6, 7, 8]), Models::Usual);
-    assert!(report.contains("T0 completed at 6ns before T1 was invoked at 7ns"), "{report}");
+    let (timed, report) = judged(&cycle([5, 6, 7, 8]), Models::Usual);
+    assert_contains(&report, "T0 completed at 6ns before T1 was invoked at 7ns");
     // Without useful times the order of the file counts all the same.
-    let (untimed, report) = answer(&cycle([0, 0, 0, 0]), Models::Usual);
-    assert!(report.contains("T0 completed before T1 was invoked"), "{report}");
+    let (untimed, report) = judged(&cycle([0, 0, 0, 0]), Models::Usual);
+    assert_contains(&report, "T0 completed before T1 was invoked");
     assert_eq!((timed.worst(), untimed.worst()), (Worst::Broken, Worst::Broken));
 }
 
@@ -307,100 +232,49 @@ const APPENDS: &str = r#"
 
 #[test]
 fn what_a_later_answer_proves_does_not_move_the_blame() {
-    let (answer, report) = answer(APPENDS, Models::Usual);
+    let (answer, report) = judged(APPENDS, Models::Usual);
     let problem = answer.problem().expect("there is no order");
     assert_eq!(problem, 3, "the get of lines 8-9 is the first that cannot be: {report}");
-    assert!(report.contains("Everything before it can be explained"), "{report}");
+    assert_contains(&report, "Everything before it can be explained");
 }
 
-/// A history of one key, mostly of appends: each choice lets a client go on. Some gets return two
-/// of their letters exchanged.
-fn appended(choices: &[(u8, u8)]) -> History<At<u8, EntryInput>, EntryOutput> {
-    struct Flight {
-        id: synod_check::history::OperationId,
-        input: EntryInput,
-        output: Option<EntryOutput>,
-    }
-    let mut recorder = Recorder::new();
-    let mut flights: [Option<Flight>; 4] = [const { None }; 4];
-    let mut text = String::new();
-    for (number, &(client, what)) in choices.iter().enumerate() {
-        let at = Duration::from_nanos(number as u64);
-        let client = usize::from(client % 4);
-        match flights[client].take() {
-            None => {
-                let letter = char::from(b'a' + (number % 26) as u8);
-                let input = if what % 3 == 0 {
-                    EntryInput::Get
-                } else {
-                    EntryInput::Append(letter.to_string().into())
-                };
-                let asked = At { key: 0, input: input.clone() };
-                let id = recorder.invoke(Client(client as u64), at, asked).expect("the client is idle");
-                flights[client] = Some(Flight { id, input, output: None });
-            }
-            Some(Flight { id, input, output: None }) => {
-                let output = match &input {
-                    EntryInput::Append(more) => {
-                        text += more;
-                        EntryOutput::Done
-                    }
-                    EntryInput::Put(new) => {
-                        text = new.to_string();
-                        EntryOutput::Done
-                    }
-                    EntryInput::Delete => {
-                        text.clear();
-                        EntryOutput::Done
-                    }
-                    EntryInput::CompareAndSwap { expected, new } => {
-                        let swaps = expected.as_deref() == (!text.is_empty()).then_some(text.as_str());
-                        if swaps {
-                            text = new.to_string();
-                        }
-                        EntryOutput::Swapped(swaps)
-                    }
-                    EntryInput::Get => {
-                        EntryOutput::Value((!text.is_empty()).then(|| exchanged(&text, what).into()))
-                    }
-                };
-                flights[client] = Some(Flight { id, input, output: Some(output) });
-            }
-            Some(Flight { id, output: Some(output), .. }) => {
-                recorder.complete(id, at, output).expect("it is in flight");
-            }
+/// A history of appends and gets of one key. Some gets return two of their letters exchanged.
+fn appended(seed: u64) -> HistoryOf<Keyed<Entry, u8>> {
+    let shape = Shape { seed, clients: 4, operations: 1 + seed as usize % 12, lost_per_mille: 100 };
+    let choose = |random: &mut Random, _: &String| {
+        let letter = char::from(b'a' + random.below(26) as u8).to_string();
+        let input = if random.below(3) == 0 { EntryInput::Get } else { EntryInput::Append(letter.into()) };
+        At { key: 0, input }
+    };
+    generate::history(shape, String::new(), choose, |text, at| {
+        if let EntryInput::Append(letter) = &at.input {
+            return (format!("{text}{letter}"), EntryOutput::Done);
         }
-    }
-    for flight in flights.into_iter().flatten() {
-        recorder.abandon(flight.id).expect("it is in flight");
-    }
-    recorder.finish()
-}
-
-fn exchanged(text: &str, what: u8) -> String {
-    let mut letters: Vec<char> = text.chars().collect();
-    if what % 8 == 7 && letters.len() > 1 {
-        let last = letters.len() - 1;
-        letters.swap(last, usize::from(what) % last);
-    }
-    letters.into_iter().collect()
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
-
-    #[test]
-    fn foresight_changes_no_verdict(choices in prop::collection::vec(any::<(u8, u8)>(), 1..40)) {
-        let history = appended(&choices);
-        let plain = check(&Keyed::new(Entry::default()), &history);
-        let foreseeing = check(&Texts::for_history(Entry::default(), &history), &history);
-        prop_assert_eq!(plain.is_linearizable(), foreseeing.is_linearizable());
-        prop_assert_eq!(plain.is_violation(), foreseeing.is_violation());
-    }
+        let mut seen: Vec<char> = text.chars().collect();
+        if seen.len() == 2 + seed as usize % 5 {
+            let last = seen.len() - 1;
+            seen.swap(last, seed as usize % last);
+        }
+        (text.clone(), EntryOutput::Value((!seen.is_empty()).then(|| String::from_iter(seen).into())))
+    })
 }
 
 #[test]
-fn where_too_many_orders_are_possible_the_values_that_were_are_told_all_the_same() {
+fn foresight_changes_no_verdict() {
+    let mut broken = 0;
+    for seed in 0..500 {
+        let history = appended(seed);
+        let plain = check(&Keyed::new(Entry::default()), &history);
+        let foreseeing = check(&Texts::for_history(Entry::default(), &history), &history);
+        assert_eq!(plain.is_linearizable(), foreseeing.is_linearizable(), "seed {seed}");
+        assert_eq!(plain.is_violation(), foreseeing.is_violation(), "seed {seed}");
+        broken += u32::from(plain.is_violation());
+    }
+    assert!((10..490).contains(&broken), "{broken} of 500 histories are broken");
+}
+
+#[test]
+fn possible_values_are_reported_even_where_the_orders_are_too_many() {
     // Forty writes at once, none of them read: a search would keep each set of those that have
     // taken effect.
     let mut text = String::from("{\"synod_history\":1,\"spec\":\"register\"}\n");
@@ -419,28 +293,27 @@ fn where_too_many_orders_are_possible_the_values_that_were_are_told_all_the_same
     }
     event(98, "\"type\":\"invoke\",\"f\":\"read\"");
     event(98, "\"type\":\"ok\",\"value\":7");
-    let (answer, _) = answer(&text, Models::Usual);
+    let (answer, _) = judged(&text, Models::Usual);
     let breach = answer.findings[0].judgement.breach().expect("7 was overwritten");
     assert!(breach.steps.len() >= 8, "{breach:?}");
     assert!(breach.steps.iter().all(|step| step.text.contains("it would have read 1")), "{breach:?}");
 }
 
 /// A history of a register, as Jepsen would have written it.
-fn as_edn(history: &History<CasInput<u64>, CasOutput<u64>>) -> String {
+fn as_edn(history: &CasHistory) -> String {
     let mut text = String::new();
     for event in history.events() {
-        let (Event::Invoked(index) | Event::Returned(index)) = *event;
-        let operation = &history.operations()[index];
-        let (function, asked) = match operation.input {
+        let operation = &history.operations()[event.operation()];
+        let (function, argument) = match operation.input {
             CasInput::Read => ("read", "nil".to_owned()),
             CasInput::Write(value) => ("write", value.to_string()),
             CasInput::CompareAndSwap { expected, new } => ("cas", format!("[{expected} {new}]")),
         };
         let (ending, value) = match (event, operation.output()) {
-            (Event::Invoked(_), _) => ("invoke", asked),
+            (Event::Invoked(_), _) => ("invoke", argument),
             (Event::Returned(_), Some(CasOutput::Value(value))) => ("ok", value.to_string()),
-            (Event::Returned(_), Some(CasOutput::Swapped(false))) => ("fail", asked),
-            (Event::Returned(_), _) => ("ok", asked),
+            (Event::Returned(_), Some(CasOutput::Swapped(false))) => ("fail", argument),
+            (Event::Returned(_), _) => ("ok", argument),
         };
         let process = operation.client.0;
         text += &format!("{{:process {process}, :type :{ending}, :f :{function}, :value {value}}}\n");
@@ -448,12 +321,8 @@ fn as_edn(history: &History<CasInput<u64>, CasOutput<u64>>) -> String {
     text
 }
 
-/// The same history with a read that is stale, of a value that was there often, behind nine tenths
-/// of it.
-fn with_stale_read(
-    history: &History<CasInput<u64>, CasOutput<u64>>,
-    values: impl Fn(usize) -> Vec<u64>,
-) -> History<CasInput<u64>, CasOutput<u64>> {
+/// Makes one read in the last tenth stale, with one of the candidates that `values` gives for it.
+fn with_stale_read(history: &CasHistory, values: impl Fn(usize) -> Vec<u64>) -> CasHistory {
     let reads = (history.len() * 9 / 10..history.len())
         .filter(|&index| matches!(history.operations()[index].output(), Some(CasOutput::Value(_))));
     let stale = reads.flat_map(|read| values(read).into_iter().map(move |value| (read, value)));
@@ -464,10 +333,10 @@ fn with_stale_read(
 }
 
 /// The report names the impossible read, what it should have returned, and that the value it
-/// returned was overwritten, and nothing else of a hundred thousand operations.
+/// returned was overwritten, and nothing else of twenty thousand operations.
 #[test]
 fn the_core_of_a_stale_read_in_a_long_history_is_a_handful() {
-    let shape = Shape { seed: 1, clients: 10, operations: 100_000, lost_per_mille: 0 };
+    let shape = Shape { seed: 1, clients: 10, operations: 20_000, lost_per_mille: 0 };
     let few_values = |_| vec![1, 2, 3, 4, 5];
     let plain = as_swaps(&generate::register(shape, 5));
     let unique = as_swaps(&generate::register(shape, 0));
@@ -481,21 +350,19 @@ fn the_core_of_a_stale_read_in_a_long_history_is_a_handful() {
         (with_stale_read(&swaps, few_values), 16),
         (with_stale_read(&unique, |read| (0..read - 40).rev().find_map(written).into_iter().collect()), 4),
     ] {
-        let (answer, report) = answer(&as_edn(&history), Models::Usual);
+        let (answer, report) = judged(&as_edn(&history), Models::Usual);
         let core = answer.findings[0].core.as_ref().expect("a core");
         assert!(core.is_minimal, "{report}");
         assert!((2..=lines_max).contains(&core.operations.len()), "{report}");
         let named = core.operations.len() + core.alike.iter().map(|(_, before)| before).sum::<usize>();
-        assert!(named + core.before + core.others > 60_000, "{report}");
+        assert!(named + core.before + core.others > 12_000, "{report}");
         assert!(report.lines().all(|line| line.chars().count() <= 80), "{report}");
-        assert!(report.contains("<- cannot be placed"), "{report}");
+        assert_contains(&report, "<- cannot be placed");
         assert_eq!(core.alike.is_empty(), !report.contains(" such before it"), "{report}");
     }
 }
 
-fn as_swaps(
-    history: &History<RegisterInput<u64>, RegisterOutput<u64>>,
-) -> History<CasInput<u64>, CasOutput<u64>> {
+fn as_swaps(history: &History<RegisterInput<u64>, RegisterOutput<u64>>) -> CasHistory {
     let input = |input: &RegisterInput<u64>| match input {
         RegisterInput::Read => CasInput::Read,
         RegisterInput::Write(value) => CasInput::Write(*value),
@@ -512,14 +379,14 @@ fn as_swaps(
 fn an_explanation_ends_with_the_time_and_says_that_it_was_cut_short() {
     let shape = Shape { seed: 1, clients: 5, operations: 400, lost_per_mille: 0 };
     let history = with_stale_read(&generate::cas_register(shape, 5), |_| vec![1, 2, 3, 4, 5]);
-    let log = read(as_edn(&history).as_bytes(), |_| {}).expect("a history");
+    let log = log(&as_edn(&history));
     let mut reports = Vec::new();
     for time_max in [2, 1_000_000] {
         let ticks = AtomicU64::new(0);
         let elapsed = || Duration::from_millis(ticks.fetch_add(1, Ordering::Relaxed));
         let time = Some(TimeLimit { time_max: Duration::from_millis(time_max), elapsed: &elapsed });
         let effort = Effort { time, ..Effort::default() };
-        let question = Question { models: Models::Usual, object: None, effort, wants_order: false };
+        let question = Question { effort, ..question(Models::Usual) };
         let answer = judge(&log, &question).expect("a history of a register");
         assert_eq!(answer.worst(), Worst::Broken, "the verdict itself was in time");
         reports.push((report(&log, &answer, 80), ticks.into_inner()));

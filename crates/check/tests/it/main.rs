@@ -1,6 +1,5 @@
 //! The tests of `synod-check`, as one program.
 
-mod cases;
 mod corrupted_histories;
 mod cross_check;
 mod etcd_contradictions;
@@ -11,9 +10,10 @@ mod golden;
 mod informal_histories;
 mod judge;
 mod objects;
+mod random_objects;
 mod read_write_cross_check;
 mod read_write_models;
-mod sequential_objects;
+mod support;
 mod third_party_histories;
 mod transactions;
 mod views;

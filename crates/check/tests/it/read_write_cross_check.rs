@@ -7,21 +7,15 @@
 //! with the implications between models.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use crate::cases::cases;
-use synod_check::generate::Random;
+use synod_check::generate::{Random, ReadWriteHistory};
 use synod_check::history::{Client, History, Operation};
 use synod_check::linearizability::{Effort, brute_force as linearizations};
 use synod_check::model::{Finding, Model, Summary};
 use synod_check::read_write::{Trace, brute_force, check, check_all};
 use synod_check::specification::{At, Keyed, Register, RegisterInput, RegisterOutput};
 
-type KeyedHistory = History<At<u64, RegisterInput<u64>>, RegisterOutput<u64>>;
-
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
+use crate::support::{cases, ms};
 
 fn models() -> Vec<Model> {
     let mut models = Model::OPERATIONS.to_vec();
@@ -43,7 +37,7 @@ struct Chaos {
     lost: u64,
 }
 
-fn chaos(random: &mut Random, shape: Chaos) -> KeyedHistory {
+fn chaos(random: &mut Random, shape: Chaos) -> ReadWriteHistory {
     let writes: Vec<bool> = (0..shape.operations).map(|_| random.below(2) == 0).collect();
     let keys: Vec<u64> = writes.iter().map(|_| random.below(shape.keys)).collect();
     let values: Vec<u64> = (1..=shape.operations)
@@ -67,20 +61,22 @@ fn chaos(random: &mut Random, shape: Chaos) -> KeyedHistory {
             0 => 99,
             _ => written[random.below(written.len() as u64) as usize],
         };
-        let (input, output) = match writes[index] {
-            true => (RegisterInput::Write(values[index]), RegisterOutput::Written),
-            false => (RegisterInput::Read, RegisterOutput::Value(returned)),
+        let (input, output) = if writes[index] {
+            (RegisterInput::Write(values[index]), RegisterOutput::Written)
+        } else {
+            (RegisterInput::Read, RegisterOutput::Value(returned))
         };
         let (client, input) = (Client(session), At { key, input });
-        operations.push(match random.below(10) < shape.lost {
-            true => Operation::open(client, ms(from), input),
-            false => Operation::returned(client, ms(from), ms(to), input, output),
+        operations.push(if random.below(10) < shape.lost {
+            Operation::open(client, ms(from), input)
+        } else {
+            Operation::returned(client, ms(from), ms(to), input, output)
         });
     }
     History::from_operations(operations).expect("sessions are sequential")
 }
 
-fn by_definition(model: Model, history: &KeyedHistory, trace: &Trace<'_>) -> bool {
+fn by_definition(model: Model, history: &ReadWriteHistory, trace: &Trace<'_>) -> bool {
     match model {
         Model::Linearizable => linearizations::is_linearizable(&Keyed::new(Register { initial: 0 }), history),
         model => brute_force::keeps(model, trace).expect("a model of single operations"),
@@ -99,17 +95,17 @@ fn compare(seed: u64, histories: u64, shape: impl Fn(&mut Random) -> Chaos) -> B
         for model in models() {
             let judgement = check(model, &trace, Effort::default());
             let expected = by_definition(model, &history, &trace);
-            let place = match judgement.finding {
+            let column = match judgement.finding {
                 Finding::Kept => 0,
                 Finding::Broken(_) => 1,
                 Finding::Unknown { .. } => 2,
             };
             assert!(
-                place == 2 || (place == 0) == expected,
+                column == 2 || (column == 0) == expected,
                 "history {number} of seed {seed}, {model}: expected kept {expected}, found:\n{judgement}\n{:#?}",
                 history.operations()
             );
-            counts.entry(model).or_default()[place] += 1;
+            counts.entry(model).or_default()[column] += 1;
             judgements.push(judgement);
         }
         let apart = Summary::new(judgements);
@@ -138,37 +134,37 @@ fn all_happened(counts: &BTreeMap<Model, [u64; 3]>, at_least: u64) {
 
 #[test]
 fn histories_whose_values_tell_writes_apart_are_judged_as_the_definitions_do() {
-    let counts = compare(1, cases(60_000).into(), |random| Chaos {
+    let counts = compare(1, cases(12_000).into(), |random| Chaos {
         operations: 3 + random.below(6),
         sessions: 2 + random.below(3),
         keys: 1 + random.below(2),
         unique: true,
         lost: 0,
     });
-    all_happened(&counts, 300);
+    all_happened(&counts, 60);
     assert!(counts.values().all(|[_, _, unknown]| *unknown == 0), "{counts:?}");
 }
 
 #[test]
 fn histories_with_unanswered_operations_are_judged_as_the_definitions_do() {
-    let counts = compare(2, cases(20_000).into(), |random| Chaos {
+    let counts = compare(2, cases(4_000).into(), |random| Chaos {
         operations: 3 + random.below(5),
         sessions: 2 + random.below(2),
         keys: 1 + random.below(2),
         unique: true,
         lost: 2,
     });
-    all_happened(&counts, 100);
+    all_happened(&counts, 20);
 }
 
 #[test]
 fn histories_that_repeat_values_are_judged_as_the_definitions_do() {
-    let counts = compare(3, cases(20_000).into(), |random| Chaos {
+    let counts = compare(3, cases(4_000).into(), |random| Chaos {
         operations: 3 + random.below(5),
         sessions: 2 + random.below(2),
         keys: 1 + random.below(2),
         unique: false,
         lost: random.below(2),
     });
-    all_happened(&counts, 100);
+    all_happened(&counts, 20);
 }

@@ -1,21 +1,13 @@
 //! Histories in the form of other projects' tests: recognized without hints, and judged correctly.
 
-use synod_check::format::{Datum, Format, Log, Object, read};
-use synod_check::judge::{Answer, Models, Question, Worst, judge, report};
-use synod_check::linearizability::Effort;
-use synod_check::model::{Model, Summary};
+use synod_check::format::{Datum, Format, Object, read};
+use synod_check::judge::{Models, Worst, judge};
+use synod_check::model::Model;
 
-fn log(text: &str) -> Log {
-    read(text.as_bytes(), |_| {}).unwrap_or_else(|error| panic!("{error} in\n{text}"))
-}
-
-fn asked(log: &Log, models: Models) -> Answer {
-    let question = Question { models, object: None, effort: Effort::default(), wants_order: false };
-    judge(log, &question).unwrap_or_else(|error| panic!("{error}"))
-}
+use crate::support::{assert_contains, boundary, edn, is, judged, log, question};
 
 fn worst(text: &str) -> Worst {
-    asked(&log(text), Models::Usual).worst()
+    judged(text, Models::Usual).0.worst()
 }
 
 const EDN: &str = "[{:process 0 :type :invoke :f :write :value 1}
@@ -51,7 +43,7 @@ fn jepsens_json_says_what_its_edn_says() {
             );
         }
         assert_eq!(json.faults.len(), 1);
-        assert_eq!(asked(&json, Models::Usual).worst(), Worst::Kept);
+        assert_eq!(worst(text), Worst::Kept);
     }
     assert_eq!(worst(&JSON_LINES.replace("\"read\",\"value\":2", "\"read\",\"value\":1")), Worst::Broken);
 }
@@ -76,7 +68,7 @@ fn operations_may_be_vectors() {
     for text in [old.to_owned(), format!("[{old}]")] {
         let log = log(&text);
         assert_eq!((log.format, log.operations.len()), (Format::Edn, 2), "{text}");
-        assert_eq!(asked(&log, Models::Usual).worst(), Worst::Kept);
+        is(&text, Worst::Kept);
     }
     assert_eq!(worst(&old.replace(":ok :read 1", ":ok :read 2")), Worst::Broken);
 }
@@ -142,31 +134,22 @@ fn operations_of_nobody_find_their_ends() {
         {:type :invoke :f :txn :value [[:w 0 1]]} {:type :invoke :f :txn :value [[:w 1 1]]}
         {:type :ok :f :txn :value [[:w 1 1]]} {:type :ok :f :txn :value [[:w 0 1]]}
         {:type :ok :f :read :value [[:r 1 1] [:r 0 nil]]} {:type :ok :f :read :value [[:r 0 1] [:r 1 nil]]}";
-    let answer = asked(&log(text), Models::All);
-    assert_eq!(broken(&answer), ["snapshot isolation"]);
-    let report = report(&log(text), &answer, 80);
+    let (answer, report) = judged(text, Models::All);
+    assert_eq!(boundary(&answer)[1], "snapshot-isolation");
     assert!(report.contains("(long fork)") && report.contains("process ?"), "{report}");
 }
 
-/// The titles of the weakest models that are broken.
-fn broken(answer: &Answer) -> Vec<String> {
-    let findings = answer.findings.iter().map(|explained| explained.judgement.clone());
-    Summary::new(findings.collect()).weakest_broken.iter().map(|model| model.title()).collect()
-}
-
-/// Who reads its own element last in a list has seen everything before it: what is missing there
-/// came later. So this is no update that was lost, but a transaction (the last) that missed what
-/// came before something that it overwrote.
+/// A transaction that reads its own element last in a list has seen everything before it, so a
+/// missing element came later. This history is therefore a plain G-single, not a lost update.
 #[test]
-fn a_list_with_ones_own_element_tells_what_came_later() {
+fn a_read_of_ones_own_append_orders_the_missing_elements_after_it() {
     let text = "{:process 0 :type :ok :value [[:append :x 1] [:append :y 1]]}
         {:process 1 :type :ok :value [[:append :y 2]]}
         {:process 2 :type :ok :value [[:append :x 4] [:r :y [1 2]] [:r :x [1 4]]]}
         {:process 3 :type :ok :value [[:r :y [1]] [:append :x 3]]}";
-    let answer = asked(&log(text), Models::These(vec![Model::SnapshotIsolation]));
-    let report = report(&log(text), &answer, 80);
+    let (_, report) = judged(text, Models::These(vec![Model::SnapshotIsolation]));
     assert!(report.starts_with("Broken: snapshot isolation. G-single: "), "{report}");
-    assert!(report.contains("T2 appended 4 to x, and T3 appended 3 after it"), "{report}");
+    assert_contains(&report, "T2 appended 4 to x, and T3 appended 3 after it");
 }
 
 #[test]
@@ -175,17 +158,15 @@ fn a_process_has_its_own_name_in_sentences() {
         {:process \"w1\" :type :ok :f :txn :value [[:append :x 1]]}
         {:process \"w1\" :type :invoke :f :txn :value [[:r :x nil]]}
         {:process \"w1\" :type :ok :f :txn :value [[:r :x []]]}";
-    let answer = asked(&log(text), Models::These(vec![Model::StrongSessionSerializable]));
-    let report = report(&log(text), &answer, 80);
-    assert!(report.contains("session \"w1\" ran T0 and then T1"), "{report}");
+    let (_, report) = judged(text, Models::These(vec![Model::StrongSessionSerializable]));
+    assert_contains(&report, "session \"w1\" ran T0 and then T1");
 }
 
 /// Linearizability of transactions has a name of its own.
 #[test]
 fn models_have_their_counterparts() {
-    let text = "{:process 0 :type :invoke :f :txn :value [[:w :x 1]]} {:process 0 :type :ok :f :txn :value [[:w :x 1]]}
-        {:process 1 :type :invoke :f :txn :value [[:r :x nil]]} {:process 1 :type :ok :f :txn :value [[:r :x nil]]}";
-    let answer = asked(&log(text), Models::These(vec![Model::Linearizable, Model::Sequential]));
+    let text = edn(0, "txn", "[[:w :x 1]]", "[[:w :x 1]]") + &edn(1, "txn", "[[:r :x nil]]", "[[:r :x nil]]");
+    let (answer, _) = judged(&text, Models::These(vec![Model::Linearizable, Model::Sequential]));
     let models: Vec<Model> = answer.findings.iter().map(|explained| explained.judgement.model).collect();
     assert_eq!(models, [Model::StrictSerializable, Model::StrongSessionSerializable]);
     assert_eq!((answer.worst(), answer.assumptions.len()), (Worst::Broken, 2));
@@ -228,13 +209,13 @@ fn zero_was_there_if_it_was_read_before_anything_wrote_it() {
              {{:process 0 :type :invoke :f :read}} {{:process 0 :type :ok :f :read :value {then}}}"
         )
     };
-    let zero = asked(&log(&begins("0", "0")), Models::Usual);
+    let (zero, _) = judged(&begins("0", "0"), Models::Usual);
     assert_eq!(zero.worst(), Worst::Kept);
     assert_eq!(zero.assumptions.len(), 1);
     // Not where it is said, where something else was read, or where it may have been written.
     let mut said = log(&begins("0", "0"));
     said.header.initial = Some(Datum::Nil);
-    assert_eq!(asked(&said, Models::Usual).worst(), Worst::Broken);
+    assert_eq!(judge(&said, &question(Models::Usual)).unwrap().worst(), Worst::Broken);
     assert_eq!(worst(&begins("7", "7")), Worst::Broken);
     assert_eq!(worst(&begins("nil", "nil")), Worst::Kept);
     assert_eq!(worst(&begins("nil", "0")), Worst::Broken);
@@ -256,16 +237,16 @@ fn transactions_that_write_a_value_twice_are_searched() {
         )
     };
     for read in ["[[:r :x 2] [:r :y 1]]", "[[:r :x 1] [:r :y 2]]"] {
-        let answer = asked(&log(&text(read)), Models::All);
+        let (answer, _) = judged(&text(read), Models::All);
         assert_eq!(answer.worst(), Worst::Kept, "{read}");
         assert!(answer.findings.iter().all(|explained| explained.judgement.is_kept()));
     }
-    let answer = asked(&log(&text("[[:r :x 2] [:r :y 2]]")), Models::All);
+    let (answer, _) = judged(&text("[[:r :x 2] [:r :y 2]]"), Models::All);
     assert_eq!(answer.worst(), Worst::Broken);
     let strict = &answer.findings[0].judgement;
     assert_eq!((strict.model, strict.is_broken()), (Model::StrictSerializable, true));
     // An older state: no order that respects real time, but one that respects the sessions.
-    let answer = asked(&log(&text("[[:r :x nil] [:r :y nil]]")), Models::All);
+    let (answer, _) = judged(&text("[[:r :x nil] [:r :y nil]]"), Models::All);
     let verdicts: Vec<(Model, bool)> = answer
         .findings
         .iter()
@@ -278,23 +259,13 @@ fn transactions_that_write_a_value_twice_are_searched() {
 #[test]
 fn registers_of_transactions_may_begin_with_zero() {
     let text = |read: &str| {
-        format!(
-            "{{:process 0 :type :invoke :f :txn :value [[:r :x nil] [:w :x 5]]}}
-             {{:process 0 :type :ok :f :txn :value [[:r :x 0] [:w :x 5]]}}
-             {{:process 1 :type :invoke :f :txn :value [[:r :x nil]]}}
-             {{:process 1 :type :ok :f :txn :value [[:r :x {read}]]}}"
-        )
+        edn(0, "txn", "[[:r :x nil] [:w :x 5]]", "[[:r :x 0] [:w :x 5]]")
+            + &edn(1, "txn", "[[:r :x nil]]", &format!("[[:r :x {read}]]"))
     };
     assert_eq!(worst(&text("5")), Worst::Kept);
     assert_eq!(worst(&text("0")), Worst::Broken);
     let again = " {:process 2 :type :invoke :f :txn :value [[:w :x 0]]} {:process 2 :type :info :f :txn}";
-    assert_eq!(
-        worst(&format!("{again}{}", text("0")).replace(
-            ":process 0 :type :ok :f :txn :value [[:r :x 0]",
-            ":process 0 :type :ok :f :txn :value [[:r :x nil]"
-        )),
-        Worst::Kept
-    );
+    is(&format!("{again}{}", text("0")).replace("[[:r :x 0] [", "[[:r :x nil] ["), Worst::Kept);
 }
 
 /// Transactions without times and processes have neither a real-time order nor a session order.
@@ -316,12 +287,12 @@ fn transactions_may_be_all_that_an_example_says() {
         let log = log(text);
         assert_eq!((log.operations.len(), Object::guess(&log)), (3, Ok(Object::ListAppend)), "{text}");
         assert_eq!(log.client_name(log.operations[1].client), "?");
-        assert_eq!(asked(&log, Models::Usual).worst(), Worst::Kept, "{text}");
+        is(text, Worst::Kept);
     }
     assert_eq!(worst(&bare.replace("[[:r :x nil]]", "[[:r :x nil] [:r :y nil] [:r :x [1]]]")), Worst::Broken);
     let registers = "[[:w :x 1] [:w :y 1]]\n[[:r :x 1] [:r :y nil]]\n";
     assert_eq!(Object::guess(&log(registers)), Ok(Object::ReadWrite));
-    let answer = asked(&log(registers), Models::Usual);
+    let (answer, _) = judged(registers, Models::Usual);
     assert_eq!(answer.anomalies[0].name.to_string(), "G-single (fractured read)");
     // With processes there are sessions.
     let sessions = maps.replace("{:type", "{:process 7 :type");
@@ -337,7 +308,7 @@ fn maps_may_have_texts_for_keys() {
     let text = text.replace(":f ", "\"f\" ").replace(":invoke", "\"invoke\"").replace(":ok", "\"ok\"");
     let log = log(&text);
     assert_eq!((log.format, log.operations.len()), (Format::Edn, 3));
-    assert_eq!(asked(&log, Models::Usual).worst(), Worst::Kept);
+    is(&text, Worst::Kept);
 }
 
 /// The same five operations, as they are found in the wild.
@@ -370,8 +341,7 @@ fn a_history_is_read_however_its_lines_end_and_whatever_tags_it_has() {
         for (text, expected) in [(text.clone(), Worst::Kept), (text.replace("4]}", "5]}"), Worst::Broken)] {
             let log = log(&text);
             assert_eq!((log.format, log.operations.len(), log.faults.len()), (Format::Edn, 5, 2), "{text}");
-            let answer = asked(&log, Models::Usual);
-            assert_eq!((answer.object, answer.worst()), (Object::CasRegister, expected), "{text}");
+            assert_eq!(is(&text, expected).object, Object::CasRegister, "{text}");
         }
     }
 }
@@ -407,7 +377,7 @@ fn operations_are_found_in_a_log_whatever_stands_before_them() {
                 (Format::JepsenLog, 4, 1),
                 "{text}"
             );
-            assert_eq!(asked(&log, Models::Usual).worst(), Worst::Kept, "{text}");
+            is(&text, Worst::Kept);
             assert_eq!(
                 worst(&text.replace(":ok :read 1", ":ok :read 7").replace(":ok\t:read\t1", ":ok\t:read\t7")),
                 Worst::Broken

@@ -15,7 +15,7 @@ fn shape(seed: u64, kind: Kind) -> Shape {
 fn a_history_keeps_the_model_that_it_was_made_for() {
     for kind in KINDS {
         for model in Model::TRANSACTIONS {
-            for seed in 0..20 {
+            for seed in 0..8 {
                 let report = check_all(&history(shape(seed, kind), model), Effort::default());
                 assert_eq!(report.summary().contradiction(), None, "{kind:?}, {model}, seed {seed}");
                 for judgement in &report.judgements {

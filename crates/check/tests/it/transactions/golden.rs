@@ -13,22 +13,14 @@ fn golden(name: Option<&str>, weakest_broken: &[Model], text: &str) {
     let names: Vec<String> = report.witnesses.iter().map(|witness| witness.name().to_string()).collect();
     for judgement in &report.judgements {
         let should_break = weakest_broken.iter().any(|broken| judgement.model.implies(*broken));
-        assert_eq!(
-            brute_force::keeps(&history, judgement.model),
-            !should_break,
-            "brute force: {}",
-            judgement.model
-        );
+        let model = judgement.model;
+        assert_eq!(brute_force::keeps(&history, model), !should_break, "brute force: {model}");
         assert_eq!(judgement.is_broken(), should_break, "{}: {judgement}\n{names:?}", judgement.model);
         assert_eq!(judgement.is_kept(), !should_break, "{}: {judgement}", judgement.model);
     }
     if let Some(name) = name {
-        assert!(names.iter().any(|found| found == name), "expected {name}, found {names:?}");
-        let named = report
-            .witnesses
-            .iter()
-            .find(|witness| witness.name().to_string() == name)
-            .expect("it was just found");
+        let index = names.iter().position(|found| found == name);
+        let named = &report.witnesses[index.unwrap_or_else(|| panic!("expected {name}, found {names:?}"))];
         assert!(weakest_broken.contains(&named.breaks), "{named:?}");
     }
 }

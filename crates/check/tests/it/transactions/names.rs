@@ -13,7 +13,7 @@ use synod_check::transactions::{
 };
 
 use super::random::{random_history, reads_the_future, written};
-use crate::cases::cases;
+use crate::support::cases;
 
 /// The classes of cycles, the gravest first.
 const CLASSES: [Anomaly; 5] =

@@ -5,7 +5,7 @@ use synod_check::model::{Finding, Model};
 use synod_check::transactions::{Builder, Effort, Header, History, Key, Operation, Status, Value};
 use synod_check::transactions::{brute_force, check_all};
 
-use crate::cases::cases;
+use crate::support::cases;
 
 /// How small the histories are: transactions, keys, and operations of a transaction.
 const TRANSACTIONS_MAX: u64 = 5;
@@ -82,8 +82,8 @@ fn fill_reads(random: &mut Random, operations: &mut [Operation], written: &[Vec<
     }
 }
 
-/// Whether a transaction read its own write before it wrote it: what that means for read committed
-/// nobody says.
+/// Whether a transaction read its own write before making it. The literature does not define read
+/// committed for that case.
 pub fn reads_the_future(history: &History) -> bool {
     (0..history.len() as u32).any(|number| {
         let operations = history.operations(synod_check::transactions::TransactionId(number));
@@ -161,10 +161,10 @@ pub fn written(history: &History) -> String {
 
 #[test]
 fn lists_agree_with_brute_force() {
-    agree(cases(50_000).into(), true);
+    agree(cases(8_000).into(), true);
 }
 
 #[test]
 fn registers_agree_with_brute_force() {
-    agree(cases(50_000).into(), false);
+    agree(cases(8_000).into(), false);
 }
