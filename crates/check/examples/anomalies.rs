@@ -17,7 +17,7 @@ fn main() {
         println!("## {anomaly:?}\n\n{summary}\n");
         for model in anomaly.breaks() {
             let judgement = summary.judgements.iter().find(|judgement| judgement.model == *model);
-            println!("{}\n", judgement.expect("all models were asked"));
+            println!("{}\n", judgement.expect("all models were checked"));
         }
     }
 }

@@ -30,7 +30,7 @@ pub struct Shape {
     pub clients: u64,
     /// Operations of all clients together.
     pub operations: usize,
-    /// Of a thousand operations, how many are never answered.
+    /// How many operations in a thousand get no response.
     pub lost_per_mille: u64,
 }
 

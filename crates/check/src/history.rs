@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// Who invoked an operation. Any number that tells the clients of one history apart.
+/// The client that invoked an operation: any number that is unique within the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Client(pub u64);
 
@@ -306,7 +306,8 @@ impl<I, O> History<I, O> {
     }
 }
 
-/// The clients that wait for an answer, and the latest time: rejects events that cannot have happened.
+/// The clients that wait for an answer, and the latest time: rejects events that cannot have
+/// happened.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Waiting {
     operations: BTreeMap<Client, OperationId>,

@@ -2,7 +2,8 @@
 //!
 //! A text selects the generated histories whose name contains it; `file` selects those that are
 //! measured from the text of a file to the verdict. A path measures that file. Without arguments,
-//! all generated histories are measured. `examples/compare` also measures memory and other checkers.
+//! all generated histories are measured. `examples/compare` also measures memory and other
+//! checkers.
 
 mod files;
 #[path = "../../examples/compare/ours.rs"]

@@ -23,7 +23,7 @@ const STACK_BYTES: usize = 1 << 30;
 /// How often time and memory are looked at.
 const LOOK_EACH: Duration = Duration::from_millis(5);
 
-/// Who checks.
+/// A checker in the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checker {
     /// This crate, with one thread, or with all cores where the history has independent parts.

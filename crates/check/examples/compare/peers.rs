@@ -112,16 +112,16 @@ fn key_value_log(history: &StoreHistory) -> String {
     for event in history.events() {
         let (Event::Invoked(index) | Event::Returned(index)) = *event;
         let operation = &history.operations()[index];
-        let (kind, asked) = match &operation.input.input {
+        let (kind, argument) = match &operation.input.input {
             EntryInput::Get => ("get", "nil".to_owned()),
             EntryInput::Put(value) => ("put", format!("{value:?}")),
             EntryInput::Append(value) => ("append", format!("{value:?}")),
             other => unreachable!("no {other:?} is drawn"),
         };
         let (end, value) = match (event, operation.output()) {
-            (Event::Invoked(_), _) => ("invoke", asked),
+            (Event::Invoked(_), _) => ("invoke", argument),
             (_, Some(EntryOutput::Value(Some(seen)))) => ("ok", format!("{seen:?}")),
-            _ => ("ok", asked),
+            _ => ("ok", argument),
         };
         let (client, key) = (operation.client.0, operation.input.key);
         let _ =

@@ -17,7 +17,7 @@ use synod_check::specification::Specification;
 #[derive(Clone, Copy)]
 pub struct Bounds {
     pub time_max: Duration,
-    /// Of the memo alone.
+    /// The size of the memo alone.
     pub memory_bytes_max: usize,
 }
 
@@ -46,8 +46,8 @@ pub fn check<S: Specification>(
             at = ends.next[back];
             continue;
         }
-        let asked = &history.operations()[ends.operation[at]];
-        if let Some(after) = spec.step(&state, &asked.input, asked.output()) {
+        let operation = &history.operations()[ends.operation[at]];
+        if let Some(after) = spec.step(&state, &operation.input, operation.output()) {
             flip(&mut placed, ends.operation[at]);
             if memo.is_new(&placed, &after) {
                 stack.push((at, std::mem::replace(&mut state, after)));

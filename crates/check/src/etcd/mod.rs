@@ -36,7 +36,7 @@ use crate::specification::key_value::{Blob, Evidence, LeaseId, Text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
     /// A write that was acknowledged is in the history of the store, at the revision that its
-    /// answer named, as it was asked for.
+    /// response named, with the requested effect.
     AcknowledgedWritesSurvive,
     /// Revisions rise by one from change to change, none is skipped or used twice, and none changes
     /// a key twice.

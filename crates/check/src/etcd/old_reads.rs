@@ -15,7 +15,7 @@ pub struct OldRead {
     pub span: Span,
     /// The requested revision.
     pub at_revision: u64,
-    /// The highest revision that anybody had asked to compact at, when the read returned; 0 if
+    /// The highest revision at which a compaction had been requested when the read returned; 0 if
     /// nobody had.
     pub compaction_requested: u64,
     /// The result.
@@ -88,7 +88,7 @@ fn objection(pairs: &BTreeMap<Blob, Pair>, read: &OldRead) -> Option<String> {
             // The compacted revision itself stays readable.
             return (read.at_revision >= read.compaction_requested).then(|| {
                 format!(
-                    "{title} was refused as compacted, but the highest compaction asked for was at revision {}.",
+                    "{title} was refused as compacted, but the highest requested compaction was at revision {}.",
                     read.compaction_requested
                 )
             });

@@ -60,7 +60,7 @@ pub fn watch_misses_nothing(history: &StoreHistory, watch: &WatchRun) -> Result<
         let Some(last) = response.events.last() else {
             if let Some(change) = due.get(seen).filter(|change| change.revision <= response.revision) {
                 return violation(format!(
-                    "{title} was told that everything up to revision {} was sent, but had not seen {change}.",
+                    "{title} was notified that everything up to revision {} was sent, but had not seen {change}.",
                     response.revision
                 ));
             }

@@ -35,7 +35,7 @@ pub fn revisions_are_dense(history: &StoreHistory) -> Result<(), PropertyViolati
     Ok(())
 }
 
-/// A write whose client was told that it was done.
+/// A write that the store acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcknowledgedWrite {
     /// The operation.
@@ -122,7 +122,7 @@ pub fn acknowledged_writes_survive(
         if pair[0].0 == pair[1].0 {
             let ((revision, one), (_, two)) = (pair[0], pair[1]);
             let sentence =
-                format!("Operations {one} and {two} were both told that revision {revision} is theirs.");
+                format!("Operations {one} and {two} were both acknowledged at revision {revision}.");
             return Err(PropertyViolation::new(Property::AcknowledgedWritesSurvive, sentence));
         }
     }

@@ -61,8 +61,8 @@ pub(super) struct Builder {
     has_no_times: bool,
     /// The latest invocation time of all completed operations, and its line.
     latest_invoked: Option<(Duration, u64)>,
-    /// For operations that cannot be told apart, by the index of the invocation in `order`: the earliest
-    /// and the latest moment at which it may have been invoked.
+    /// For operations that cannot be told apart, by the index of the invocation in `order`: the
+    /// earliest and the latest moment at which it may have been invoked.
     doubts: BTreeMap<usize, [(Position, Duration); 2]>,
     /// Why they are in doubt, in a sentence.
     doubt: Option<String>,
@@ -290,8 +290,8 @@ impl Builder {
         Ok(Some(last))
     }
 
-    /// Of identical operations, given by the positions of their invocations, each may have been
-    /// invoked when another one was.
+    /// Notes that identical operations, given by the positions of their invocations, may have been
+    /// invoked in any order.
     fn doubt(&mut self, begun: &[usize], end: &End<'_>) {
         let times = begun.iter().flat_map(|place| {
             let (position, operation, _) = self.order[*place];

@@ -155,8 +155,8 @@ fn tuple(value: &Datum) -> Option<What> {
     Some(from_words(process.clone(), Kind::named(kind.as_name()?)?, function.as_name()?, value, None))
 }
 
-/// The record that the words of a vector or of a log line describe. The error of a failure may stand
-/// in place of the value: `:fail :read :timed-out`.
+/// The record that the words of a vector or of a log line describe. The error of a failure may
+/// stand in place of the value: `:fail :read :timed-out`.
 pub(super) fn from_words(
     process: Datum,
     kind: Kind,

@@ -94,7 +94,7 @@ pub fn queue(shape: Shape) -> History<QueueInput<u64>, QueueOutput<u64>> {
 }
 
 /// A history of a set of `0..values`, each of which is added, removed and looked for. With
-/// `with_elements`, all are asked for at once now and then.
+/// `with_elements`, some operations read all elements.
 pub fn set(shape: Shape, values: u64, with_elements: bool) -> History<SetInput<u64>, SetOutput<u64>> {
     let choose = |random: &mut Random, _: &BTreeSet<u64>| {
         let value = random.below(values);

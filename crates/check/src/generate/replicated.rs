@@ -99,7 +99,7 @@ pub fn replicated(shape: Shape, keys: u64, delivery: Delivery) -> ReadWriteHisto
 struct Write {
     key: u64,
     value: u64,
-    /// Lamport's time and the session: which of two writes wins, where that is asked.
+    /// Lamport's time and the session: which of two writes wins, if the delivery needs a winner.
     stamp: (u64, usize),
     /// How many writes of each session come before it.
     past: Vec<usize>,
@@ -135,7 +135,7 @@ impl Replica {
 
 struct System {
     delivery: Delivery,
-    /// Of each session, in its order.
+    /// One entry per session, in session order.
     writes: Vec<Vec<Write>>,
     log: Vec<Write>,
     replicas: Vec<Replica>,

@@ -134,9 +134,9 @@ fn shortest(
 /// An order that explains what came before the last operation of a part.
 ///
 /// Later answers say more about the operations in flight, such as which of two equal writes was
-/// read. So an order of the whole part is tried first, with the last operation unanswered, and cut to
-/// the prefix. If none is found (something else is wrong later on, or the search is too long), the
-/// prefix is explained alone.
+/// read. So an order of the whole part is tried first, with the last operation unanswered, and cut
+/// to the prefix. If none is found (something else is wrong later on, or the search is too long),
+/// the prefix is explained alone.
 fn explained(
     subject: &Subject,
     events: &[Event],

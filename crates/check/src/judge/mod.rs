@@ -36,7 +36,7 @@ pub struct Question<'a> {
     pub wants_order: bool,
 }
 
-/// Which models are asked about.
+/// The models to check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Models {
     /// The strongest one: linearizability, of transactions strict serializability.
@@ -174,12 +174,13 @@ fn judge_one(log: &Log, question: &Question<'_>) -> Result<Answer, QuestionError
         )
     });
     let mut assumptions = Vec::from_iter(assumed);
-    if let Models::These(asked) = &question.models {
-        let others =
-            asked.iter().filter_map(|model| Some((model, counterpart(*model, object.is_transactional())?)));
-        assumptions.extend(others.map(|(asked, judged)| {
+    if let Models::These(requested) = &question.models {
+        let others = requested
+            .iter()
+            .filter_map(|model| Some((model, counterpart(*model, object.is_transactional())?)));
+        assumptions.extend(others.map(|(requested, judged)| {
             let of = if object.is_transactional() { "transactions" } else { "single operations" };
-            format!("For {of}, {} is called {}.", asked.title(), judged.title())
+            format!("For {of}, {} is called {}.", requested.title(), judged.title())
         }));
     }
     let keying =

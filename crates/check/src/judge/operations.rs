@@ -17,7 +17,7 @@ use crate::read_write::{self, Trace, TraceError};
 use crate::specification::{CasInput, CasOutput, EntryInput, EntryOutput, RegisterInput, RegisterOutput};
 use crate::{sequential, views};
 
-/// Judges a log by some models; and an order of each part of the object, where one was asked for.
+/// Judges a log by some models. Also returns an order of each part of the object, if requested.
 pub(super) fn judge(
     log: &Log,
     object: Object,

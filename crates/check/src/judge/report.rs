@@ -132,8 +132,8 @@ impl Report<'_> {
         }
     }
 
-    /// Explains why there is no linearization: the operation, the operations that already contradict
-    /// it, the possible states, and an order of what came before.
+    /// Explains why there is no linearization: the operation, the operations that already
+    /// contradict it, the possible states, and an order of what came before.
     fn linearizability(&mut self, core: &Core, breach: &Breach, last: usize, concurrent: &[usize]) {
         let (log, keying) = (self.log, self.answer.keying);
         let operation = &log.operations[last];
@@ -150,11 +150,11 @@ impl Report<'_> {
             alike + if index == last { "  <- cannot be placed" } else { "" }
         });
         if !breach.steps.is_empty() {
-            self.paragraph("What it ran into, in every state that was possible when it returned:");
+            self.paragraph("It fails in every state that was possible when it returned:");
             self.steps(breach);
         }
         if !concurrent.is_empty() {
-            self.paragraph("In flight then, in any order or not at all, and no help:");
+            self.paragraph("These operations were in flight, and no order of them helps:");
             self.list(concurrent, None, &|_| String::new());
         }
         if let Some(order) = self.answer.orders.first() {
@@ -278,14 +278,14 @@ pub fn describe(operation: &Operation, keying: Keying) -> String {
 /// A request to an etcd, if it is one, as its client would write it.
 fn etcd_request(operation: &Operation) -> Option<String> {
     let Datum::Map(_) = operation.argument else { return None };
-    let asked = match &operation.ending {
-        // What failed is shown as it was asked.
+    let shown = match &operation.ending {
+        // What failed is shown as it was invoked.
         Ending::Failed { .. } => {
             &Operation { ending: Ending::Unknown { at: None, error: None }, ..operation.clone() }
         }
         _ => operation,
     };
-    let (request, answer) = objects::etcd(asked).ok()??;
+    let (request, answer) = objects::etcd(shown).ok()??;
     let answer = match (&operation.ending, answer) {
         (_, Some(answer)) => answer.to_string(),
         (Ending::Failed { .. }, None) => "failed".to_owned(),
@@ -305,11 +305,11 @@ fn transaction(text: &mut String, operation: &Operation) -> bool {
     if parts.is_empty() {
         text.push_str("nothing");
     }
-    for (place, part) in parts.iter().enumerate() {
-        let before = if place == 0 { "" } else { ", " };
-        let words = part.as_list().unwrap_or_default().iter().enumerate().map(|(place, word)| {
+    for (index, part) in parts.iter().enumerate() {
+        let before = if index == 0 { "" } else { ", " };
+        let words = part.as_list().unwrap_or_default().iter().enumerate().map(|(index, word)| {
             // The function and the key are names; values are told apart by how they are written.
-            word.as_name().filter(|_| place < 2).map_or_else(|| word.to_string(), str::to_owned)
+            word.as_name().filter(|_| index < 2).map_or_else(|| word.to_string(), str::to_owned)
         });
         let _ = write!(text, "{before}{}", joined(words, " "));
     }

@@ -1,4 +1,5 @@
-//! The operations in flight of a search, each in a slot, indexed for the rules of the parent module.
+//! The operations in flight of a search, each in a slot, indexed for the rules of the parent
+//! module.
 
 use std::time::Duration;
 

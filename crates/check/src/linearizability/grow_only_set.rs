@@ -82,8 +82,8 @@ enum Reason {
 }
 
 impl GrowOnlySet {
-    /// The operations of one part of the object; nothing if there are others than additions and reads
-    /// of all elements.
+    /// The operations of one part of the object; nothing if there are others than additions and
+    /// reads of all elements.
     pub fn new<S: Specification>(spec: &S, history: &HistoryOf<S>, events: &[Event]) -> Option<Self> {
         // Most objects are not grow-only sets, which the first operation already shows.
         spec.growth(&[history.action(events.first()?.operation())])?;
@@ -203,7 +203,8 @@ mod tests {
                 if number < additions {
                     return (SetInput::Add(number), SetOutput::Changed(true));
                 }
-                // A read shows the first elements; some have one more or less, or one that nobody adds.
+                // A read shows the first elements; some have one more or less, or one that nobody
+                // adds.
                 let mut shown: BTreeSet<u64> = (0..random.below(additions + 1)).collect();
                 let other = random.below(additions + number % 2);
                 if random.below(3) == 0 && !shown.remove(&other) {

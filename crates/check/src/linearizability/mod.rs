@@ -146,7 +146,8 @@ fn check_in_parallel(problem: &(dyn Problem + Sync), parts: &[Part<'_>], effort:
     combined(&mut verdicts.into_iter().filter_map(OnceLock::into_inner))
 }
 
-/// The verdict on the whole from those on its parts: the first violation, or else the first unknown.
+/// The verdict on the whole from those on its parts: the first violation, or else the first
+/// unknown.
 fn combined(verdicts: &mut dyn Iterator<Item = Verdict>) -> Verdict {
     let mut whole = Verdict::Linearizable;
     for verdict in verdicts {

@@ -34,7 +34,8 @@ pub(super) fn decide<S: Specification>(spec: &S, history: &HistoryOf<S>) -> Opti
 }
 
 /// Asserts that verdicts are those of the definition, that violations are those of the search, and
-/// that a conflict has at most `culprits_max` operations, which are impossible whatever the others did.
+/// that a conflict has at most `culprits_max` operations, which are impossible whatever the others
+/// did.
 pub(super) fn agree<S: Specification>(
     spec: &S,
     culprits_max: usize,

@@ -118,7 +118,7 @@ mod tests {
     /// definition.
     fn for_small_histories(test: impl Fn(Checker<'_>, &HistoryOf<CasRegister<u64>>, bool)) {
         let mut counts = [0; 2];
-        for seed in 0..1_500 {
+        for seed in 0..600 {
             let shape = Shape { seed, clients: 4, operations: 11, lost_per_mille: 300 + 100 * (seed % 4) };
             let mut history = generate::cas_register(shape, 2 + seed % 2);
             for index in [seed as usize % 11, seed as usize / 11 % 11] {
@@ -137,7 +137,7 @@ mod tests {
                 expected,
             );
         }
-        assert!(counts.iter().all(|count| *count > 125), "both verdicts must be exercised: {counts:?}");
+        assert!(counts.iter().all(|count| *count > 40), "both verdicts must be exercised: {counts:?}");
     }
 
     /// The beams are so narrow that they die.

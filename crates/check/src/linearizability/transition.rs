@@ -97,7 +97,8 @@ impl<M: Mask, F: FnMut(Way, Configuration<M>, &Kinds<M>, &dyn Automaton)> Transi
         }
     }
 
-    /// The operation in `slot`, which is legal and not an overwrite, takes effect if it is its turn.
+    /// The operation in `slot`, which is legal and not an overwrite, takes effect if it is its
+    /// turn.
     #[inline]
     fn step(&mut self, from: &Configuration<M>, slot: usize, placed: Placed) {
         if !self.is_next_twin(from, slot) {
@@ -137,8 +138,8 @@ impl<M: Mask, F: FnMut(Way, Configuration<M>, &Kinds<M>, &dyn Automaton)> Transi
         Configuration { hideable: self.flight.kinds.overwrites().without(&used), used, state }
     }
 
-    /// The used operations after the one in `slot` has led to `state`. By rule 1 all legal reads are
-    /// among them.
+    /// The used operations after the one in `slot` has led to `state`. By rule 1 all legal reads
+    /// are among them.
     fn used(&mut self, from: &Configuration<M>, slot: usize, state: u32) -> M {
         *self.steps += 1;
         let reads = self.flight.legal(self.automaton, state).and(&self.flight.kinds.read_only);

@@ -18,7 +18,8 @@
 //! The verdict, and the shortest impossible prefix, by bisection. A search would have to keep all
 //! orders of concurrent writes until a read distinguishes them.
 //!
-//! And the reason: at most four operations, at the ends of two conflicting zones ([`Accesses::culprits`]).
+//! And the reason: at most four operations, at the ends of two conflicting zones
+//! ([`Accesses::culprits`]).
 
 use crate::hashing::FastMap;
 use crate::history::Event;
@@ -80,9 +81,9 @@ impl Accesses {
         Some(Self { spans, clusters: is_written.len() })
     }
 
-    /// The operations whose returns make the first `len` events impossible, whatever the others did:
-    /// those at the ends of two conflicting zones, or a read that returned before its write was
-    /// invoked.
+    /// The operations whose returns make the first `len` events impossible, whatever the others
+    /// did: those at the ends of two conflicting zones, or a read that returned before its write
+    /// was invoked.
     pub fn culprits(&self, len: usize) -> Option<Vec<usize>> {
         let ends = |cluster: Cluster| {
             let mut spans =
@@ -93,8 +94,8 @@ impl Accesses {
         Some(self.conflict(len)?.into_iter().flat_map(ends).flatten().map(|span| span.operation).collect())
     }
 
-    /// The writes whose value a read after all `len` events could return, the newest first, and last
-    /// `None` for the initial value. Only the latest `tried_max` writes are considered.
+    /// The writes whose value a read after all `len` events could return, the newest first, and
+    /// last `None` for the initial value. Only the latest `tried_max` writes are considered.
     pub fn last_writes(mut self, len: usize, tried_max: usize) -> Vec<Option<usize>> {
         let writes = self.spans.iter().rev().filter(|span| span.is_write).take(tried_max);
         let mut tried: Vec<_> = writes.map(|span| (Some(span.operation), span.cluster)).collect();

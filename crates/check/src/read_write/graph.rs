@@ -21,13 +21,13 @@ const CLOCK_NUMBERS_MAX: usize = 1 << 28;
 pub(super) struct Graph<'t, 'h> {
     pub(super) trace: &'t Trace<'h>,
     pub(super) chains: Vec<Vec<u32>>,
-    /// Of each operation; [`NONE`] if it is left out.
+    /// The chain of each operation; [`NONE`] if it is left out.
     pub(super) chain_of: Vec<u32>,
-    /// In its chain, from 1.
+    /// The position of each operation in its chain, from 1.
     pub(super) position: Vec<u32>,
     /// The previous operation of the session.
     pub(super) parent: Vec<u32>,
-    /// Of each read: a write, or [`INITIAL`]. [`NONE`] for writes.
+    /// The source of each read: a write, or [`INITIAL`]. [`NONE`] for writes.
     pub(super) source: Vec<u32>,
     /// For each write, its slot: the numbered pair of its key and its chain.
     pub(super) slot_of: Vec<u32>,

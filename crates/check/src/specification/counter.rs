@@ -74,15 +74,15 @@ impl Specification for Counter {
     }
 
     fn describe_operation(&self, input: &CounterInput, output: Option<&CounterOutput>) -> String {
-        let asked = match input {
+        let request = match input {
             CounterInput::Read => "read".to_owned(),
             CounterInput::Add(amount) => format!("add {amount}"),
             CounterInput::AddAndGet(amount) => format!("add {amount} and get"),
         };
         match output {
-            None => format!("{asked} → ?"),
-            Some(CounterOutput::Added) => asked,
-            Some(CounterOutput::Value(value)) => format!("{asked} → {value}"),
+            None => format!("{request} → ?"),
+            Some(CounterOutput::Added) => request,
+            Some(CounterOutput::Value(value)) => format!("{request} → {value}"),
         }
     }
 }

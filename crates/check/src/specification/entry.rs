@@ -150,7 +150,7 @@ impl Specification for Entry {
     }
 
     fn describe_operation(&self, input: &EntryInput, output: Option<&EntryOutput>) -> String {
-        let asked = match input {
+        let request = match input {
             EntryInput::Get => "get".to_owned(),
             EntryInput::Put(value) => format!("put {value:?}"),
             EntryInput::Append(more) => format!("append {more:?}"),
@@ -160,11 +160,11 @@ impl Specification for Entry {
             }
         };
         match output {
-            None => format!("{asked} → ?"),
-            Some(EntryOutput::Done) => asked,
-            Some(EntryOutput::Value(value)) => format!("{asked} → {}", text(value.as_deref())),
-            Some(EntryOutput::Swapped(true)) => format!("{asked} → swapped"),
-            Some(EntryOutput::Swapped(false)) => format!("{asked} → failed"),
+            None => format!("{request} → ?"),
+            Some(EntryOutput::Done) => request,
+            Some(EntryOutput::Value(value)) => format!("{request} → {}", text(value.as_deref())),
+            Some(EntryOutput::Swapped(true)) => format!("{request} → swapped"),
+            Some(EntryOutput::Swapped(false)) => format!("{request} → failed"),
         }
     }
 

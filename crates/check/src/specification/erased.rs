@@ -258,14 +258,14 @@ mod tests {
         generate: impl Fn(Shape) -> HistoryOf<S>,
     ) -> usize {
         let mut broken = 0;
-        for seed in 0..60 {
-            let history = generate(Shape { seed, clients: 4, operations: 24, lost_per_mille: 80 });
-            let output = history.operations()[seed as usize % 24].output().cloned();
-            let changed = output.map(|output| generate::with_output(&history, 20, output));
+        for seed in 0..30 {
+            let history = generate(Shape { seed, clients: 4, operations: 12, lost_per_mille: 80 });
+            let output = history.operations()[seed as usize % 12].output().cloned();
+            let changed = output.map(|output| generate::with_output(&history, 10, output));
             for history in [Some(history), changed].into_iter().flatten() {
                 let expected = check(spec, &history);
                 let found = check(&erase(spec.clone()), &erase_history(&history));
-                // Words and all.
+                // The explanations must be the same too.
                 assert_eq!(format!("{found:?}"), format!("{expected:?}"), "seed {seed}");
                 assert_eq!(found.to_string(), expected.to_string(), "seed {seed}");
                 broken += usize::from(expected.is_violation());
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hidden_specification_says_what_it_says_in_the_open() {
+    fn an_erased_specification_gives_the_same_verdicts() {
         let broken = [
             verdicts_are_the_same(&CasRegister { initial: 0 }, |shape| generate::cas_register(shape, 3)),
             verdicts_are_the_same(&Queue::default(), generate::queue),

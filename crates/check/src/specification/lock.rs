@@ -57,7 +57,7 @@ pub enum LockOutput {
 /// A lock and its resource at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LockState {
-    /// Who holds it.
+    /// The current holder.
     pub holder: Option<u64>,
     /// The largest token that was given out. Of an acquisition that was never answered it is not
     /// known.
@@ -139,7 +139,7 @@ impl Specification for Lock {
     }
 
     fn describe_operation(&self, input: &LockInput, output: Option<&LockOutput>) -> String {
-        let asked = match input {
+        let request = match input {
             LockInput::Acquire { owner: ANYBODY } => "acquire".to_owned(),
             LockInput::Release { owner: ANYBODY } => "release".to_owned(),
             LockInput::Acquire { owner } => format!("acquire by {owner}"),
@@ -147,13 +147,13 @@ impl Specification for Lock {
             LockInput::Use { token } => format!("use with token {token}"),
         };
         match output {
-            None => format!("{asked} → ?"),
-            Some(LockOutput::Acquired(Some(token))) => format!("{asked} → token {token}"),
-            Some(LockOutput::Acquired(None)) => format!("{asked} → held"),
-            Some(LockOutput::Busy) => format!("{asked} → busy"),
-            Some(LockOutput::NotHeld) => format!("{asked} → not held"),
-            Some(LockOutput::Fenced) => format!("{asked} → fenced"),
-            Some(LockOutput::Released | LockOutput::Used) => asked,
+            None => format!("{request} → ?"),
+            Some(LockOutput::Acquired(Some(token))) => format!("{request} → token {token}"),
+            Some(LockOutput::Acquired(None)) => format!("{request} → held"),
+            Some(LockOutput::Busy) => format!("{request} → busy"),
+            Some(LockOutput::NotHeld) => format!("{request} → not held"),
+            Some(LockOutput::Fenced) => format!("{request} → fenced"),
+            Some(LockOutput::Released | LockOutput::Used) => request,
         }
     }
 

@@ -146,7 +146,7 @@ pub trait Specification {
     }
 
     /// The operation as a plain read or write, if it is no more than that. Like
-    /// [`effect_within_partition`](Self::effect_within_partition), this is asked if all operations
+    /// [`effect_within_partition`](Self::effect_within_partition), this is called if all operations
     /// concern one partition. A history of such operations in which no state is written twice is
     /// judged in linear time, apart from sorting.
     fn access(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Access<Self::State>> {

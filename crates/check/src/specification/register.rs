@@ -197,17 +197,17 @@ impl<V: Clone + Debug + Eq + Hash> Specification for CasRegister<V> {
     }
 
     fn describe_operation(&self, input: &Self::Input, output: Option<&Self::Output>) -> String {
-        let asked = match input {
+        let request = match input {
             CasInput::Read => "read".to_owned(),
             CasInput::Write(value) => format!("write {value:?}"),
             CasInput::CompareAndSwap { expected, new } => format!("cas {expected:?} {new:?}"),
         };
         match output {
-            Some(CasOutput::Value(value)) => format!("{asked} → {value:?}"),
-            Some(CasOutput::Written) => asked,
-            Some(CasOutput::Swapped(true)) => format!("{asked} → swapped"),
-            Some(CasOutput::Swapped(false)) => format!("{asked} → failed"),
-            None => format!("{asked} → ?"),
+            Some(CasOutput::Value(value)) => format!("{request} → {value:?}"),
+            Some(CasOutput::Written) => request,
+            Some(CasOutput::Swapped(true)) => format!("{request} → swapped"),
+            Some(CasOutput::Swapped(false)) => format!("{request} → failed"),
+            None => format!("{request} → ?"),
         }
     }
 }

@@ -158,18 +158,18 @@ impl<V: Clone + Debug + Ord + Hash> Specification for Set<V> {
     }
 
     fn describe_operation(&self, input: &Self::Input, output: Option<&Self::Output>) -> String {
-        let asked = match input {
+        let request = match input {
             SetInput::Add(value) => format!("add {value:?}"),
             SetInput::Remove(value) => format!("remove {value:?}"),
             SetInput::Contains(value) => format!("contains {value:?}"),
             SetInput::Elements => "elements".to_owned(),
         };
         match output {
-            None => format!("{asked} → ?"),
-            Some(SetOutput::Changed(true)) => format!("{asked} → done"),
-            Some(SetOutput::Changed(false)) => format!("{asked} → no change"),
-            Some(SetOutput::Contained(is_in)) => format!("{asked} → {}", if *is_in { "yes" } else { "no" }),
-            Some(SetOutput::Elements(elements)) => format!("{asked} → {elements:?}"),
+            None => format!("{request} → ?"),
+            Some(SetOutput::Changed(true)) => format!("{request} → done"),
+            Some(SetOutput::Changed(false)) => format!("{request} → no change"),
+            Some(SetOutput::Contained(is_in)) => format!("{request} → {}", if *is_in { "yes" } else { "no" }),
+            Some(SetOutput::Elements(elements)) => format!("{request} → {elements:?}"),
         }
     }
 }

@@ -61,7 +61,7 @@ pub(super) fn judge(history: &History, models: &[Model], effort: Effort<'_>) -> 
     let facts = &if is_register { registers::facts(history) } else { lists::facts(history) };
     if let Some((key, value)) = facts.ambiguous {
         let reason = format!(
-            "{} was written to {} twice, so it cannot be told whose write was read",
+            "{} was written to {} twice, so a read of it does not identify its writer",
             history.value_name(value),
             history.key_name(key)
         );

@@ -33,7 +33,7 @@ pub(super) struct Facts {
     pub reads: Groups<Read>,
     /// Anomalies that are not cycles.
     pub direct_anomalies: Vec<DirectAnomaly>,
-    /// A value that was written twice to one key. Then it cannot be told which write was read.
+    /// A value that was written twice to one key. A read of it does not identify its writer.
     pub ambiguous: Option<(Key, Value)>,
 }
 

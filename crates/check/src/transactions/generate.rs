@@ -49,9 +49,9 @@ pub struct Shape {
     /// After so many writes a key is retired and a new one takes its place, so that lists stay
     /// short.
     pub writes_per_key_max: usize,
-    /// Of a thousand transactions, how many abort though nothing was in their way.
+    /// How many transactions in a thousand abort without a conflict.
     pub aborted_per_mille: u64,
-    /// Of a thousand transactions, of how many the outcome is never known.
+    /// How many transactions in a thousand have an unknown outcome.
     pub unknown_per_mille: u64,
 }
 

@@ -113,7 +113,7 @@ impl Operation {
         }
     }
 
-    /// What its key holds, where that can be told.
+    /// The kind of value that its key holds, if the operation shows it.
     pub fn kind(&self) -> Option<Kind> {
         match self {
             Self::Append(..) | Self::ReadList(..) => Some(Kind::ListAppend),

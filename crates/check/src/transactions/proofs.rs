@@ -131,7 +131,7 @@ impl<'a> Prover<'a> {
         (0..cycle.len()).map(order).collect()
     }
 
-    /// Whose version of a key a transaction read, if its index is not known.
+    /// The writer of the version that a transaction read, if its index is not known.
     fn source(&self, reader: u32, key: u32) -> Option<u32> {
         self.question.facts.reads.get(reader).iter().filter(|read| read.key == key).find_map(
             |read| match read.source {

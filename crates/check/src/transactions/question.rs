@@ -66,7 +66,8 @@ impl<'a> Question<'a> {
         version(self.facts, key, writer).map_or(&[], |version| self.readers.get(version))
     }
 
-    /// The transactions that an order puts before its later writer: the earlier one, and its readers.
+    /// The transactions that an order puts before its later writer: the earlier one, and its
+    /// readers.
     pub fn predecessors(&self, order: Precedence) -> impl Iterator<Item = (u32, Dependency)> {
         let readers =
             self.readers(order.key, order.before).iter().filter(move |&&reader| reader != order.after);

@@ -283,7 +283,8 @@ impl<S: Specification> Search<'_, '_, S> {
             if node.required == self.required {
                 return Found::Order(self.order(node.trail), node.state);
             }
-            // A depth-first search explores few of the nodes that it defers, so it visits them late.
+            // A depth-first search explores few of the nodes that it defers, so it visits them
+            // late.
             if self.is_complete && !self.visit(&node) {
                 continue;
             }

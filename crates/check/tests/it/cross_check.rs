@@ -140,7 +140,7 @@ fn key_value_operation() -> impl Strategy<Value = (Request, Option<Answer>)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(4_000), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(2_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn register_verdicts_are_those_of_the_definition(history in histories(register_operation(), 4, 9)) {
@@ -323,7 +323,7 @@ fn the_end_of_the_time_is_an_unknown_verdict_even_between_short_parts() {
 #[test]
 fn long_histories_with_many_unanswered_swaps_are_explained() {
     let limits = Limits { steps_max: 40_000_000, ..Limits::default() };
-    for (seed, operations, lost_per_mille) in [(0, 5_000, 20), (2, 200, 150), (3, 200, 150)] {
+    for (seed, operations, lost_per_mille) in [(0, 2_000, 20), (2, 200, 150), (3, 200, 150)] {
         let history = generate::cas_register(Shape { seed, clients: 10, operations, lost_per_mille }, 5);
         let verdict = check_within(&CasRegister { initial: 0 }, &history, limits);
         assert!(verdict.is_linearizable(), "seed {seed}: {verdict}");

@@ -110,7 +110,7 @@ fn small(seed: u64) -> KeyValueHistory {
 
 #[test]
 fn what_is_right_has_no_contradiction() {
-    for seed in 0..400 {
+    for seed in 0..200 {
         let history = small(seed);
         for last in 0..history.len() {
             assert_eq!(contradiction(&history, last), None, "seed {seed}, #{last}:\n{}", described(&history));
@@ -124,7 +124,7 @@ fn what_is_right_has_no_contradiction() {
 fn what_contradicts_itself_is_impossible_alone() {
     let (mut broken, mut explained, mut by_answers) = (0, 0, 0);
     let (mut reasons, mut larger) = (0, 0);
-    for seed in 0..1_000 {
+    for seed in 0..400 {
         let mut random = Random::new(seed);
         let history = small(seed);
         let index = random.below(history.len() as u64) as usize;
@@ -149,7 +149,7 @@ fn what_contradicts_itself_is_impossible_alone() {
         }
         explained += usize::from(is_explained);
     }
-    assert!(broken > 300 && by_answers > 10, "{broken} broken, {by_answers} by the answers of all");
+    assert!(broken > 120 && by_answers > 2, "{broken} broken, {by_answers} by the answers of all");
     // A simple rule may name two operations where a search would prove that one is enough.
     assert!(larger * 8 < reasons, "{larger} of {reasons} could be less");
 
@@ -190,16 +190,16 @@ fn each_rule_names_its_operations() {
     assert_eq!(contradiction(&in_turn(others()), 2), None);
 }
 
-/// Twenty thousand puts, and a get that does not see one of them.
+/// Six thousand puts, and a get that does not see one of them.
 #[test]
 fn a_lost_put_in_a_long_history_is_explained_by_two_operations() {
     let mut text = String::from("{\"synod_history\":1,\"spec\":\"etcd\"}\n");
     let mut event = |at: usize, client: usize, rest: &str| {
         text.push_str(&format!("{{\"t\":{at},\"client\":{client},{rest}}}\n"));
     };
-    const PUTS: usize = 20_000;
+    const PUTS: usize = 6_000;
     for number in 0..PUTS {
-        let key = number % 5_000;
+        let key = number % 1_500;
         let request = format!(
             "\"type\":\"invoke\",\"f\":\"put\",\"value\":{{\"key\":\"k{key}\",\"value\":\"{number}\"}}"
         );

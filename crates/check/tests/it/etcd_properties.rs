@@ -94,7 +94,7 @@ fn acknowledged_writes_must_be_there() {
     );
     broken(
         survive(&[write(0, 2, vec![put("a", "1")]), write(3, 2, vec![put("a", "1")])]),
-        "Operations #0 and #3 were both told that revision 2 is theirs.",
+        "Operations #0 and #3 were both acknowledged at revision 2.",
     );
 }
 
@@ -159,7 +159,7 @@ fn watches_that_do_not() {
     );
     breaks(
         watch(2, vec![(6, events(2, 4)), (5, vec![])]),
-        "Watch w on [a, d) from revision 2 was told that everything up to revision 5 was sent, but had not seen the \
+        "Watch w on [a, d) from revision 2 was notified that everything up to revision 5 was sent, but had not seen the \
          deletion of a at revision 5.",
     );
     breaks(
@@ -281,7 +281,7 @@ fn old_reads_return_what_was_there() {
     );
     broken(
         judge(old_read(4, 4, OldReadAnswer::Compacted)),
-        "Read #1 of [a, b) at revision 4 was refused as compacted, but the highest compaction asked for was at \
+        "Read #1 of [a, b) at revision 4 was refused as compacted, but the highest requested compaction was at \
          revision 4.",
     );
 }

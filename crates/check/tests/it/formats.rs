@@ -216,7 +216,7 @@ fn other_objects_are_guessed() {
     assert_eq!(of("txn", "[[:w 1 2] [:r 1 nil]]", "txn"), Ok(Object::ReadWrite));
     let unknown = of("juggle", "1", "read").unwrap_err();
     assert!(
-        unknown.starts_with("no known object has the operations juggle (line 1), read (line 2)"),
+        unknown.starts_with("no known object has the operations juggle (line 1), read (line 3)"),
         "{unknown}"
     );
 }

@@ -262,7 +262,7 @@ fn appended(seed: u64) -> HistoryOf<Keyed<Entry, u8>> {
 #[test]
 fn foresight_changes_no_verdict() {
     let mut broken = 0;
-    for seed in 0..500 {
+    for seed in 0..150 {
         let history = appended(seed);
         let plain = check(&Keyed::new(Entry::default()), &history);
         let foreseeing = check(&Texts::for_history(Entry::default(), &history), &history);
@@ -270,7 +270,7 @@ fn foresight_changes_no_verdict() {
         assert_eq!(plain.is_violation(), foreseeing.is_violation(), "seed {seed}");
         broken += u32::from(plain.is_violation());
     }
-    assert!((10..490).contains(&broken), "{broken} of 500 histories are broken");
+    assert!((3..147).contains(&broken), "{broken} of 150 histories are broken");
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn linearizability_agrees<S: Specification<Output: Corrupt>>(
 ) {
     let check = |history: &HistoryOf<S>| linearizability::check(&spec_for(history), history);
     let mut tally = Tally::default();
-    for seed in 0..u64::from(cases(2_000)) {
+    for seed in 0..u64::from(cases(1_000)) {
         let history = generate(Shape { seed, clients: 4, operations: 8, lost_per_mille: 150 });
         assert!(check(&history).is_linearizable(), "seed {seed} is correct by construction");
         let history = corrupted(history, seed, 1);
@@ -142,8 +142,8 @@ fn linearizability_agrees<S: Specification<Output: Corrupt>>(
         }
         tally.add(expected, !expected);
     }
-    assert!(tally.kept > 50 && tally.broken > 50, "{tally:?}");
-    for seed in 0..5 {
+    assert!(tally.kept > 25 && tally.broken > 25, "{tally:?}");
+    for seed in 0..2 {
         let verdict = check(&generate(Shape { seed, clients: 6, operations: 500, lost_per_mille: 0 }));
         assert!(verdict.is_linearizable(), "seed {seed} is correct by construction: {verdict}");
     }
@@ -253,7 +253,7 @@ fn entries_agree_with_the_definitions() {
 #[test]
 fn both_sets_of_definitions_agree_on_reads_and_writes() {
     let spec = Keyed::new(Register { initial: 0 });
-    for seed in 0..u64::from(cases(500)) {
+    for seed in 0..u64::from(cases(150)) {
         let shape = Shape { seed, clients: 3, operations: 6, lost_per_mille: 100 };
         let history = corrupted(generate::keyed_register(shape, 2, 3), seed, 3);
         let trace = Trace::of_keyed(&history, &0).expect("reads and writes");

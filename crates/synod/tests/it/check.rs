@@ -69,7 +69,7 @@ any time after its invocation or never:
   lines 3-4  process 1  write 2
   lines 7-8  process 0  read → 1  <- cannot be placed
 
-What it ran into, in every state that was possible when it returned:
+It fails in every state that was possible when it returned:
 - Where the state was 2, it would have read 2.
 
 Everything before it can be explained, for example in this order: write 1 (line

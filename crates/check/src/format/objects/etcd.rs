@@ -8,8 +8,8 @@
 //! | `f` | request | answer, with the `revision` of the header |
 //! |---|---|---|
 //! | `range` | `key`, `end`, `limit`, `count_only` | `kvs`, `count` (their number, if it is left out) |
-//! | `put` | `key`, `value`, `lease`, `prev` | `prev`: the pair before, if it was asked for |
-//! | `delete` | `key`, `end`, `prev` | `deleted`, `prev`: the pairs before, if they were asked for |
+//! | `put` | `key`, `value`, `lease`, `prev` | `prev`: the pair before, if requested |
+//! | `delete` | `key`, `end`, `prev` | `deleted`, `prev`: the pairs before, if requested |
 //! | `txn` | `if`, `then`, `else` | `succeeded`, `answers` |
 //! | `revoke` | `lease` | |
 //!

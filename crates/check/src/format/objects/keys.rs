@@ -44,10 +44,10 @@ pub fn keying(log: &Log) -> Keying {
 /// Whether a write was given `[key [nil value]]` and answered `[key [version value]]`.
 fn has_version(operation: &Operation) -> bool {
     let Ending::Returned { value, .. } = &operation.ending else { return false };
-    let asked = operation.argument.as_pair().and_then(|(_, value)| value.as_pair());
+    let request = operation.argument.as_pair().and_then(|(_, value)| value.as_pair());
     let answered = value.as_pair().and_then(|(_, value)| value.as_pair());
     &*operation.function == "write"
-        && matches!((asked, answered), (Some((Datum::Nil, put)), Some((Datum::Integer(_), same))) if put == same)
+        && matches!((request, answered), (Some((Datum::Nil, put)), Some((Datum::Integer(_), same))) if put == same)
 }
 
 impl Keying {

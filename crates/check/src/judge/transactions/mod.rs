@@ -49,8 +49,8 @@ pub(super) fn judge(
     ))
 }
 
-/// If the initial value was also written to a register, the sentence that says so. Then it cannot
-/// be told which of the two a read returned.
+/// If the initial value was also written to a register, the sentence that says so. A read of it
+/// then has two possible sources.
 fn written_again(log: &Log, initial: &Datum) -> Option<String> {
     if initial.is_nil() {
         return None;
@@ -120,7 +120,7 @@ fn parts(object: Object, operation: &Operation) -> Result<Parts<'_>, Fault> {
     for part in list.as_list().ok_or_else(|| misfit(list))? {
         let triple = match part.as_list().unwrap_or_default() {
             [function, key, value] => [function, key, value],
-            // A read that is only asked for may leave the value out.
+            // The invocation of a read may leave the value out.
             [function, key] if matches!(function.as_name(), Some("r" | "read")) => {
                 [function, key, &Datum::Nil]
             }

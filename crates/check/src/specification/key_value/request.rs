@@ -136,8 +136,8 @@ pub enum Request {
         /// What is done if they do not.
         failure: Vec<Request>,
     },
-    /// Delete all keys that are attached to a lease. The expiry of a lease is one that nobody asked
-    /// for: record it as an open operation from the moment at which the lease was granted.
+    /// Delete all keys that are attached to a lease. The expiry of a lease is a revocation without
+    /// a client: record it as an open operation from the moment at which the lease was granted.
     Revoke {
         /// Which lease.
         lease: LeaseId,
@@ -251,7 +251,7 @@ pub struct Pair {
 pub struct Answer {
     /// The revision in the answer's header: the store's, after the request.
     pub revision: u64,
-    /// What was asked for.
+    /// The result of the request.
     pub reply: Reply,
 }
 
@@ -268,14 +268,14 @@ pub enum Reply {
     },
     /// To a put.
     Put {
-        /// What was there before, if it was asked for.
+        /// What was there before, if requested.
         previous: Option<Pair>,
     },
     /// To a delete.
     Delete {
         /// How many keys were deleted.
         deleted: u64,
-        /// What was there, if it was asked for.
+        /// What was there, if requested.
         previous: Vec<Pair>,
     },
     /// To a transaction.
