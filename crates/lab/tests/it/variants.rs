@@ -30,7 +30,7 @@ const GRIDS: &[(&str, &str)] = &[
     ("three-phase-cost", "participants=1,2,5 outcome=commit,abort"),
     ("paxos-commit-cost", "participants=5,8 failures=0,1,2 together=true,false faster=false,true"),
     ("ricart-agrawala-cost", "nodes=2,3,7 permissions=returned,kept"),
-    ("maekawa-cost", "nodes=3,7,13 load=alone entries=100"),
+    ("maekawa-cost", "nodes=3,7,13 load=alone"),
     ("chandy-lamport", "nodes=2,5 channels=complete,ring"),
 ];
 
