@@ -2,18 +2,21 @@
 //!
 //! The simulator's worlds record every step so that runs can be shown, compared and checked. That
 //! costs memory and time, and limits them to about a thousand nodes. [`LeanDriver`] runs the same
-//! machines but keeps no record; only a [`Monitor`] sees what happens. Writes are durable at once,
-//! clocks are exact, and nodes never restart, so experiments about disks need a simulated world
-//! instead.
+//! machines but keeps no record; only a [`Monitor`] sees what happens. Clocks are exact and nodes
+//! never restart. Writes are durable at once, unless the driver has a [slow
+//! disk](LeanDriver::slow_disk).
 //!
-//! A node can be blocked for a while: it neither sends nor receives. What its threads do meanwhile
-//! is up to [`LeanDriver::threads`].
+//! A node can be blocked for a while: it neither sends nor receives. [`LeanDriver::threads`] sets
+//! which of its timers wait meanwhile.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::binary_heap::PeekMut;
+use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
-use synod_machine::{Context, Effect, Effects, Input, Machine, Mono, NodeId, RequestId, Sink, Ticket, Wall};
+use synod_machine::{
+    Action, Choices, Context, Effect, Input, Machine, Mono, NodeId, RequestId, Runner, Ticket, Wall,
+};
 use synod_sim::{Delay, Odds, Stream};
 
 /// Observes a run, and can end it.
@@ -40,6 +43,8 @@ pub trait Monitor<M: Machine> {
     }
 }
 
+impl<M: Machine> Monitor<M> for () {}
+
 /// A group of machines, numbered from 1, and their driver.
 pub struct LeanDriver<M: Machine> {
     members: Vec<Member<M>>,
@@ -51,19 +56,23 @@ pub struct LeanDriver<M: Machine> {
     loss: Odds,
     handling: Duration,
     thread: fn(&M::Timer) -> Option<&'static str>,
+    /// The time of one write, and the numbers of writes; see [`LeanDriver::slow_disk`].
+    disk: (Duration, fn(&M::Write) -> u32, fn(&M, &Input<M>) -> u32),
+    tick: Duration,
     effects: Vec<Effect<M>>,
     steps: u64,
 }
 
 struct Member<M: Machine> {
     machine: M,
-    choices: Stream,
-    /// The armed timers, each with the number of its event.
-    timers: BTreeMap<M::Timer, u64>,
-    next: Ticket,
+    choices: Draws,
+    /// The deadline of a timer is the number of its event.
+    runner: Runner<M, u64>,
+    /// The time until which it writes.
+    busy_until: Duration,
     state: Status,
     /// Messages that it sent while it was blocked.
-    held: Vec<(NodeId, M::Message)>,
+    unsent: Vec<(NodeId, M::Message)>,
     /// Messages that arrived while it was blocked.
     backlog: VecDeque<(NodeId, M::Message)>,
     /// Threads that wait in a send until the block ends.
@@ -86,7 +95,7 @@ enum Status {
 struct Event<M: Machine> {
     at: Duration,
     number: u64,
-    place: usize,
+    index: usize,
     what: EventKind<M>,
 }
 
@@ -106,11 +115,13 @@ enum EventKind<M: Machine> {
     /// Handle the next message of the backlog.
     HandleBacklog,
     Crash,
+    /// The disk has finished the writes of a step.
+    Sync,
 }
 
 impl<M: Machine> PartialEq for Event<M> {
     fn eq(&self, other: &Self) -> bool {
-        self.number == other.number
+        self.cmp(other).is_eq()
     }
 }
 impl<M: Machine> Eq for Event<M> {}
@@ -129,13 +140,13 @@ impl<M: Machine> LeanDriver<M> {
     /// The machines of nodes `n1`, `n2` and so on, not yet started. `seed` determines every choice,
     /// delay and loss.
     pub fn new(seed: u64, machines: impl IntoIterator<Item = M>, delay: Delay, loss: Odds) -> Self {
-        let members = machines.into_iter().enumerate().map(|(place, machine)| Member {
+        let members = machines.into_iter().enumerate().map(|(index, machine)| Member {
             machine,
-            choices: Stream::numbered(seed, "crowd.choices", place as u64),
-            timers: BTreeMap::new(),
-            next: Ticket(1),
+            choices: Draws(Stream::numbered(seed, "crowd.choices", index as u64)),
+            runner: Runner::new(Ticket(0)),
+            busy_until: Duration::ZERO,
             state: Status::Up,
-            held: Vec::new(),
+            unsent: Vec::new(),
             backlog: VecDeque::new(),
             waiting: Vec::new(),
             late: Vec::new(),
@@ -150,6 +161,8 @@ impl<M: Machine> LeanDriver<M> {
             loss,
             handling: Duration::ZERO,
             thread: |_| None,
+            disk: (Duration::ZERO, |_| 0, |_, _| 0),
+            tick: Duration::ZERO,
             effects: Vec::new(),
             steps: 0,
         }
@@ -171,53 +184,87 @@ impl<M: Machine> LeanDriver<M> {
         self
     }
 
+    /// Makes each write to a disk take `time`. A node does nothing else meanwhile, and its messages
+    /// leave afterwards. `writes` is the number of writes to the disk for a write of the machine,
+    /// and `writes_before` the number that a node makes before it handles an input.
+    #[must_use]
+    pub fn slow_disk(
+        mut self,
+        time: Duration,
+        writes: fn(&M::Write) -> u32,
+        writes_before: fn(&M, &Input<M>) -> u32,
+    ) -> Self {
+        self.disk = (time, writes, writes_before);
+        self
+    }
+
+    /// Rounds random timeouts to whole multiples of `tick`, unless it is zero.
+    #[must_use]
+    pub fn tick(mut self, tick: Duration) -> Self {
+        self.tick = tick;
+        self
+    }
+
     /// Starts every machine, except those that start later.
     pub fn start(&mut self, monitor: &mut impl Monitor<M>) {
-        for place in 0..self.members.len() {
-            if self.members[place].state != Status::Unstarted {
-                self.step(place, Input::Start { saved: Vec::new() }, monitor);
+        self.start_from(&|_| Vec::new(), monitor);
+    }
+
+    /// As [`LeanDriver::start`], with the writes that each node has on its disk.
+    pub fn start_from(&mut self, saved: &dyn Fn(NodeId) -> Vec<M::Write>, monitor: &mut dyn Monitor<M>) {
+        for index in 0..self.members.len() {
+            if self.members[index].state != Status::Unstarted {
+                self.step(index, Input::Start { saved: saved(node(index)) }, monitor);
             }
         }
     }
 
     /// Lets a node start at that time, and not with the others.
     pub fn start_later(&mut self, node: NodeId, at: Duration) {
-        self.members[place(node)].state = Status::Unstarted;
-        self.schedule(at, place(node), EventKind::Start);
+        self.members[index_of(node)].state = Status::Unstarted;
+        self.schedule(at, index_of(node), EventKind::Start);
     }
 
     /// Makes a request to a node at that time. It is lost if the node is not up.
     pub fn request(&mut self, node: NodeId, at: Duration, id: RequestId, command: M::Command) {
-        self.schedule(at, place(node), EventKind::Request { id, command });
+        self.schedule(at, index_of(node), EventKind::Request { id, command });
     }
 
     /// Blocks a node's messages, in both directions, from `at` on. They are delivered when the
     /// block ends. Its timers still fire, except as [`LeanDriver::threads`] says.
     pub fn block(&mut self, node: NodeId, at: Duration, lasts: Duration) {
-        self.schedule(at, place(node), EventKind::Block);
-        self.schedule(at + lasts, place(node), EventKind::Unblock);
+        self.schedule(at, index_of(node), EventKind::Block);
+        self.schedule(at + lasts, index_of(node), EventKind::Unblock);
     }
 
     /// Crashes a node at that time.
     pub fn crash(&mut self, node: NodeId, at: Duration) {
-        self.schedule(at, place(node), EventKind::Crash);
+        self.schedule(at, index_of(node), EventKind::Crash);
     }
 
     /// Runs until `end`, or until the monitor ends the run.
     pub fn run(&mut self, end: Duration, monitor: &mut impl Monitor<M>) {
-        while !monitor.is_over() {
-            match self.events.peek() {
-                Some(Reverse(event)) if event.at <= end => {}
-                _ => {
-                    self.now = end;
-                    return;
-                }
-            }
-            if let Some(Reverse(event)) = self.events.pop() {
-                self.now = event.at;
-                self.act(event, monitor);
-            }
+        self.run_until(end, monitor, &|_| false);
+    }
+
+    /// As [`LeanDriver::run`], but also ends when `is_done` holds. Returns whether the run has
+    /// ended before `end`.
+    pub fn run_until(
+        &mut self,
+        end: Duration,
+        monitor: &mut dyn Monitor<M>,
+        is_done: &dyn Fn(&Self) -> bool,
+    ) -> bool {
+        while !monitor.is_over() && !is_done(self) {
+            let Some(next) = self.events.peek_mut().filter(|next| next.0.at <= end) else {
+                self.now = end;
+                return false;
+            };
+            let Reverse(event) = PeekMut::pop(next);
+            self.now = event.at;
+            self.act(event, monitor);
         }
+        true
     }
 
     /// Time since the start.
@@ -236,141 +283,161 @@ impl<M: Machine> LeanDriver<M> {
         self.members.iter().filter(is_up).map(|member| &member.machine)
     }
 
-    fn act(&mut self, event: Event<M>, monitor: &mut impl Monitor<M>) {
-        let member = &mut self.members[event.place];
+    fn act(&mut self, event: Event<M>, monitor: &mut dyn Monitor<M>) {
+        let member = &mut self.members[event.index];
+        if member.busy_until > self.now {
+            return self.events.push(Reverse(Event { at: member.busy_until, ..event }));
+        }
         match (event.what, member.state) {
             (EventKind::Crash, _) => member.state = Status::Down,
             (EventKind::Start, Status::Unstarted) => {
                 member.state = Status::Up;
-                self.step(event.place, Input::Start { saved: Vec::new() }, monitor);
+                self.step(event.index, Input::Start { saved: Vec::new() }, monitor);
             }
             (EventKind::Start, _) | (_, Status::Down | Status::Unstarted) => {}
+            (EventKind::Sync, _) => self.sync(event.index, monitor),
             (EventKind::Block, _) => member.state = Status::Blocked,
-            (EventKind::Unblock, _) => self.unblock(event.place, monitor),
+            (EventKind::Unblock, _) => self.unblock(event.index, monitor),
             // The timer was disarmed or armed again.
-            (EventKind::Fire(timer), _) if member.timers.get(&timer) != Some(&event.number) => {}
+            (EventKind::Fire(timer), _) if member.runner.deadline(&timer) != Some(&event.number) => {}
             (EventKind::Fire(timer), _) => match (self.thread)(&timer) {
                 Some(thread) if member.waiting.contains(&thread) => member.late.push((timer, event.number)),
-                thread => self.fire(event.place, timer, thread, monitor),
+                thread => self.fire(event.index, timer, thread, monitor),
             },
             (EventKind::Request { id, command }, _) => {
-                self.step(event.place, Input::Command { id, command }, monitor);
+                self.step(event.index, Input::Command { id, command }, monitor);
             }
             (EventKind::Receive { from, message }, Status::Up) if member.backlog.is_empty() => {
-                monitor.received(self.now, node(event.place));
-                self.step(event.place, Input::Receive { from, message }, monitor);
+                monitor.received(self.now, node(event.index));
+                self.step(event.index, Input::Receive { from, message }, monitor);
             }
             (EventKind::Receive { from, message }, _) => member.backlog.push_back((from, message)),
-            (EventKind::HandleBacklog, Status::Up) => self.handle_backlog(event.place, monitor),
+            (EventKind::HandleBacklog, Status::Up) => self.handle_backlog(event.index, monitor),
             (EventKind::HandleBacklog, Status::Blocked) => {}
         }
     }
 
     fn fire(
         &mut self,
-        place: usize,
+        index: usize,
         timer: M::Timer,
         thread: Option<&'static str>,
-        monitor: &mut impl Monitor<M>,
+        monitor: &mut dyn Monitor<M>,
     ) {
-        self.members[place].timers.remove(&timer);
-        let held = self.members[place].held.len();
-        self.step(place, Input::Fire(timer), monitor);
-        let member = &mut self.members[place];
-        if member.held.len() > held {
+        self.members[index].runner.disarm(&timer);
+        let unsent = self.members[index].unsent.len();
+        self.step(index, Input::Fire(timer), monitor);
+        let member = &mut self.members[index];
+        if member.unsent.len() > unsent {
             member.waiting.extend(thread);
         }
     }
 
-    fn unblock(&mut self, place: usize, monitor: &mut impl Monitor<M>) {
-        let member = &mut self.members[place];
+    fn unblock(&mut self, index: usize, monitor: &mut dyn Monitor<M>) {
+        let member = &mut self.members[index];
         member.state = Status::Up;
         member.waiting.clear();
         let late = std::mem::take(&mut member.late);
-        for (to, message) in std::mem::take(&mut member.held) {
-            self.send(place, to, message);
+        for (to, message) in std::mem::take(&mut member.unsent) {
+            self.send(index, to, message);
         }
-        // The threads go on at once, but it takes time to read what has arrived.
+        // The threads go on at once, but it takes time to read the backlog.
         for (timer, number) in late {
-            if self.members[place].timers.get(&timer) == Some(&number) {
+            if self.members[index].runner.deadline(&timer) == Some(&number) {
                 let thread = (self.thread)(&timer);
-                self.fire(place, timer, thread, monitor);
+                self.fire(index, timer, thread, monitor);
             }
         }
-        self.handle_backlog(place, monitor);
+        self.handle_backlog(index, monitor);
     }
 
-    fn handle_backlog(&mut self, place: usize, monitor: &mut impl Monitor<M>) {
-        while let Some((from, message)) = self.members[place].backlog.pop_front() {
-            monitor.received(self.now, node(place));
-            self.step(place, Input::Receive { from, message }, monitor);
-            if !self.handling.is_zero() && !self.members[place].backlog.is_empty() {
-                return self.schedule(self.now + self.handling, place, EventKind::HandleBacklog);
+    fn handle_backlog(&mut self, index: usize, monitor: &mut dyn Monitor<M>) {
+        while let Some((from, message)) = self.members[index].backlog.pop_front() {
+            monitor.received(self.now, node(index));
+            self.step(index, Input::Receive { from, message }, monitor);
+            if !self.handling.is_zero() && !self.members[index].backlog.is_empty() {
+                return self.schedule(self.now + self.handling, index, EventKind::HandleBacklog);
             }
-        }
-    }
-
-    fn step(&mut self, place: usize, input: Input<M>, monitor: &mut impl Monitor<M>) {
-        let mut input = Some(input);
-        while let Some(next) = input.take() {
-            self.steps += 1;
-            let member = &mut self.members[place];
-            let mut effects = std::mem::take(&mut self.effects);
-            let before = member.next;
-            let mut sink =
-                Collect { effects: &mut effects, choices: &mut member.choices, next: &mut member.next };
-            let wall = Wall { since_epoch: self.now, error: Duration::ZERO };
-            let context = Context { wall, ..Context::at(node(place), Mono::from_start(self.now)) };
-            member.machine.step(&context, next, &mut Effects::new(&mut sink));
-            if member.next != before {
-                input = Some(Input::Durable(Ticket(member.next.0 - 1)));
-            }
-            for effect in effects.drain(..) {
-                self.carry_out(place, effect, monitor);
-            }
-            self.effects = effects;
         }
     }
 
-    fn carry_out(&mut self, place: usize, effect: Effect<M>, monitor: &mut impl Monitor<M>) {
-        let from = node(place);
-        match effect {
-            Effect::Send { to, message, .. } => {
+    fn step(&mut self, index: usize, input: Input<M>, monitor: &mut dyn Monitor<M>) {
+        self.steps += 1;
+        let (member, (time, writes, writes_before)) = (&mut self.members[index], self.disk);
+        let begin = self.now + time * writes_before(&member.machine, &input);
+        let wall = Wall { since_epoch: begin, error: Duration::ZERO };
+        let context = Context { wall, ..Context::at(node(index), Mono::from_start(begin)) };
+        let mut effects = std::mem::take(&mut self.effects);
+        member.runner.step(&mut member.machine, &context, input, &mut member.choices, &mut effects);
+        let count =
+            |effect: &Effect<M>| if let Effect::Write { write, .. } = effect { writes(write) } else { 0 };
+        let done = begin + time * effects.iter().map(count).sum::<u32>();
+        member.busy_until = done;
+        for effect in effects.drain(..) {
+            if let Some(action) = self.members[index].runner.admit(effect) {
+                self.carry_out(index, begin, action, monitor);
+            }
+        }
+        self.effects = effects;
+        if done > self.now {
+            // The lowest number puts it before the events that have waited for the disk.
+            self.events.push(Reverse(Event { at: done, number: 0, index, what: EventKind::Sync }));
+        } else {
+            self.sync(index, monitor);
+        }
+    }
+
+    /// Makes all writes of a node durable.
+    fn sync(&mut self, index: usize, monitor: &mut dyn Monitor<M>) {
+        let runner = &mut self.members[index].runner;
+        let ticket = runner.written();
+        if ticket > runner.durable() {
+            for action in runner.synced(ticket) {
+                self.carry_out(index, self.now, action, monitor);
+            }
+            self.step(index, Input::Durable(ticket), monitor);
+        }
+    }
+
+    /// Carries out an action of a step that began at `begin`.
+    fn carry_out(&mut self, index: usize, begin: Duration, action: Action<M>, monitor: &mut dyn Monitor<M>) {
+        let (from, member) = (node(index), &mut self.members[index]);
+        match action {
+            Action::Send { to, message, .. } => {
                 monitor.sent(self.now, from, to, &message);
-                match self.members[place].state {
-                    Status::Blocked => self.members[place].held.push((to, message)),
-                    _ => self.send(place, to, message),
+                match member.state {
+                    Status::Blocked => member.unsent.push((to, message)),
+                    _ => self.send(index, to, message),
                 }
             }
-            Effect::Arm { timer, least, most } => {
-                let member = &mut self.members[place];
-                let after = if least == most { least } else { member.choices.duration(least, most) };
-                let number = self.numbered;
-                self.members[place].timers.insert(timer.clone(), number);
-                self.schedule(self.now + after, place, EventKind::Fire(timer));
+            Action::Arm(timer, least, most) => {
+                let after = if least == most {
+                    least
+                } else {
+                    rounded(member.choices.0.duration(least, most), self.tick)
+                };
+                member.runner.arm(timer.clone(), self.numbered);
+                self.schedule(begin + after, index, EventKind::Fire(timer));
             }
-            Effect::Disarm(timer) => {
-                self.members[place].timers.remove(&timer);
-            }
-            Effect::Emit(event) => monitor.told(self.now, from, &event),
-            Effect::Reply { id, reply, .. } => monitor.replied(self.now, from, id, &reply),
-            Effect::Note { name, value } => monitor.noted(self.now, from, name, value),
-            Effect::Write { .. } | Effect::Forget { .. } | Effect::Work(_) => {}
+            Action::Emit(event) => monitor.told(self.now, from, &event),
+            Action::Reply(id, reply) => monitor.replied(self.now, from, id, &reply),
+            Action::Note(name, value) => monitor.noted(self.now, from, name, value),
+            Action::Disarmed(_) | Action::Write(..) | Action::Forget(_) | Action::Work(_) => {}
         }
     }
 
     fn send(&mut self, from: usize, to: NodeId, message: M::Message) {
         let is_known = (1..=self.members.len() as u64).contains(&to.0);
         if is_known && !self.network.happens(self.loss) {
-            let at = self.now + self.delay.draw(self.network.bits());
-            self.schedule(at, self::place(to), EventKind::Receive { from: node(from), message });
+            let at = self.now.max(self.members[from].busy_until) + self.delay.draw(self.network.bits());
+            self.schedule(at, index_of(to), EventKind::Receive { from: node(from), message });
         }
     }
 
-    fn schedule(&mut self, at: Duration, place: usize, what: EventKind<M>) {
+    fn schedule(&mut self, at: Duration, index: usize, what: EventKind<M>) {
         let number = self.numbered;
         self.numbered += 1;
-        self.events.push(Reverse(Event { at, number, place, what }));
+        self.events.push(Reverse(Event { at, number, index, what }));
     }
 }
 
@@ -380,30 +447,23 @@ impl<M: Machine> std::fmt::Debug for LeanDriver<M> {
     }
 }
 
-struct Collect<'a, M: Machine> {
-    effects: &'a mut Vec<Effect<M>>,
-    choices: &'a mut Stream,
-    next: &'a mut Ticket,
-}
+/// The random choices of a node.
+struct Draws(Stream);
 
-impl<M: Machine> Sink<M> for Collect<'_, M> {
-    fn put(&mut self, effect: Effect<M>) {
-        self.effects.push(effect);
-    }
-
-    fn write(&mut self, _: M::Write) -> Ticket {
-        let ticket = *self.next;
-        self.next.0 += 1;
-        ticket
-    }
-
+impl Choices for Draws {
     fn choose(&mut self, _: &'static str, options: u32) -> u32 {
-        self.choices.below(u64::from(options)) as u32
+        self.0.below(u64::from(options)) as u32
     }
 
     fn entropy(&mut self) -> u64 {
-        self.choices.bits()
+        self.0.bits()
     }
+}
+
+/// The multiple of `tick` that is nearest to `time`, or `time` itself if `tick` is zero.
+fn rounded(time: Duration, tick: Duration) -> Duration {
+    let ticks = (time + tick / 2).as_nanos().checked_div(tick.as_nanos());
+    ticks.map_or(time, |ticks| tick * u32::try_from(ticks).unwrap_or(u32::MAX))
 }
 
 #[doc(hidden)]
@@ -412,10 +472,10 @@ pub use Monitor as Watch;
 #[deprecated(note = "renamed to LeanDriver")]
 pub type Crowd<M> = LeanDriver<M>;
 
-fn place(node: NodeId) -> usize {
+fn index_of(node: NodeId) -> usize {
     (node.0 as usize).saturating_sub(1)
 }
 
-fn node(place: usize) -> NodeId {
-    NodeId(place as u64 + 1)
+fn node(index: usize) -> NodeId {
+    NodeId(index as u64 + 1)
 }

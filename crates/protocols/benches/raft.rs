@@ -1,4 +1,4 @@
-//! What the consensus of three members costs without networks and disks:
+//! The cost of Raft with three members, without networks and disks:
 //! `cargo bench -p synod-protocols`.
 //!
 //! A step here is a round: the leader takes a batch of commands of 256 bytes, all three members
@@ -9,7 +9,7 @@ use std::{collections::VecDeque, hint::black_box, time::Duration};
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use synod_machine::{Buffer, Context, Effect, First, Input, Machine, Mono, NodeId, RequestId, Ticket};
+use synod_machine::{Action, Context, FirstChoice, Input, Mono, NodeId, RequestId, Runner, Ticket};
 use synod_protocols::consensus::raft::{Command, Config, Configuration, Event, Raft, SnapshotMeta, Timer};
 
 const COMMAND_BYTES: usize = 256;
@@ -18,7 +18,7 @@ const LEADER: NodeId = NodeId(1);
 
 /// Members whose messages and writes arrive at once.
 struct Group {
-    members: Vec<(Raft, Buffer<Raft, First>)>,
+    members: Vec<(Raft, Runner<Raft>)>,
     inputs: VecDeque<(NodeId, Input<Raft>)>,
     committed: u64,
     requests: u64,
@@ -29,11 +29,10 @@ impl Group {
     fn new() -> Self {
         let configuration = Configuration::of((1..=MEMBERS).map(NodeId));
         let point = SnapshotMeta { configuration, ..SnapshotMeta::default() };
-        // Nothing is kept behind the cut: what to keep is counted from the end at each.
+        // A compaction keeps no entries before the snapshot.
         let config = Config { retained_entries_max: 0, ..Config::default() };
-        let member = |number| {
-            (Raft::new(NodeId(number), config.clone(), point.clone()), Buffer::new(First, Ticket(1)))
-        };
+        let member =
+            |number| (Raft::new(NodeId(number), config.clone(), point.clone()), Runner::new(Ticket(0)));
         let members = (1..=MEMBERS).map(member).collect();
         let mut group =
             Group { members, inputs: VecDeque::new(), committed: 0, requests: 0, time: Duration::ZERO };
@@ -41,7 +40,7 @@ impl Group {
             group.inputs.push_back((NodeId(number), Input::Start { saved: Vec::new() }));
         }
         group.settle();
-        // Past the time in which followers of a leader would not vote for another.
+        // Wait until the members no longer refuse votes for a leader's sake.
         group.time += Duration::from_secs(10);
         group.inputs.push_back((LEADER, Input::Fire(Timer::Election)));
         group.settle();
@@ -67,19 +66,25 @@ impl Group {
     }
 
     fn settle(&mut self) {
+        let (mut effects, mut actions) = (Vec::new(), Vec::new());
         while let Some((node, input)) = self.inputs.pop_front() {
-            let (raft, buffer) = &mut self.members[node.0 as usize - 1];
-            raft.step(&Context::at(node, Mono::from_start(self.time)), input, &mut buffer.effects());
-            for effect in std::mem::take(&mut buffer.effects) {
-                match effect {
-                    Effect::Send { to, message, .. } => {
+            let (raft, runner) = &mut self.members[node.0 as usize - 1];
+            if let Input::Durable(ticket) = input {
+                actions.extend(runner.synced(ticket));
+            }
+            let cx = Context::at(node, Mono::from_start(self.time));
+            runner.step(raft, &cx, input, &mut FirstChoice, &mut effects);
+            actions.extend(effects.drain(..).filter_map(|effect| runner.admit(effect)));
+            for action in actions.drain(..) {
+                match action {
+                    Action::Send { to, message, .. } => {
                         self.inputs.push_back((to, Input::Receive { from: node, message }));
                     }
-                    Effect::Write { ticket, write } => {
+                    Action::Write(ticket, write) => {
                         drop(black_box(write));
                         self.inputs.push_back((node, Input::Durable(ticket)));
                     }
-                    Effect::Emit(Event::Committed(entries)) => {
+                    Action::Emit(Event::Committed(entries)) => {
                         self.committed += entries.len() as u64;
                         if let Some(last) = entries.last() {
                             let (index, term) = (last.index, last.term);

@@ -7,6 +7,7 @@ pub mod binary {
     //! The common parts of the protocols that agree on one bit: the bit, commands and replies, and
     //! the conditions that must hold.
 
+    pub(super) mod describe;
     pub mod invariants;
     mod types;
 

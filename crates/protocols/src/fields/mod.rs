@@ -3,8 +3,6 @@
 //! A mechanism names the fields of its messages once, with `fields!`. Patterns are whole, so a
 //! field that is added later and not named does not compile.
 
-mod consensus;
-
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,91 +1,74 @@
-//! [`Processes`]: the processes of any protocol that agrees on one bit, with a client each.
+//! The workload, the ensemble and the small world of every protocol that agrees on one bit.
 
-use std::fmt::Debug;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_machine::{Machine, Never, NodeId, RequestId};
-use synod_protocols::BrokenInvariant;
+use synod_machine::{Describe, Group, Never, NodeId, RequestId};
 use synod_protocols::consensus::binary::{BinaryProcess, Bit, Command, Reply};
-use synod_sim::{ALL_STARTED, Boot, Clients, Plan, RoleNames, Step, Violation};
+use synod_sim::explore::{Explorable, Observation, SmallWorld, StateView};
+use synod_sim::{ALL_STARTED, Clients, Plan, Violation};
 
-use crate::entry::{Ensemble, Invariant, Nodes, Parameter, Property, Settings};
+use crate::entry::*;
 
 /// A process of a protocol that agrees on one bit.
 pub trait Process:
-    Machine<Command = Command, Reply = Reply, Job = Never> + BinaryProcess + Debug + 'static
+    Describe<Command = Command, Reply = Reply, Job = Never> + BinaryProcess + Explorable
 {
-    /// The options of a process; `()` if it has none.
-    type Options: Clone + Debug + 'static;
-    /// What its invariants remember.
-    type Past: Default + Debug + 'static;
+}
+impl<P: Describe<Command = Command, Reply = Reply, Job = Never> + BinaryProcess + Explorable> Process for P {}
 
-    /// The process `me` of `n1` to `n<nodes>`.
-    fn start(me: NodeId, nodes: u64, options: &Self::Options) -> Self;
-
-    /// Checks a process after its step.
-    fn observe(&self, past: &mut Self::Past) -> Result<(), BrokenInvariant>;
-
-    /// The kind of a message.
-    fn kind(message: &Self::Message) -> &'static str;
-
-    /// What it does, as a letter, after it has begun and before it decides.
-    fn phase(&self) -> char;
+parameters! {
+    /// Processes (N); a hunt draws 3 to 7 if it is not set.
+    pub const NODES = integer("nodes", 3, 1..=64);
+    /// The values with which the processes begin; split gives 0 and 1 in turn.
+    pub const INPUTS = word("inputs", &["drawn", "split", "zeros", "ones"]);
+    /// All processes begin within this time. If it is not set, they begin at once in half of the
+    /// runs.
+    pub const WITHIN = duration("within", ms(5), ms(0)..=secs(10));
 }
 
-/// The inputs of processes.
-pub(super) const INPUTS: Parameter = Parameter::word(
-    "inputs",
-    &["drawn", "split", "zeros", "ones"],
-    "With which values processes begin; split: 0 and 1 in turn.",
-);
-/// When they begin.
-pub(super) const WITHIN: Parameter = Parameter::duration(
-    "within",
-    Duration::from_millis(5),
-    Duration::ZERO..=Duration::from_secs(10),
-    "All processes have begun within this time; in half of the runs at once if it is not set.",
-);
+properties! {
+    /// No two processes decide different values.
+    pub const AGREEMENT = new("agreement", "Fischer, Lynch and Paterson 1985, section 2");
+    /// A decided value was the input of a process.
+    pub const VALIDITY = new("validity", "Lynch 1996, section 5.1");
+}
 
-pub(super) const AGREEMENT: Property = Property::new(
-    "agreement",
-    "No two processes decide different values.",
-    "Fischer, Lynch and Paterson 1985, section 2",
-);
-pub(super) const VALIDITY: Property = Property::new(
-    "validity",
-    "A value that is decided was the input of a process.",
-    "Lynch 1996, section 5.1",
-);
+/// The faults that both protocols survive.
+pub const ASYNCHRONY: &str = "any delay and any order of messages; pauses of any length";
 
 /// The workload of a run that is to be read: inputs in turn, and all begin at once.
 pub(super) const STORY: u64 = 0xaaaa_aaaa_aaaa_aa00;
 
-/// With what processes begin, and when.
-#[derive(Clone, Debug)]
-pub struct Workload {
+/// All processes of a run, with a client each.
+#[derive(Debug)]
+pub struct Processes<P: Process> {
+    group: Group<P>,
     /// The inputs of `n1` and so on. A process without one is dead from the beginning.
     inputs: Vec<Option<Bit>>,
     within: Duration,
+    answered: u64,
 }
 
-impl Workload {
-    /// The workload of a run: inputs and times follow from the plan's seed unless they are set.
-    pub fn drawn(plan: &Plan, settings: &Settings) -> Self {
+impl<P: Process> Processes<P> {
+    /// The processes of a run. Inputs and times follow from the plan's seed unless they are set.
+    pub fn new(config: P::Config, plan: &Plan, settings: &Settings) -> Self {
         let bits = match settings.word("inputs").as_str() {
             "split" => STORY >> 8,
             "zeros" => 0,
             "ones" => u64::MAX,
             _ => plan.workload >> 8,
         };
-        let within = match settings.is_given("within") || plan.workload & 1 == 1 {
-            true => settings.duration("within"),
-            false => Duration::ZERO,
-        };
-        let input = |node: u64| Some(Bit::of(bits.rotate_right(node as u32)));
-        Workload { inputs: (0..plan.nodes).map(input).collect(), within }
+        let is_spread = settings.is_given("within") || plan.workload & 1 == 1;
+        Processes {
+            group: Group::new(config),
+            inputs: (0..plan.nodes).map(|node| Some(Bit::of(bits.rotate_right(node as u32)))).collect(),
+            within: if is_spread { settings.duration("within") } else { Duration::ZERO },
+            answered: 0,
+        }
     }
 
-    /// Some processes never begin, but always a majority does.
+    /// Draws a minority of processes that never begin.
     #[must_use]
     pub fn with_dead(mut self, plan: &Plan) -> Self {
         let nodes = self.inputs.len();
@@ -94,62 +77,22 @@ impl Workload {
         (first..first + dead).for_each(|node| self.inputs[node % nodes] = None);
         self
     }
-
-    fn has_begun(&self, node: NodeId) -> bool {
-        self.inputs.get(node.0 as usize - 1).copied().flatten().is_some()
-    }
 }
-
-/// All processes of a run.
-#[derive(Debug)]
-pub struct Processes<P: Process> {
-    nodes: u64,
-    options: P::Options,
-    workload: Workload,
-    past: P::Past,
-    answered: u64,
-}
-
-impl<P: Process> Processes<P> {
-    /// The processes `n1` to `n<nodes>`.
-    pub fn new(nodes: u64, options: P::Options, workload: Workload) -> Self {
-        Processes { nodes, options, workload, past: P::Past::default(), answered: 0 }
-    }
-}
-
-/// The names of the letters of their roles.
-pub(super) const ROLES: RoleNames = &[
-    ('0', "decided 0"),
-    ('1', "decided 1"),
-    // Of the protocol of the initial clique.
-    ('h', "in stage 1"),
-    ('w', "in stage 2"),
-    // Of Ben-Or's protocol.
-    ('r', "reporting"),
-    ('p', "proposing"),
-];
 
 impl<P: Process> Ensemble for Processes<P> {
     type Machine = P;
 
-    const ROLES: RoleNames = ROLES;
-
-    // `observe` checks the process of each step against the past.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> P {
-        P::start(boot.node, self.nodes, &self.options)
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<P>) {
-        for node in clients.nodes().filter(|node| self.workload.has_begun(*node)).collect::<Vec<_>>() {
-            let pause = clients.draw.duration(Duration::ZERO, self.workload.within);
-            clients.after(ALL_STARTED + pause, node.0);
+        for (node, _) in (1..).zip(&self.inputs).filter(|(_, input)| input.is_some()) {
+            let pause = clients.draw.duration(Duration::ZERO, self.within);
+            clients.after(ALL_STARTED + pause, node);
         }
     }
 
     fn on_timer(&mut self, token: u64, clients: &mut Clients<P>) -> Result<(), Violation> {
-        if let Some(input) = self.workload.inputs.get(token as usize - 1).copied().flatten() {
+        if let Some(input) = self.inputs[token as usize - 1] {
             clients.send(token, NodeId(token), Command::Propose(input));
         }
         Ok(())
@@ -166,38 +109,43 @@ impl<P: Process> Ensemble for Processes<P> {
         Ok(())
     }
 
-    fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, P>) -> Result<(), Violation> {
-        let Some(process) = nodes.machine(step.node) else { return Ok(()) };
-        process.observe(&mut self.past).map_err(|broken| {
-            let sentence = format!("{} (e{})", broken.sentence, step.number);
-            Violation::new(broken.property, [step.node], sentence)
-        })
-    }
-
     fn progressed(&mut self, nodes: &Nodes<'_, Self>, survivors: &[NodeId]) -> bool {
         let begun = survivors.iter().filter_map(|node| nodes.machine(*node));
         let begun: Vec<&P> = begun.filter(|process| process.input().is_some()).collect();
-        // If the others never begin, a minority waits for them with every right.
-        let is_majority = 2 * begun.len() as u64 > self.nodes;
-        !is_majority || begun.iter().all(|process| process.decision().is_some())
+        // A minority cannot decide if the others never begin.
+        2 * begun.len() <= self.inputs.len() || begun.iter().all(|process| process.decision().is_some())
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        let dead = self.workload.inputs.iter().filter(|input| input.is_none()).count() as u64;
+        let dead = self.inputs.iter().filter(|input| input.is_none()).count() as u64;
         let dead = (dead > 0).then_some(("dead from the beginning", dead));
         std::iter::once(("client.answered", self.answered)).chain(dead).collect()
     }
+}
 
-    fn message_kind(&self, message: &P::Message) -> &'static str {
-        P::kind(message)
-    }
+/// The values that were decided, also by processes that have crashed since.
+pub type Decided = BTreeSet<Bit>;
 
-    fn role(&self, process: &P) -> char {
-        match (process.decision(), process.input()) {
-            (Some(Bit::Zero), _) => '0',
-            (Some(Bit::One), _) => '1',
-            (None, Some(_)) => process.phase(),
-            (None, None) => '·',
+/// A small world in which the first processes of a group begin with these inputs, and must agree.
+pub fn small_world<P: Process>(config: P::Config, inputs: &[Bit]) -> SmallWorld<P, Decided> {
+    let remember = |decided: &mut Decided, seen: Observation<'_, P>| {
+        if let Observation::Reply { reply: Reply::Decided(value), .. } = seen {
+            decided.insert(*value);
         }
-    }
+    };
+    let world =
+        SmallWorld::with_history(inputs.len(), move |me| P::boot(&config, me), Decided::new(), remember);
+    let world = (1..)
+        .zip(inputs)
+        .fold(world, |world, (node, input)| world.command(NodeId(node), Command::Propose(*input)));
+    world.with_description().always("agreement", |view| match view.history().len() {
+        0 | 1 => Ok(()),
+        _ => Err("both 0 and 1 were decided".to_owned()),
+    })
+}
+
+/// Termination: when nothing can happen any more, every live process has decided.
+pub fn all_decide<P: Process>(view: &StateView<'_, P, Decided>) -> Result<(), String> {
+    let undecided = view.machines().find(|(_, process)| process.decision().is_none());
+    undecided.map_or(Ok(()), |(id, process)| Err(format!("{id} never decides: it {}", process.summary())))
 }

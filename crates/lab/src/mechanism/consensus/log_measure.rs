@@ -1,198 +1,196 @@
-//! Measures what mechanisms that keep a replicated log cost: in the steady state, and when their
-//! leader crashes. The machines are driven by events in time, not by the full simulator, with the
-//! same timeouts for all.
+//! Measures the cost of a replicated log: in the steady state, and when its leader crashes. The
+//! lean driver runs both mechanisms with the same timeouts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
-use synod_machine::{Context, Effect, Mono, NodeId};
+use synod_machine::{Describe, Kinds, NodeId, RequestId};
 use synod_protocols::consensus::multi_paxos::{self, MultiPaxos};
 use synod_protocols::consensus::raft::{self, Raft};
-use synod_protocols::consensus::replicated_log::{ReplicatedLog, Report, Value};
-use synod_sim::Delay;
-use synod_sim::manual::{Cluster, Environment};
+use synod_protocols::consensus::replicated_log::{GroupConfig, ReplicatedLog, Report, Value};
+use synod_sim::{Delay, Odds};
 
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
+use crate::entry::*;
+use crate::lean_driver::{LeanDriver, Monitor};
+use crate::mechanism::shorthand::row;
 
-const fn ms(milliseconds: u64) -> Duration {
-    Duration::from_millis(milliseconds)
+/// Longer than any election takes.
+pub const ELECTION_MOST: Duration = secs(600);
+/// A window that never fills.
+const UNLIMITED: usize = 1 << 20;
+
+parameters! {
+    /// The mechanism that keeps the log.
+    const MECHANISM = word("mechanism", &["multi-paxos", "raft"]);
+    /// Servers (n).
+    pub const SERVERS = integer("servers", 3, 2..=31);
+    /// The number of commands.
+    pub const COMMANDS = integer("commands", 1_000, 10..=1_000_000);
+    /// Servers, including the leader that crashes.
+    pub const SERVERS_WITH_LEADER = integer("servers", 5, 3..=31);
+    /// The shortest election timeout.
+    pub const TIMEOUT_LEAST = duration("timeout-least", ms(150), ms(2)..=secs(60));
+    /// The longest election timeout.
+    pub const TIMEOUT_MOST = duration("timeout-most", ms(300), ms(2)..=secs(60));
 }
-
-const MECHANISM: Parameter = Parameter::word("mechanism", &["multi-paxos", "raft"], "Which of them.");
 
 /// The timeouts of a group.
 #[derive(Clone, Copy)]
-struct Timeouts {
-    least: Duration,
-    most: Duration,
-    heartbeat: Duration,
+pub struct Timeouts {
+    pub least: Duration,
+    pub most: Duration,
+    pub heartbeat: Duration,
 }
 
-/// What is measured of a mechanism beyond its interface.
-trait Measurable: ReplicatedLog {
-    /// The request that asks for a value to be accepted, and its answer.
-    const ACCEPT: [&'static str; 2];
+/// A mechanism as its paper describes it.
+pub trait AsPublished: ReplicatedLog + Describe {
+    /// The configuration of these members.
+    fn published(members: impl Iterator<Item = NodeId>, timeouts: Timeouts) -> Self::Config;
 
-    fn boot(node: NodeId, servers: u64, timeouts: Timeouts) -> Self;
-    fn kind(message: &Self::Message) -> &'static str;
-}
-
-impl Measurable for MultiPaxos {
-    const ACCEPT: [&'static str; 2] = ["accept", "accepted"];
-
-    fn boot(node: NodeId, servers: u64, timeouts: Timeouts) -> Self {
-        let config = multi_paxos::Config {
-            election_least: timeouts.least,
-            election_most: timeouts.most,
-            heartbeat: timeouts.heartbeat,
-            window: 1 << 20,
-            ..multi_paxos::Config::default()
-        };
-        MultiPaxos::new(node, config, (1..=servers).map(NodeId))
-    }
-
-    fn kind(message: &multi_paxos::Message) -> &'static str {
-        message.name()
+    /// A group whose nodes have not started yet.
+    fn group(seed: u64, servers: u64, delay: Delay, timeouts: Timeouts) -> LeanDriver<Self> {
+        let nodes = (1..=servers).map(NodeId);
+        let config = Self::published(nodes.clone(), timeouts);
+        LeanDriver::new(seed, nodes.map(|node| Self::boot(&config, node)), delay, Odds::NEVER)
     }
 }
 
-impl Measurable for Raft {
-    const ACCEPT: [&'static str; 2] = ["append", "appended"];
-
-    fn boot(node: NodeId, servers: u64, timeouts: Timeouts) -> Self {
-        let config = raft::Config {
-            election_least: timeouts.least,
-            election_most: timeouts.most,
-            heartbeat: timeouts.heartbeat,
-            // As in the paper.
-            pre_vote: false,
-            suspicion: None,
-            inflight_messages_max: 1 << 20,
-            ..raft::Config::default()
-        };
-        let configuration = raft::Configuration::of((1..=servers).map(NodeId));
-        Raft::new(node, config, raft::SnapshotMeta { configuration, ..raft::SnapshotMeta::default() })
-    }
-
-    fn kind(message: &raft::Message) -> &'static str {
-        message.name()
+impl AsPublished for MultiPaxos {
+    fn published(members: impl Iterator<Item = NodeId>, timeouts: Timeouts) -> Self::Config {
+        let Timeouts { least: election_least, most: election_most, heartbeat } = timeouts;
+        let usual = multi_paxos::Config { window: UNLIMITED as u64, ..Default::default() };
+        GroupConfig::new(multi_paxos::Config { election_least, election_most, heartbeat, ..usual }, members)
     }
 }
 
-/// Counts messages by kind.
+impl AsPublished for Raft {
+    fn published(members: impl Iterator<Item = NodeId>, timeouts: Timeouts) -> Self::Config {
+        let Timeouts { least: election_least, most: election_most, heartbeat } = timeouts;
+        let usual = raft::Config { inflight_messages_max: UNLIMITED, ..Default::default() };
+        let plain = raft::Config { pre_vote: false, check_quorum: false, suspicion: None, ..usual };
+        GroupConfig::new(raft::Config { election_least, election_most, heartbeat, ..plain }, members)
+    }
+}
+
+/// A node that leads.
+pub fn leader<L: AsPublished>(group: &LeanDriver<L>) -> Option<NodeId> {
+    group.machines().find(|node| node.role_letter() == 'L').and_then(L::leader)
+}
+
+/// Runs until a node other than `former` leads.
+fn elect<L: AsPublished>(group: &mut LeanDriver<L>, former: Option<NodeId>) -> Result<NodeId, String> {
+    let elected = |group: &LeanDriver<L>| leader(group).filter(|leader| Some(*leader) != former);
+    group.run_until(group.now() + ELECTION_MOST, &mut (), &|group| elected(group).is_some());
+    elected(group).ok_or_else(|| "no leader was elected".to_owned())
+}
+
+/// The messages of a stream of commands, and the times at which the leader reports them as chosen.
 #[derive(Default)]
-struct Sent(BTreeMap<&'static str, u64>);
+struct Traffic {
+    leader: NodeId,
+    sent: BTreeMap<&'static str, u64>,
+    chosen: Vec<Duration>,
+}
 
-impl<L: Measurable> Environment<L> for Sent {
-    fn effect(&mut self, _: &Context<'_>, _: &L, effect: &Effect<L>) -> Result<(), String> {
-        if let Effect::Send { message, .. } = effect {
-            *self.0.entry(L::kind(message)).or_default() += 1;
+impl<L: AsPublished> Monitor<L> for Traffic {
+    fn sent(&mut self, _: Duration, _: NodeId, _: NodeId, message: &L::Message) {
+        *self.sent.entry(message.kind()).or_default() += 1;
+    }
+
+    fn told(&mut self, now: Duration, node: NodeId, event: &L::Event) {
+        let Some(Report::Chosen(entries)) = L::report(event).filter(|_| node == self.leader) else { return };
+        for entry in entries {
+            if let Value::Commands(commands) = entry.value {
+                self.chosen.extend(commands.iter().map(|_| now));
+            }
         }
-        Ok(())
     }
 }
 
-/// Longer than it takes to elect a leader.
-const ELECTION_MOST: Duration = Duration::from_secs(600);
-
-fn started<L: Measurable>(seed: u64, servers: u64, delay: Duration, timeouts: Timeouts) -> Cluster<L, Sent> {
-    let mut cluster = Cluster::with(Sent::default()).seeded(seed);
-    cluster.delay = Delay::Constant(delay);
-    for node in (1..=servers).map(NodeId) {
-        cluster.start(node, L::boot(node, servers, timeouts));
-    }
-    cluster
+/// The cost of commands at a stable leader.
+pub struct SteadyState {
+    /// The number of messages for each command, by kind.
+    messages: BTreeMap<&'static str, f64>,
+    /// The message delays until the leader knows that a command is chosen.
+    pub delays: Sample,
 }
 
-/// Lets time pass until a node leads.
-fn elect<L: Measurable>(cluster: &mut Cluster<L, Sent>) -> Result<NodeId, String> {
-    let end = cluster.now + ELECTION_MOST;
-    while cluster.now < end && cluster.advance() {
-        let mut leaders = cluster.machines().filter(|(id, node)| node.leader() == Some(*id));
-        if let Some((leader, _)) = leaders.next() {
-            return Ok(leader);
+impl SteadyState {
+    /// Measures with the parameters `servers`, `commands` and `spacing`.
+    pub fn measure<L: AsPublished>(trial: &Trial<'_>) -> Result<Self, String> {
+        let (settings, delay) = (trial.settings, ms(10));
+        let (servers, commands) = (settings.integer("servers"), settings.integer("commands") as u32);
+        let timeouts = Timeouts { least: secs(1), most: secs(2), heartbeat: ms(500) };
+        let mut group = L::group(trial.seed_of(0), servers, Delay::Constant(delay), timeouts);
+        group.start(&mut ());
+        let mut traffic = Traffic { leader: elect(&mut group, None)?, ..Traffic::default() };
+        // By then, a new leader has done its first work.
+        let (begin, spacing) = (group.now() + delay * 10, delay.mul_f64(settings.number("spacing")));
+        group.run(begin, &mut ());
+        for number in 0..commands {
+            let command = L::propose(number.to_string().into());
+            group.request(traffic.leader, begin + spacing * number, RequestId(number.into()), command);
+            group.run(begin + spacing * (number + 1), &mut traffic);
         }
+        group.run(group.now() + delay * 5, &mut traffic);
+        let took = (0..).zip(&traffic.chosen).map(|(number, at)| *at - (begin + spacing * number));
+        let for_each = |(kind, count)| (kind, count as f64 / f64::from(commands));
+        Ok(SteadyState {
+            delays: took.map(|took| took.div_duration_f64(delay)).collect(),
+            messages: traffic.sent.into_iter().map(for_each).collect(),
+        })
     }
-    Err("nobody was elected".to_owned())
+
+    /// The number of messages of some kinds for each command.
+    pub fn messages(&self, name: &str, is_counted: fn(&str) -> bool) -> Measured {
+        let counted = self.messages.iter().filter(|(kind, _)| is_counted(kind));
+        Measured::exact(name, counted.fold(0.0, |sum, (_, count)| sum + count))
+    }
+}
+
+/// The request and the answer for each other server.
+pub fn round_trip(settings: &Settings) -> f64 {
+    2.0 * (settings.integer("servers") - 1) as f64
 }
 
 const SIMPLE: &str = "Lamport 2001, section 3; Ongaro and Ousterhout 2014, section 5.3";
 
 pub(super) const STEADY: Experiment = Experiment {
     name: "replicated-log-steady-state",
-    sentence: "Messages and delays of commands that one leader of n takes without a pause, by Multi-Paxos or Raft. Driven by events in time, not by the full simulator.",
-    parameters: &[
+    sentence: "The messages and delays of a stream of commands at a stable leader, with Multi-Paxos or Raft. \
+               The lean driver runs it.",
+    parameters: parameters![
         MECHANISM,
-        Parameter::integer("servers", 3, 2..=31, "Servers (n)."),
-        Parameter::integer("commands", 1_000, 10..=1_000_000, "Commands."),
-        Parameter::number("spacing", 0.5, 0.001..=100.0, "Time between commands, in message delays."),
+        SERVERS,
+        COMMANDS,
+        /// The time between commands, in message delays.
+        number("spacing", 0.5, 0.001..=100.0),
     ],
     runs: 1,
-    rows: &[Row {
-        settings: &[("mechanism", "*"), ("servers", "*"), ("commands", "*")],
-        expected: &[
-            Expected::of(
-                "requests and answers a command",
-                |settings| 2.0 * (settings.integer("servers") - 1) as f64,
-                Tolerance::Relative(0.01),
-                SIMPLE,
-            ),
+    rows: &[row(
+        &[("mechanism", "*"), ("servers", "*"), ("commands", "*")],
+        &[
+            Expected::of("requests and answers a command", round_trip, Tolerance::Relative(0.01), SIMPLE),
             Expected::is("delays until the leader knows", 2.0, Tolerance::Relative(0.01), SIMPLE),
         ],
-    }],
-    run: |trial| match trial.settings.word("mechanism").as_str() {
-        "raft" => measure_steady_state::<Raft>(trial),
-        _ => measure_steady_state::<MultiPaxos>(trial),
+    )],
+    run: |trial| {
+        let cost = match trial.settings.word("mechanism").as_str() {
+            "raft" => SteadyState::measure::<Raft>(trial)?,
+            _ => SteadyState::measure::<MultiPaxos>(trial)?,
+        };
+        Ok(vec![
+            cost.messages("requests and answers a command", carries_command),
+            cost.messages("other messages a command", |kind| !carries_command(kind)),
+            cost.delays.mean_as("delays until the leader knows"),
+            Measured::exact("commands chosen", cost.delays.len() as f64),
+        ])
     },
 };
 
-fn measure_steady_state<L: Measurable>(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let (servers, commands) = (settings.integer("servers"), settings.integer("commands"));
-    let delay = ms(10);
-    let spacing = delay.mul_f64(settings.number("spacing"));
-    let timeouts = Timeouts { least: ms(1_000), most: ms(2_000), heartbeat: ms(500) };
-    let mut cluster = started::<L>(trial.seed_of(0), servers, delay, timeouts);
-    let leader = elect(&mut cluster)?;
-    // By then, what a new leader does first is done.
-    cluster.run(delay * 10, |_| ());
-    cluster.environment.0.clear();
-    cluster.events.clear();
-    let mut asked = Vec::new();
-    for number in 0..commands {
-        asked.push(cluster.now);
-        cluster.command(leader, L::propose(Bytes::from(number.to_string())));
-        cluster.run(spacing, |_| ());
-    }
-    cluster.run(delay * 5, |_| ());
-    let known = times_of_commands(&cluster, leader);
-    let took = asked.iter().zip(&known).map(|(asked, known)| known.since(*asked));
-    let delays: Sample = took.map(|took| took.as_secs_f64() / delay.as_secs_f64()).collect();
-    let sent = |kind: &str| cluster.environment.0.get(kind).copied().unwrap_or(0);
-    let accepts: u64 = L::ACCEPT.iter().map(|kind| sent(kind)).sum();
-    let all: u64 = cluster.environment.0.values().sum();
-    let a_command = |messages: u64| messages as f64 / commands as f64;
-    Ok(vec![
-        Measured::exact("requests and answers a command", a_command(accepts)),
-        Measured::exact("other messages a command", a_command(all - accepts)),
-        delays.mean_as("delays until the leader knows"),
-        Measured::exact("commands chosen", delays.len() as f64),
-    ])
-}
-
-/// When a node reported each command, in the order of the log.
-fn times_of_commands<L: Measurable>(cluster: &Cluster<L, Sent>, at: NodeId) -> Vec<Mono> {
-    let mut times = Vec::new();
-    for (time, _, event) in cluster.events.iter().filter(|(_, node, _)| *node == at) {
-        let Some(Report::Chosen(entries)) = L::report(event) else { continue };
-        for entry in entries {
-            if let Value::Commands(commands) = entry.value {
-                times.extend(commands.iter().map(|_| *time));
-            }
-        }
-    }
-    times
+/// Whether this kind of message proposes a command, or acknowledges it.
+pub fn carries_command(kind: &str) -> bool {
+    matches!(kind, "accept" | "accepted" | "append" | "appended")
 }
 
 /// The first of the survivors' timeouts, less the time between the last heartbeat and the crash,
@@ -200,61 +198,56 @@ fn times_of_commands<L: Measurable>(cluster: &Cluster<L, Sent>, at: NodeId) -> V
 fn expected_gap(settings: &Settings) -> f64 {
     let of = |name: &str| settings.duration(name).as_secs_f64() * 1e3;
     let (least, most) = (of("timeout-least"), of("timeout-most"));
-    let survivors = (settings.integer("servers") - 1) as f64;
-    least + (most - least) / (survivors + 1.0) - of("heartbeat") / 2.0 + 3.0 * of("delay")
+    least + (most - least) / settings.integer("servers") as f64 - of("heartbeat") / 2.0 + 3.0 * of("delay")
 }
+
+const FIRST_TIMEOUT: &str = "the mean of the least of n - 1 uniform timeouts";
 
 pub(super) const FAILOVER: Experiment = Experiment {
     name: "replicated-log-failover",
-    sentence: "Time from a leader's crash, uniform within its heartbeat interval, until another node leads, by Multi-Paxos or Raft at the same timeouts. \
-               Driven by events in time, not by the full simulator.",
-    parameters: &[
+    sentence: "The time from a leader's crash until another node leads, with Multi-Paxos or Raft at the same \
+               timeouts. The crash is uniform within a heartbeat interval. The lean driver runs it.",
+    parameters: parameters![
         MECHANISM,
-        Parameter::integer("servers", 5, 3..=31, "Servers, the leader that crashes included."),
-        Parameter::duration("delay", ms(1), ms(0)..=ms(10_000), "How long a message takes."),
-        Parameter::duration("heartbeat", ms(30), ms(1)..=ms(10_000), "Interval between heartbeats."),
-        Parameter::duration("timeout-least", ms(150), ms(2)..=ms(60_000), "Shortest election timeout."),
-        Parameter::duration("timeout-most", ms(300), ms(2)..=ms(60_000), "Longest election timeout."),
+        SERVERS_WITH_LEADER,
+        /// The delay of a message.
+        duration("delay", ms(1), ms(0)..=secs(10)),
+        /// The interval between heartbeats.
+        duration("heartbeat", ms(30), ms(1)..=secs(10)),
+        TIMEOUT_LEAST,
+        TIMEOUT_MOST,
     ],
     runs: 2_000,
-    rows: &[Row {
-        settings: &[("mechanism", "*"), ("servers", "*")],
-        expected: &[Expected::of(
-            "mean, ms",
-            expected_gap,
-            Tolerance::Relative(0.05),
-            "the mean of the least of n - 1 uniform timeouts",
-        )],
-    }],
+    rows: &[row(
+        &[("mechanism", "*"), ("servers", "*")],
+        &[Expected::of("mean, ms", expected_gap, Tolerance::Relative(0.05), FIRST_TIMEOUT)],
+    )],
     run: |trial| match trial.settings.word("mechanism").as_str() {
         "raft" => measure_failover::<Raft>(trial),
         _ => measure_failover::<MultiPaxos>(trial),
     },
 };
 
-fn measure_failover<L: Measurable>(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let timeouts = Timeouts {
-        least: settings.duration("timeout-least"),
-        most: settings.duration("timeout-most"),
-        heartbeat: settings.duration("heartbeat"),
-    };
-    if timeouts.least > timeouts.most || timeouts.heartbeat >= timeouts.least {
+fn measure_failover<L: AsPublished>(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
+    let [least, most, heartbeat, delay] =
+        ["timeout-least", "timeout-most", "heartbeat", "delay"].map(|name| trial.settings.duration(name));
+    if least > most || heartbeat >= least {
         return Err("expected a range of timeouts, and a heartbeat shorter than all of them".to_owned());
     }
-    let (servers, delay) = (settings.integer("servers"), settings.duration("delay"));
-    let gaps = trial.collect(|run, stream| -> Result<f64, String> {
-        let mut cluster = started::<L>(trial.seed_of(run), servers, delay, timeouts);
-        elect(&mut cluster)?;
-        // Everybody hears the leader by then, also if the first one was deposed.
-        cluster.run(timeouts.most * 5 + stream.duration(Duration::ZERO, timeouts.heartbeat), |_| ());
-        let leader = cluster.machines().find(|(id, node)| node.leader() == Some(*id)).map(|(id, _)| id);
-        cluster.crash(leader.ok_or("nobody leads")?, 0);
-        let crash = cluster.now;
-        elect(&mut cluster)?;
-        Ok(cluster.now.since(crash).as_secs_f64() * 1e3)
+    let (servers, timeouts) = (trial.settings.integer("servers"), Timeouts { least, most, heartbeat });
+    let gaps = trial.collect(|run, stream| {
+        let mut group = L::group(trial.seed_of(run), servers, Delay::Constant(delay), timeouts);
+        group.start(&mut ());
+        elect(&mut group, None)?;
+        // By then all nodes follow one leader, even if the first one was deposed.
+        let crash = group.now() + most * 5 + stream.duration(Duration::ZERO, heartbeat);
+        group.run(crash, &mut ());
+        let former = leader(&group).ok_or("no node leads")?;
+        group.crash(former, crash);
+        elect(&mut group, Some(former))?;
+        Ok((group.now() - crash).as_secs_f64() * 1e3)
     });
-    let mut sample = gaps.into_iter().collect::<Result<Vec<f64>, String>>()?.into_iter().collect::<Sample>();
+    let mut sample = gaps.into_iter().collect::<Result<Sample, String>>()?;
     Ok(vec![
         sample.mean_as("mean, ms"),
         sample.quantile_as("p50, ms", 0.5),

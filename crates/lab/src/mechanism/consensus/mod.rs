@@ -9,4 +9,5 @@ pub mod multi_paxos;
 pub mod paxos;
 pub mod raft;
 mod register;
+mod shared;
 pub mod two_generals;

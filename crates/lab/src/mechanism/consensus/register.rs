@@ -3,8 +3,8 @@
 //! A replicated log can implement any object. The simplest one is a register, to which each command
 //! of the log writes its content. Some mechanisms answer a proposal when it is in a leader's log,
 //! where it can still be lost. So as a write, it ends when its value is chosen, or when another one
-//! is chosen in its place. A read is answered with a slot, and returns what the last command up to
-//! there wrote.
+//! is chosen in its place. A read is answered with a slot, and returns the value of the last
+//! command up to there.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,10 +18,10 @@ use crate::client_history::{Asked, ClientHistory};
 /// The register, with the history of its clients.
 #[derive(Debug)]
 pub struct Register {
-    client_history: ClientHistory,
+    pub client_history: ClientHistory,
     /// The ballots of chosen values, by slot.
     ballots: BTreeMap<Slot, u64>,
-    /// What the chosen commands wrote.
+    /// The value that each chosen command wrote.
     written: BTreeMap<Slot, Datum>,
     chosen: Slot,
     /// The proposals that are in a leader's log, with their ballots.
@@ -41,12 +41,8 @@ impl Default for Register {
 }
 
 impl Register {
-    pub fn client_history(&mut self) -> &mut ClientHistory {
-        &mut self.client_history
-    }
-
     /// A client sends a command to a node, or a read if there is none.
-    pub fn asked(&mut self, at: Duration, node: NodeId, id: RequestId, command: Option<&[u8]>) {
+    pub fn invoked(&mut self, at: Duration, node: NodeId, id: RequestId, command: Option<&[u8]>) {
         self.client_history.asks(at, node.0, id.0, || match command {
             Some(command) => Asked::new("write", datum(command)),
             None => Asked::new("read", Datum::Nil),
@@ -75,11 +71,10 @@ impl Register {
         }
     }
 
-    /// Notes what a node reports to be chosen.
+    /// Records the values that a node reports as chosen.
     pub fn reported(&mut self, at: Duration, report: &Report) {
         let Report::Chosen(entries) = report else { return };
-        let is_new = |entry: &&Entry| entry.slot > self.chosen;
-        if !self.client_history.is_kept() || !entries.iter().any(|entry| is_new(&entry)) {
+        if !self.client_history.is_kept() || entries.iter().all(|entry| entry.slot <= self.chosen) {
             return;
         }
         for Entry { slot, ballot, value } in entries {
@@ -93,9 +88,10 @@ impl Register {
         }
         let later = self.proposed.split_off(&(self.chosen.next(), RequestId(0)));
         for ((slot, id), ballot) in std::mem::replace(&mut self.proposed, later) {
-            match self.ballots.get(&slot) == Some(&ballot) {
-                true => self.client_history.answers(at, id.0, || Datum::Nil),
-                false => self.client_history.fails(at, id.0),
+            if self.ballots.get(&slot) == Some(&ballot) {
+                self.client_history.answers(at, id.0, || Datum::Nil);
+            } else {
+                self.client_history.fails(at, id.0);
             }
         }
     }

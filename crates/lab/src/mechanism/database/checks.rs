@@ -74,11 +74,10 @@ impl Database {
             let applied = self.pool.applied.entry(node).or_default();
             *applied = shard.applied().min(raft.durable_index()).0.max(*applied);
         }
-        let Err(sentence) = self.consensus.observe(raft) else { return Ok(()) };
-        match sentence.split_once(": ").unwrap_or(("consensus", &sentence)) {
+        match self.consensus.check_step(raft) {
             // A member that joins a forced cluster replays entries whose majority is gone.
-            ("durability", _) if raft.commit().0 <= self.inherited => Ok(()),
-            (property, sentence) => Err(Violation::new(property, [node], sentence)),
+            Err(broken) if broken.property == "durability" && raft.commit().0 <= self.inherited => Ok(()),
+            checked => checked.map_err(|broken| Violation::new(broken.property, [node], broken.sentence)),
         }
     }
 

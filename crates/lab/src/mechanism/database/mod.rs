@@ -127,28 +127,6 @@ impl Mechanism for DatabaseEntry {
     type Subject = Database;
 
     const ABOUT: &'static About = &about::ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &[
-        "pre-vote",
-        "vote",
-        "pre-voted",
-        "voted",
-        "append",
-        "appended",
-        "rejected",
-        "heartbeat",
-        "alive",
-        "committed",
-        "read request",
-        "read answer",
-        "snapshot",
-        "snapshot progress",
-        "timeout now",
-        "outdated",
-        "forward",
-        "lease?",
-        "lease",
-        "level",
-    ];
 
     fn client_history(subject: &mut Database) -> Result<&mut ClientHistory, &'static str> {
         Ok(subject.client_history())

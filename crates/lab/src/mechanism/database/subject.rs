@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use synod_database::raft::{self, invariants};
 use synod_database::{Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, Write, wire};
-use synod_machine::{NodeId, RequestId};
+use synod_machine::{Describe, Kinds, NodeId, RequestId};
 use synod_sim::{
     Boot, Clients, ClusterView, Crash, Intervention, LogFormat, Plan, RoleNames, SavedLog, Step, Stream,
     Subject, Violation,
@@ -34,6 +34,15 @@ use crate::client_history::ClientHistory;
 /// How long before the end of the world's own time limit recovery counts as failed. The violation
 /// can then name the condition that failed.
 pub(super) const BEFORE_THE_END: Duration = Duration::from_secs(2);
+
+/// The kinds of Raft's messages, and those of the database itself.
+const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 4] = {
+    let mut kinds = [""; raft::Message::KINDS.len() + 4];
+    let (of_raft, own) = kinds.split_at_mut(raft::Message::KINDS.len());
+    of_raft.copy_from_slice(raft::Message::KINDS);
+    own.copy_from_slice(&["forward", "lease?", "lease", "level"]);
+    kinds
+};
 
 /// Several database nodes and their clients.
 pub struct Database {
@@ -149,8 +158,8 @@ impl Subject for Database {
     type Worker = GuardedReplicas;
     type Persisted = MemoryKv;
 
-    const ROLES: RoleNames =
-        &[('L', "leader"), ('C', "candidate"), ('c', "pre-candidate"), ('·', "follower")];
+    const ROLES: RoleNames = <raft::Raft as Describe>::ROLES;
+    const MESSAGE_KINDS: &'static [&'static str] = &MESSAGE_KINDS;
 
     fn boot(&mut self, boot: Boot<MemoryKv>) -> (Node, GuardedReplicas) {
         let me = boot.node;
@@ -395,11 +404,6 @@ impl Subject for Database {
     }
 
     fn role(&self, machine: &Node) -> char {
-        match machine.shard(GROUP).map(|shard| shard.raft().role()) {
-            Some(raft::Role::Leader) => 'L',
-            Some(raft::Role::Candidate) => 'C',
-            Some(raft::Role::PreCandidate) => 'c',
-            _ => '·',
-        }
+        machine.shard(GROUP).map_or('·', |shard| shard.raft().role_letter())
     }
 }

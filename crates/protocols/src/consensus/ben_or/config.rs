@@ -32,16 +32,15 @@ pub enum Coin {
     },
 }
 
-/// Deliberate bugs, to test that the checkers find them. Each is switched in the code that it
-/// breaks.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// A process proposes a value that has a majority of the reports that it has received, but no
-    /// majority of all processes.
-    pub majority_of_heard: bool,
-    /// A single proposal is enough to decide.
-    pub decide_on_one: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// A process proposes a value that has a majority of its reports, but not of all processes.
+        majority_of_heard,
+        /// A process decides when it sees a single proposal, which the others may never see.
+        decide_on_one,
+    }
 }
 
 impl Config {

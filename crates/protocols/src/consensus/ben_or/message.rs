@@ -1,7 +1,5 @@
 //! The messages between processes, and the events for the code that embeds them.
 
-use core::fmt;
-
 use crate::consensus::binary::Bit;
 
 /// A step of a round.
@@ -23,12 +21,6 @@ impl Step {
     }
 }
 
-impl fmt::Debug for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
 /// A message of one process to all others.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Message {
@@ -38,16 +30,6 @@ pub struct Message {
     pub step: Step,
     /// The value. Only a proposal can be without one.
     pub value: Option<Bit>,
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Message { round, step, value } = self;
-        match value {
-            Some(value) => write!(f, "{step:?} {value}, round {round}"),
-            None => write!(f, "{step:?} ?, round {round}"),
-        }
-    }
 }
 
 /// An event for the code that embeds a process.
@@ -60,11 +42,4 @@ pub enum Event {
         /// The round.
         round: u64,
     },
-}
-
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Event::Decided { value, round } = self;
-        write!(f, "decided {value}, round {round}")
-    }
 }

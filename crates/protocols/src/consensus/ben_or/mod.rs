@@ -66,25 +66,21 @@
 //! other's messages only.
 //!
 //! ```
-//! use std::{collections::VecDeque, sync::Arc};
-//! use synod_machine::*;
+//! use std::{sync::Arc, time::Duration};
+//! use synod_machine::NodeId;
 //! use synod_protocols::consensus::{ben_or::*, binary::*};
 //!
 //! let config = Arc::new(Config::of([1, 2, 3].map(NodeId)));
-//! let mut processes = [1, 2].map(|me| Process::new(NodeId(me), config.clone()));
-//! let begin = |me| (NodeId(me), Input::Command { id: RequestId(me), command: Command::Propose(Bit::One) });
-//! let mut inputs = VecDeque::from([begin(1), begin(2)]);
-//! while let Some((me, input)) = inputs.pop_front() {
-//!     let Some(process) = processes.get_mut(me.0 as usize - 1) else { continue };
-//!     let mut buffer = Buffer::new(FirstChoice, Ticket(1));
-//!     process.step(&Context::at(me, Mono::ZERO), input, &mut buffer.effects());
-//!     for effect in buffer.effects {
-//!         if let Effect::Send { to, message, .. } = effect {
-//!             inputs.push_back((to, Input::Receive { from: me, message }));
-//!         }
-//!     }
+//! let mut cluster = synod_sim::manual::Cluster::new();
+//! for me in [1, 2].map(NodeId) {
+//!     cluster.start(me, Process::new(me, config.clone()));
+//!     cluster.command(me, Command::Propose(Bit::One));
 //! }
-//! assert!(processes.iter().all(|process| process.decision() == Some(Bit::One)));
+//! cluster.run(Duration::from_secs(1), |_| ());
+//! for me in [1, 2].map(NodeId) {
+//!     let Some(process) = cluster.machine(me) else { panic!("{me} is up") };
+//!     assert_eq!(process.decision(), Some(Bit::One));
+//! }
 //! ```
 
 use alloc::collections::BTreeMap;
@@ -99,6 +95,7 @@ use crate::position;
 
 mod config;
 pub mod cost;
+mod describe;
 pub mod invariants;
 mod message;
 

@@ -31,24 +31,11 @@ impl fmt::Display for Bit {
     }
 }
 
-impl fmt::Debug for Bit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
 /// A request to a process.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Command {
     /// Begin with this value. If the process has begun, the client only waits for the decision.
     Propose(Bit),
-}
-
-impl fmt::Debug for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Command::Propose(value) = self;
-        write!(f, "propose {value}")
-    }
 }
 
 /// The answer to a [`Command`].
@@ -58,15 +45,6 @@ pub enum Reply {
     Decided(Bit),
     /// [`REQUESTS_MAX`] clients wait already.
     Refused,
-}
-
-impl fmt::Debug for Reply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Reply::Decided(value) => write!(f, "decided {value}"),
-            Reply::Refused => f.write_str("refused"),
-        }
-    }
 }
 
 /// The clients that may wait for a decision at one process.

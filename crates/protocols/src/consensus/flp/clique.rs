@@ -6,6 +6,7 @@ use core::fmt;
 use synod_machine::NodeId;
 
 use crate::consensus::binary::Bit;
+use crate::words::few;
 
 /// The second message of each process: its input, and the senders of the hellos that it took.
 type Said = BTreeMap<NodeId, (Bit, BTreeSet<NodeId>)>;
@@ -39,9 +40,7 @@ impl Clique {
 
 impl fmt::Display for Clique {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut members = self.members.iter();
-        members.next().map_or(Ok(()), |first| write!(f, "{first}"))?;
-        members.try_for_each(|member| write!(f, " {member}"))
+        write!(f, "{}", few(&self.members, usize::MAX))
     }
 }
 

@@ -1,7 +1,6 @@
 //! The two messages of a process.
 
 use alloc::collections::BTreeSet;
-use core::fmt;
 
 use synod_machine::NodeId;
 
@@ -28,14 +27,5 @@ impl Message {
             Message::Hello => "hello",
             Message::Heard { .. } => "heard",
         }
-    }
-}
-
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())?;
-        let Message::Heard { input, others } = self else { return Ok(()) };
-        others.iter().try_for_each(|other| write!(f, " {other}"))?;
-        write!(f, ", input {input}")
     }
 }

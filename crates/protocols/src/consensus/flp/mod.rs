@@ -70,6 +70,7 @@ use crate::quorum::majority;
 
 mod clique;
 pub mod cost;
+mod describe;
 pub mod invariants;
 mod message;
 

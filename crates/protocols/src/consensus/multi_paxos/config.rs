@@ -35,22 +35,21 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// Deliberate bugs, to test that the checkers find them. Each is switched in the code that it
-/// breaks.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// Answers are sent before the state that they report is durable.
-    pub answer_before_durable: bool,
-    /// An acceptor accepts a ballot below its promise.
-    pub accept_below_promise: bool,
-    /// A new leader ignores the votes that promises report, and uses the slots for its own
-    /// commands.
-    pub ignore_votes: bool,
-    /// A leader answers reads without checking that it still leads.
-    pub read_without_quorum: bool,
-    /// New members choose from the next slot on, although the leader is already ahead of it.
-    pub change_at_once: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// An acceptor answers before its write is durable, and a crash loses the write.
+        answer_before_durable,
+        /// An acceptor accepts the proposals of a deposed leader.
+        accept_below_promise,
+        /// A new leader ignores the votes that promises report, and reuses their slots.
+        ignore_votes,
+        /// A leader answers reads without checking that it still leads.
+        read_without_quorum,
+        /// New members choose from the next slot on, although the leader is already ahead of it.
+        change_at_once,
+    }
 }
 
 impl Default for Config {

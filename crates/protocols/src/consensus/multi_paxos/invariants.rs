@@ -55,10 +55,8 @@ impl History {
         let disk = self.nodes.entry(node.id()).or_default();
         let (old, new) = (disk.promised, node.durable_promise());
         if new < old {
-            return Err(BrokenInvariant::new(
-                "P1a",
-                format!("{} had promised {old}, and now has only {new}", node.id()),
-            ));
+            let sentence = format!("{} had promised {old}, and now has only {new}", node.id());
+            return Err(BrokenInvariant::new("P1a", sentence));
         }
         disk.promised = new;
         Ok(())
@@ -68,7 +66,7 @@ impl History {
     /// ballot proposes one value in a slot.
     fn votes_kept(&mut self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
         let disk = self.nodes.entry(node.id()).or_default();
-        let log = node.log();
+        let (id, log) = (node.id(), node.log());
         // A restart may forget that votes are chosen, but not the votes.
         disk.all = disk.all.min(log.chosen()).max(log.snapshot().slot);
         while disk.slots.first_key_value().is_some_and(|(slot, _)| *slot <= log.snapshot().slot) {
@@ -78,22 +76,13 @@ impl History {
             let value = digest(&vote.value);
             let first = *self.proposed.entry((*slot, vote.ballot)).or_insert(value);
             if first != value {
-                return Err(BrokenInvariant::new(
-                    "one value a ballot",
-                    format!(
-                        "{} proposed two values in slot {slot}, one of them {:?}",
-                        vote.ballot, vote.value
-                    ),
-                ));
+                let sentence = format!("{} proposed {vote:?} and another value in slot {slot}", vote.ballot);
+                return Err(BrokenInvariant::new("one value a ballot", sentence));
             }
             if node.is_durable(*slot) {
                 let (old, _) = disk.slots.insert(*slot, (vote.ballot, value)).unwrap_or_default();
                 if old > vote.ballot {
-                    let sentence = format!(
-                        "{} had accepted slot {slot} under {old}, and now under {}",
-                        node.id(),
-                        vote.ballot
-                    );
+                    let sentence = format!("{id} had a vote of {old} in slot {slot}, and now {vote:?}");
                     return Err(BrokenInvariant::new("votes kept", sentence));
                 }
             }
@@ -120,24 +109,19 @@ impl History {
         while self.chosen < log.chosen() {
             let slot = self.chosen.next();
             let Some(value) = log.value(slot) else {
-                return Err(BrokenInvariant::new(
-                    "durability",
-                    format!("{} has a snapshot of slot {slot} before it was chosen", node.id()),
-                ));
+                let sentence = format!("{} has a snapshot of slot {slot} before it was chosen", node.id());
+                return Err(BrokenInvariant::new("durability", sentence));
             };
             let has = |node: NodeId| {
                 let disk = self.nodes.get(&node);
                 disk.and_then(|disk| disk.slots.get(&slot)).is_some_and(|(_, held)| *held == digest(value))
             };
             if !log.members().decide(slot, has) {
-                return Err(BrokenInvariant::new(
-                    "durability",
-                    format!(
-                        "{} reports {value:?} as chosen in slot {slot}, and no majority of {:?} has it on disk",
-                        node.id(),
-                        Value::Members(log.members().at(slot).clone())
-                    ),
-                ));
+                let (id, members) = (node.id(), log.members().at(slot));
+                let sentence = format!(
+                    "{id} reports {value:?} in slot {slot}, which no majority of {members:?} has on disk"
+                );
+                return Err(BrokenInvariant::new("durability", sentence));
             }
             self.chosen = slot;
         }

@@ -81,45 +81,29 @@
 //!
 //! # Example
 //!
-//! Three nodes, driven by hand. The first one whose timer fires becomes leader.
+//! Three nodes, driven by the simulator's manual driver. The first one whose timer fires becomes
+//! leader.
 //!
 //! ```
-//! use std::collections::VecDeque;
-//! use synod_machine::*;
+//! use std::time::Duration;
+//! use synod_machine::NodeId;
 //! use synod_protocols::consensus::multi_paxos::*;
 //!
 //! let names = [NodeId(1), NodeId(2), NodeId(3)];
-//! let mut nodes =
-//!     names.map(|me| (MultiPaxos::new(me, Config::default(), names), Buffer::new(FirstChoice, Ticket(1))));
-//! let mut answers = Vec::new();
-//! for first in [
-//!     Input::Fire(Timer::Election),
-//!     Input::Command { id: RequestId(7), command: Command::Propose("x = 5".into()) },
-//! ] {
-//!     let mut inputs = VecDeque::from([(NodeId(1), first)]);
-//!     while let Some((me, input)) = inputs.pop_front() {
-//!         let (node, buffer) = &mut nodes[me.0 as usize - 1];
-//!         node.step(&Context::at(me, Mono::ZERO), input, &mut buffer.effects());
-//!         for effect in buffer.effects.drain(..) {
-//!             match effect {
-//!                 // A fast disk: a write is durable before the next message arrives anywhere.
-//!                 Effect::Write { ticket, .. } => inputs.push_front((me, Input::Durable(ticket))),
-//!                 Effect::Send { to, message, .. } => {
-//!                     inputs.push_back((to, Input::Receive { from: me, message }));
-//!                 }
-//!                 Effect::Reply { reply, .. } => answers.push(reply),
-//!                 _ => {} // a real driver also arms timers
-//!             }
-//!         }
-//!     }
+//! let mut cluster = synod_sim::manual::Cluster::new();
+//! for me in names {
+//!     cluster.start(me, MultiPaxos::new(me, Config::default(), names));
 //! }
-//! assert_eq!(answers, [Reply::Chosen(Slot(1))]);
+//! cluster.run(Duration::from_secs(3), |_| ());
+//! let request = cluster.command(NodeId(1), Command::Propose("x = 5".into()));
+//! cluster.run(Duration::from_secs(1), |_| ());
+//! assert_eq!(cluster.reply(request), Some(&Reply::Chosen(Slot(1))));
 //! ```
 
 mod acceptor;
 mod config;
 pub mod cost;
-mod debug;
+mod describe;
 mod election;
 pub mod invariants;
 mod leader;

@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use synod_machine::NodeId;
+use synod_machine::{Kinds, NodeId};
 
 use super::{Ballot, Log, Memberships, Slot, Value};
 
@@ -209,18 +209,7 @@ pub enum Timer {
 impl Message {
     /// The name of its kind, with which its text begins.
     pub fn name(&self) -> &'static str {
-        match self {
-            Message::Prepare { .. } => "prepare",
-            Message::Promise { .. } => "promise",
-            Message::Accept { .. } => "accept",
-            Message::Accepted { .. } => "accepted",
-            Message::Refused { .. } => "refused",
-            Message::Heartbeat { .. } => "heartbeat",
-            Message::Alive { .. } => "alive",
-            Message::Ask { .. } => "ask",
-            Message::Chosen { .. } => "chosen",
-            Message::Snapshot(_) => "snapshot",
-        }
+        self.kind()
     }
 
     /// The highest slot that it names.

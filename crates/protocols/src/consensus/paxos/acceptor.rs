@@ -35,10 +35,7 @@ impl<V: Value> Acceptor<V> {
 
     /// Records that writes up to `ticket` are durable.
     pub fn confirm(&mut self, ticket: Ticket) {
-        while let Some((first, _)) = self.unsynced.front()
-            && *first <= ticket
-            && let Some((_, pledge)) = self.unsynced.pop_front()
-        {
+        while let Some((_, pledge)) = self.unsynced.pop_front_if(|(first, _)| *first <= ticket) {
             self.durable = pledge;
         }
     }

@@ -15,13 +15,13 @@ pub struct Config {
     pub proposers: BTreeSet<NodeId>,
     /// The nodes that accept proposals; not empty.
     pub acceptors: BTreeSet<NodeId>,
-    /// The nodes that are told the outcome, besides the successful proposer.
+    /// The nodes that are sent the outcome, besides the successful proposer.
     pub learners: BTreeSet<NodeId>,
     /// How many promises complete phase 1.
     pub prepare_quorum: usize,
     /// How many acceptances choose a value.
     pub accept_quorum: usize,
-    /// Who tells the learners the outcome.
+    /// The role that sends the outcome to the learners.
     pub announce: Announce,
     /// A request that was not answered for this long is repeated.
     pub retry: Duration,
@@ -41,12 +41,12 @@ pub struct Config {
 /// How learners learn the outcome ("Paxos Made Simple", section 2.3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Announce {
-    /// The proposer tells them: one message per learner, and one more message delay. Each proposer
-    /// is its own distinguished learner.
+    /// The proposer sends it: one message per learner, and one more message delay. Each proposer is
+    /// its own distinguished learner.
     #[default]
     ByProposer,
-    /// Each acceptor tells each learner what it accepted: no further delay, but a message for each
-    /// pair of acceptor and learner.
+    /// Each acceptor sends its vote to each learner: no further delay, but a message for each pair
+    /// of acceptor and learner.
     ByAcceptors,
 }
 

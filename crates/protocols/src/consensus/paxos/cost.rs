@@ -1,8 +1,8 @@
-//! What one decision costs with a single proposer, if no message is lost and no node is down.
+//! The cost of one decision with a single proposer, if no message is lost and no node is down.
 
 use super::{Announce, Config};
 
-/// Messages until every learner knows the outcome. What a node tells itself is no message.
+/// Messages until every learner knows the outcome. A node sends no messages to itself.
 ///
 /// With n acceptors on other nodes than the proposer, 4n messages until the proposer knows: n each
 /// for prepare, promise, accept and accepted.

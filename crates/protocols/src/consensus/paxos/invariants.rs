@@ -1,5 +1,5 @@
-//! What must hold in a group at every moment: agreement and validity, and the requirements from
-//! which "Paxos Made Simple" derives them (section 2.2: P1a, P2b, P2c).
+//! The invariants of a group: agreement and validity, and the requirements from which "Paxos Made
+//! Simple" derives them (section 2.2: P1a, P2b, P2c).
 //!
 //! The requirements are checked one by one, because a run that violates P2c may need many more
 //! steps until two nodes disagree. A [`History`] observes a node after each of its steps, before
@@ -17,7 +17,7 @@ use crate::BrokenInvariant;
 
 use super::{Ballot, Paxos, Phase, Pledge, Proposal, Value};
 
-/// What the properties need of a group's past.
+/// The part of a group's past that the properties need.
 #[derive(Clone, Debug)]
 pub struct History<V> {
     /// The values that clients proposed.
@@ -31,7 +31,7 @@ pub struct History<V> {
     learned: Option<(NodeId, V)>,
 }
 
-/// What is known of an acceptor.
+/// The past of an acceptor.
 #[derive(Clone, Debug)]
 struct AcceptorHistory<V> {
     durable: Pledge<V>,
@@ -72,7 +72,8 @@ impl<V: Value> History<V> {
         }
     }
 
-    /// A node's disk was wiped. That it forgets its votes is not reported, only the consequences.
+    /// A node's disk was wiped. The loss of its votes is no violation by itself, but its
+    /// consequences are.
     pub fn wiped(&mut self, node: NodeId) {
         self.restarted(node);
         if let Some(past) = self.acceptors.get_mut(&node) {
@@ -101,29 +102,15 @@ impl<V: Value> History<V> {
     /// for P1a).
     fn pledges_kept(&mut self, paxos: &Paxos<V>) -> Result<(), BrokenInvariant> {
         let past = self.acceptors.entry(paxos.id()).or_default();
-        let (old, new) = (&past.durable, paxos.durable_pledge());
+        let (node, old, new) = (paxos.id(), &past.durable, paxos.durable_pledge());
         let ballot = |pledge: &Pledge<V>| pledge.accepted.as_ref().map(|proposal| proposal.ballot);
         if new.promised < old.promised {
-            return Err(BrokenInvariant::new(
-                "P1a",
-                format!(
-                    "{} had promised {}, and now knows of {} only",
-                    paxos.id(),
-                    old.promised,
-                    new.promised
-                ),
-            ));
+            let sentence = format!("{node} had promised {}, and now only {}", old.promised, new.promised);
+            return Err(BrokenInvariant::new("P1a", sentence));
         }
         if ballot(new) < ballot(old) {
-            return Err(BrokenInvariant::new(
-                "acceptances kept",
-                format!(
-                    "{} had accepted {:?}, and now knows of {:?} only",
-                    paxos.id(),
-                    old.accepted,
-                    new.accepted
-                ),
-            ));
+            let sentence = format!("{node} had accepted {:?}, and now only {:?}", old.accepted, new.accepted);
+            return Err(BrokenInvariant::new("acceptances kept", sentence));
         }
         past.durable = new.clone();
         Ok(())
@@ -137,16 +124,11 @@ impl<V: Value> History<V> {
             Phase::Accepting(proposal) => Some(proposal),
             _ => None,
         };
-        for proposal in voted.chain(proposed) {
-            let known = self.proposals.entry(proposal.ballot).or_insert_with(|| proposal.value.clone());
-            if *known != proposal.value {
-                return Err(BrokenInvariant::new(
-                    "one value a ballot",
-                    format!(
-                        "under {} both {known:?} and {:?} were proposed",
-                        proposal.ballot, proposal.value
-                    ),
-                ));
+        for Proposal { ballot, value } in voted.chain(proposed) {
+            let known = self.proposals.entry(*ballot).or_insert_with(|| value.clone());
+            if known != value {
+                let sentence = format!("under {ballot} both {known:?} and {value:?} were proposed");
+                return Err(BrokenInvariant::new("one value a ballot", sentence));
             }
         }
         let past = self.acceptors.entry(paxos.id()).or_default();
@@ -172,13 +154,8 @@ impl<V: Value> History<V> {
             }
             match &self.chosen {
                 Some(first) if first.value != *value => {
-                    return Err(BrokenInvariant::new(
-                        "P2b",
-                        format!(
-                            "{:?} was chosen under {}, and now {value:?} is under {ballot}",
-                            first.value, first.ballot
-                        ),
-                    ));
+                    let sentence = format!("{first:?} was chosen, and now {ballot}: {value:?}");
+                    return Err(BrokenInvariant::new("P2b", sentence));
                 }
                 Some(_) => {}
                 None => self.chosen = Some(Proposal { ballot: *ballot, value: value.clone() }),
@@ -214,14 +191,9 @@ impl<V: Value> History<V> {
         if free || reported.any(|vote| below(Some(*vote)) >= config.prepare_quorum) {
             return Ok(());
         }
-        Err(BrokenInvariant::new(
-            "P2c",
-            format!(
-                "{} puts {value:?} to the vote under {ballot}, but no quorum bound by that \
-             ballot allows it",
-                paxos.id()
-            ),
-        ))
+        let sentence =
+            format!("{} proposes {ballot}: {value:?}, which no promised quorum allows", paxos.id());
+        Err(BrokenInvariant::new("P2c", sentence))
     }
 
     /// Agreement and validity (section 2.1): a value that is learned was chosen, no two nodes learn
@@ -230,22 +202,17 @@ impl<V: Value> History<V> {
         let Some(value) = paxos.learned() else { return Ok(()) };
         let (first, known) = self.learned.get_or_insert_with(|| (paxos.id(), value.clone()));
         if known != value {
-            return Err(BrokenInvariant::new(
-                "agreement",
-                format!("{first} learned {known:?}, {} learned {value:?}", paxos.id()),
-            ));
+            let sentence = format!("{first} learned {known:?}, {} learned {value:?}", paxos.id());
+            return Err(BrokenInvariant::new("agreement", sentence));
         }
         if !self.proposed.contains(value) {
-            return Err(BrokenInvariant::new(
-                "validity",
-                format!("{} learned {value:?}, which no client proposed", paxos.id()),
-            ));
+            let sentence = format!("{} learned {value:?}, which no client proposed", paxos.id());
+            return Err(BrokenInvariant::new("validity", sentence));
         }
         if self.chosen.as_ref().is_none_or(|chosen| chosen.value != *value) {
-            return Err(BrokenInvariant::new(
-                "only chosen is learned",
-                format!("{} learned {value:?}, and chosen is {:?}", paxos.id(), self.chosen),
-            ));
+            let sentence =
+                format!("{} learned {value:?}, and a quorum accepted {:?}", paxos.id(), self.chosen);
+            return Err(BrokenInvariant::new("only chosen is learned", sentence));
         }
         Ok(())
     }
@@ -257,45 +224,27 @@ impl<V: Value> History<V> {
 }
 
 /// Agreement in a single state: no two nodes have learned different values, and no quorum of
-/// durable votes differs from what was learned.
+/// durable votes differs from the learned value.
 ///
 /// # Errors
-/// Which nodes disagree, as a sentence.
+/// When two nodes disagree.
 pub fn agreement<'a, V: Value + 'a>(
     nodes: impl IntoIterator<Item = &'a Paxos<V>> + Clone,
 ) -> Result<(), BrokenInvariant> {
-    let mut first: Option<&Paxos<V>> = None;
-    for node in nodes.clone().into_iter().filter(|node| node.learned().is_some()) {
-        match first {
-            Some(first) if first.learned() != node.learned() => {
-                return Err(BrokenInvariant::new(
-                    "agreement",
-                    format!(
-                        "{} learned {:?}, {} learned {:?}",
-                        first.id(),
-                        first.learned(),
-                        node.id(),
-                        node.learned()
-                    ),
-                ));
-            }
-            _ => first = Some(node),
-        }
+    let nodes = || nodes.clone().into_iter();
+    let learners = || nodes().filter_map(|node| Some((node, node.learned()?)));
+    let Some((first, learned)) = learners().next() else { return Ok(()) };
+    let broken = |rival| {
+        Err(BrokenInvariant::new("agreement", format!("{} learned {learned:?}, {rival}", first.id())))
+    };
+    if let Some((other, value)) = learners().find(|(_, value)| *value != learned) {
+        return broken(format!("{} learned {value:?}", other.id()));
     }
-    let Some((learned, node)) = first.and_then(|node| Some((node.learned()?, node))) else { return Ok(()) };
-    for accepted in nodes.clone().into_iter().filter_map(|node| node.durable_pledge().accepted.as_ref()) {
-        let same = |other: &&Paxos<V>| other.durable_pledge().accepted.as_ref() == Some(accepted);
-        let votes = nodes.clone().into_iter().filter(same).count();
-        if votes >= node.config().accept_quorum && accepted.value != *learned {
-            return Err(BrokenInvariant::new(
-                "agreement",
-                format!(
-                    "{} learned {learned:?}, and {votes} acceptors hold {:?} under {}",
-                    node.id(),
-                    accepted.value,
-                    accepted.ballot
-                ),
-            ));
+    let votes = || nodes().filter_map(|node| node.durable_pledge().accepted.as_ref());
+    for accepted in votes().filter(|accepted| accepted.value != *learned) {
+        let count = votes().filter(|other| *other == accepted).count();
+        if count >= first.config().accept_quorum {
+            return broken(format!("and {count} acceptors hold {accepted:?}"));
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The learner: it knows the outcome once a quorum has accepted one proposal, or when it is told.
+//! The learner: it knows the outcome once a quorum has accepted one proposal, or when another node
+//! sends it.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -47,7 +48,7 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Records the outcome and answers the clients. If this node proposed it, also tells the
+    /// Records the outcome and answers the clients. If this node proposed it, also sends it to the
     /// learners.
     pub(super) fn learn(&mut self, value: V, is_own: bool, fx: &mut Fx<V>) {
         if self.learner.learned.is_some() {
@@ -71,7 +72,7 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Asks all acceptors what they have accepted. Repeated after each
+    /// Requests the votes of all acceptors. Repeated after each
     /// [`Config::retry`](super::Config::retry) until the outcome is known.
     pub(super) fn inquire(&mut self, fx: &mut Fx<V>) {
         if self.learner.learned.is_some() {

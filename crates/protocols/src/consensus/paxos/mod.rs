@@ -13,24 +13,24 @@
 //!
 //! - **A ballot is never used twice.** It consists of a round and the proposer's id, and is written
 //!   to disk before any message names it (paper, sections 2.2 and 2.5): `proposer.rs`.
-//! - **Phase 1**: a proposer asks the acceptors to promise its ballot. An acceptor promises unless
-//!   it has promised a higher one, and reports the highest-numbered proposal that it has accepted
-//!   (section 2.2). A promise that reports no proposal binds as well: `acceptor.rs`.
+//! - **Phase 1**: a proposer sends its ballot to the acceptors. An acceptor promises unless it has
+//!   promised a higher one, and reports the highest-numbered proposal that it has accepted (section
+//!   2.2). A promise that reports no proposal binds as well: `acceptor.rs`.
 //! - **Phase 2**: with promises from a quorum, the proposer proposes *the value of the
 //!   highest-numbered proposal reported*, or its own value if there was none. An acceptor accepts
 //!   unless it has promised a higher ballot (P1a): `proposer.rs`, `acceptor.rs`.
 //! - **A value is chosen** when a quorum of acceptors has accepted it under one ballot. The
-//!   proposer that sees this tells the learners, or each acceptor tells them (section 2.3):
-//!   `learner.rs`.
+//!   proposer that sees this notifies the learners, or each acceptor sends them its vote (section
+//!   2.3): `learner.rs`.
 //! - **Promises and acceptances are on disk before they are sent** (section 2.5): an answer is held
 //!   back until its write is durable.
 //!
 //! Every node has the code of all three roles and plays those that the [`Config`] gives it.
-//! Proposers, acceptors and learners may be the same nodes or not. A node asks its own acceptor
+//! Proposers, acceptors and learners may be the same nodes or not. A node calls its own acceptor
 //! without a message, and that answer also counts only when it is durable.
 //!
 //! Why this is safe: any two quorums have an acceptor in common. If a value is chosen under ballot
-//! n, then phase 1 of each higher ballot hears from an acceptor that accepted it. Any
+//! n, then phase 1 of each higher ballot gets a promise from an acceptor that accepted it. Any
 //! higher-numbered proposal that is reported was made by the same rule. So by induction all higher
 //! ballots propose this value. `invariants.rs` states these properties as functions.
 //!
@@ -47,10 +47,10 @@
 //!
 //! # What is assumed
 //!
-//! Stable storage: what an acceptor's disk has confirmed survives a crash. If an acceptor forgets,
-//! two values can be chosen, so a node whose disk was wiped must not return under its old id. Nodes
-//! are not malicious; invalid messages are dropped and counted as `paxos.nonsense`. All nodes have
-//! the same configuration, which never changes.
+//! Stable storage: a write that an acceptor's disk has confirmed survives a crash. If an acceptor
+//! forgets, two values can be chosen, so a node whose disk was wiped must not return under its old
+//! id. Nodes are not malicious; invalid messages are dropped and counted as `paxos.nonsense`. All
+//! nodes have the same configuration, which never changes.
 //!
 //! # What it costs
 //!
@@ -58,14 +58,14 @@
 //! proposer knows the outcome (prepare, promise, accept, accepted), then one more delay and one
 //! message per learner. The nodes force 2n + 1 writes, of which 3 follow one another. If the
 //! proposer is one of the n acceptors, it takes 4(n-1) messages and 2n forced writes. `cost.rs` has
-//! the formulas, also for acceptors that tell the learners themselves. In memory, a proposer keeps
-//! one value and one vote per acceptor, and an acceptor one proposal and one ballot. On disk, each
-//! write replaces the ones before it.
+//! the formulas, also for acceptors that notify the learners themselves. In memory, a proposer
+//! keeps one value and one vote per acceptor, and an acceptor one proposal and one ballot. On disk,
+//! each write replaces the ones before it.
 //!
 //! # Where this differs from the paper, and why
 //!
-//! - *A refused proposer is told* ([`Message::Rejected`]) and backs off before its next ballot. The
-//!   paper leaves both open.
+//! - *A refused proposer gets an answer* ([`Message::Rejected`]) and backs off before its next
+//!   ballot. The paper leaves both open.
 //! - *A node that knows the outcome answers every request with it*, which ends late ballots early.
 //! - *Phase 1 and phase 2 may have quorums of different sizes* ([`Config::prepare_quorum`]): only
 //!   quorums of different phases must intersect (Howard, Malkhi and Spiegelman, "Flexible Paxos",
@@ -73,40 +73,31 @@
 //!
 //! # What is left out
 //!
-//! A sequence of decisions with a stable leader ([`multi_paxos`](super::multi_paxos)), changes
-//! of the membership, fast and generalized variants, and Byzantine faults. The outcome itself is
-//! not written to disk: a restarted node asks for it again. [`Command::Learn`] only asks acceptors:
-//! if no quorum has accepted under one ballot, only a proposer can bring about a decision.
+//! A sequence of decisions with a stable leader ([`multi_paxos`](super::multi_paxos)), changes of
+//! the membership, fast and generalized variants, and Byzantine faults. The outcome itself is not
+//! written to disk: a restarted node requests it again. [`Command::Learn`] only collects the votes
+//! of acceptors: if no quorum has accepted under one ballot, only a proposer can bring about a
+//! decision.
 //!
 //! # Example
 //!
-//! Three nodes that play every role. `n1` proposes, and the messages are carried by hand.
+//! Three nodes that play every role, driven by the simulator's manual driver. `n1` proposes.
 //!
 //! ```
-//! use std::{collections::VecDeque, sync::Arc};
-//! use synod_machine::*;
+//! use std::{sync::Arc, time::Duration};
+//! use synod_machine::NodeId;
 //! use synod_protocols::consensus::paxos::*;
 //!
 //! let names = [NodeId(1), NodeId(2), NodeId(3)];
 //! let config = Arc::new(Config::colocated(names));
-//! let mut nodes = names.map(|me| (Paxos::new(me, config.clone()), Buffer::new(First, Ticket(1))));
-//! let mut inputs = VecDeque::from([(NodeId(1), Input::Command { id: RequestId(1), command: Command::Propose('X') })]);
-//! let mut answers = Vec::new();
-//! while let Some((me, input)) = inputs.pop_front() {
-//!     let (paxos, buffer) = &mut nodes[me.0 as usize - 1];
-//!     paxos.step(&Context::at(me, Mono::ZERO), input, &mut buffer.effects());
-//!     for effect in buffer.effects.drain(..) {
-//!         match effect {
-//!             // A fast disk: a write is durable before the next message arrives anywhere.
-//!             Effect::Write { ticket, .. } => inputs.push_front((me, Input::Durable(ticket))),
-//!             Effect::Send { to, message, .. } => inputs.push_back((to, Input::Receive { from: me, message })),
-//!             Effect::Reply { reply, .. } => answers.push(reply),
-//!             _ => {}
-//!         }
-//!     }
+//! let mut cluster = synod_sim::manual::Cluster::new();
+//! for me in names {
+//!     cluster.start(me, Paxos::new(me, config.clone()));
 //! }
-//! assert_eq!(answers, [Reply::Chosen('X')]);
-//! assert!(nodes.iter().all(|(paxos, _)| paxos.learned() == Some(&'X')));
+//! let request = cluster.command(NodeId(1), Command::Propose('X'));
+//! cluster.run(Duration::from_secs(1), |_| ());
+//! assert_eq!(cluster.reply(request), Some(&Reply::Chosen('X')));
+//! assert!(cluster.machines().all(|(_, paxos)| paxos.learned() == Some(&'X')));
 //! ```
 
 mod acceptor;
@@ -155,8 +146,8 @@ pub struct Paxos<V> {
 type Fx<'a, V> = Effects<'a, Paxos<V>>;
 
 impl<V: Value> Paxos<V> {
-    /// The node `me` of the group that `config` describes. What it wrote before a restart comes
-    /// with `Input::Start`.
+    /// The node `me` of the group that `config` describes. Its writes before a restart come with
+    /// `Input::Start`.
     ///
     /// # Panics
     /// If `config` is not valid.
@@ -304,10 +295,7 @@ impl<V: Value> Paxos<V> {
 
     /// Delivers the answers of this node's own acceptor that no longer wait for the disk.
     fn deliver_local(&mut self, durable: Option<Ticket>, fx: &mut Fx<V>) {
-        while let Some((after, _)) = self.local.front()
-            && *after <= durable
-            && let Some((_, message)) = self.local.pop_front()
-        {
+        while let Some((_, message)) = self.local.pop_front_if(|(after, _)| *after <= durable) {
             self.receive(self.me, message, fx);
         }
     }

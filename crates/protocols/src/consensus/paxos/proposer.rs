@@ -100,7 +100,7 @@ impl<V: Value> Paxos<V> {
             Phase::Accepting(proposal) => (Message::Accept(proposal.clone()), None),
         };
         for acceptor in self.unanswered() {
-            // No other node may hear of a ballot that this one could forget and use again.
+            // No other node may receive a ballot that this one could forget and use again.
             match written {
                 Some(ticket) => fx.hold(ticket, |fx| fx.send(acceptor, message.clone())),
                 None => fx.send(acceptor, message.clone()),

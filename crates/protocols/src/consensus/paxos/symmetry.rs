@@ -10,6 +10,46 @@ use super::learner::Learner;
 use super::proposer::Proposer;
 use super::{Ballot, Command, Config, Event, Message, Paxos, Phase, Pledge, Proposal, Reply, Timer, Write};
 
+/// Implements [`Rename`] from patterns, each with its bindings that name nodes.
+macro_rules! rename {
+    ($($type:ident $(<$value:ident>)? { $($pattern:pat => [$($field:ident),*]),+ $(,)? })+) => {$(
+        impl$(<$value>)? Rename for $type$(<$value>)? {
+            #[allow(unused_variables, reason = "some types name no node")]
+            fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
+                match self {
+                    $($pattern => { $($field.rename(names);)* })+
+                }
+            }
+        }
+    )+};
+}
+
+rename! {
+    Proposal<V> { Self { ballot, value: _ } => [ballot] }
+    Pledge<V> { Self { promised, accepted } => [promised, accepted] }
+    Message<V> {
+        Self::Prepare { ballot } => [ballot],
+        Self::Promise { ballot, accepted } => [ballot, accepted],
+        Self::Accept(proposal) | Self::Accepted(proposal) => [proposal],
+        Self::Rejected { ballot, promised } => [ballot, promised],
+        Self::Chosen(_) | Self::Inquire => [],
+    }
+    Write<V> { Self::Attempted(ballot) => [ballot], Self::Pledged(pledge) => [pledge] }
+    Command<V> { _ => [] }
+    Reply<V> { _ => [] }
+    Event<V> { _ => [] }
+    Timer { _ => [] }
+    Phase<V> {
+        Self::Idle | Self::BackingOff => [],
+        Self::Preparing { ballot, written: _, promises } => [ballot, promises],
+        Self::Accepting(proposal) => [proposal],
+    }
+    Proposer<V> { Self { seen, wanted: _, phase, refusals: _ } => [seen, phase] }
+    Acceptor<V> { Self { pledge, durable, unsynced } => [pledge, durable, unsynced] }
+    Learner<V> { Self { learned: _, votes, waiting: _ } => [votes] }
+    Config { Self { proposers, acceptors, learners, .. } => [proposers, acceptors, learners] }
+}
+
 impl Rename for Ballot {
     fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
         let Ballot { round: _, proposer } = self;
@@ -17,110 +57,6 @@ impl Rename for Ballot {
         if *proposer != Ballot::default().proposer {
             proposer.rename(names);
         }
-    }
-}
-
-impl<V> Rename for Proposal<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let Proposal { ballot, value: _ } = self;
-        ballot.rename(names);
-    }
-}
-
-impl<V> Rename for Pledge<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let Pledge { promised, accepted } = self;
-        promised.rename(names);
-        accepted.rename(names);
-    }
-}
-
-impl<V> Rename for Message<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        match self {
-            Message::Prepare { ballot } => ballot.rename(names),
-            Message::Promise { ballot, accepted } => {
-                ballot.rename(names);
-                accepted.rename(names);
-            }
-            Message::Accept(proposal) | Message::Accepted(proposal) => proposal.rename(names),
-            Message::Rejected { ballot, promised } => {
-                ballot.rename(names);
-                promised.rename(names);
-            }
-            Message::Chosen(_) | Message::Inquire => {}
-        }
-    }
-}
-
-impl<V> Rename for Write<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        match self {
-            Write::Attempted(ballot) => ballot.rename(names),
-            Write::Pledged(pledge) => pledge.rename(names),
-        }
-    }
-}
-
-impl<V> Rename for Command<V> {
-    fn rename(&mut self, _: &dyn Fn(NodeId) -> NodeId) {}
-}
-
-impl<V> Rename for Reply<V> {
-    fn rename(&mut self, _: &dyn Fn(NodeId) -> NodeId) {}
-}
-
-impl<V> Rename for Event<V> {
-    fn rename(&mut self, _: &dyn Fn(NodeId) -> NodeId) {}
-}
-
-impl Rename for Timer {
-    fn rename(&mut self, _: &dyn Fn(NodeId) -> NodeId) {}
-}
-
-impl<V> Rename for Phase<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        match self {
-            Phase::Idle | Phase::BackingOff => {}
-            Phase::Preparing { ballot, written: _, promises } => {
-                ballot.rename(names);
-                promises.rename(names);
-            }
-            Phase::Accepting(proposal) => proposal.rename(names),
-        }
-    }
-}
-
-impl<V> Rename for Proposer<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let Proposer { seen, wanted: _, phase, refusals: _ } = self;
-        seen.rename(names);
-        phase.rename(names);
-    }
-}
-
-impl<V> Rename for Acceptor<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let Acceptor { pledge, durable, unsynced } = self;
-        pledge.rename(names);
-        durable.rename(names);
-        unsynced.rename(names);
-    }
-}
-
-impl<V> Rename for Learner<V> {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let Learner { learned: _, votes, waiting: _ } = self;
-        votes.rename(names);
-    }
-}
-
-impl Rename for Config {
-    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let Config { proposers, acceptors, learners, .. } = self;
-        proposers.rename(names);
-        acceptors.rename(names);
-        learners.rename(names);
     }
 }
 

@@ -51,7 +51,7 @@ pub struct Proposal<V> {
 /// A message between two nodes, whatever their roles.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message<V> {
-    /// Phase 1a, proposer to acceptor: asks it to promise this ballot.
+    /// Phase 1a, proposer to acceptor: requests a promise of this ballot.
     Prepare {
         /// The ballot to promise.
         ballot: Ballot,
@@ -63,7 +63,7 @@ pub enum Message<V> {
         /// The highest-numbered proposal that the acceptor has accepted, if any.
         accepted: Option<Proposal<V>>,
     },
-    /// Phase 2a, proposer to acceptor: asks it to accept this proposal.
+    /// Phase 2a, proposer to acceptor: requests a vote for this proposal.
     Accept(Proposal<V>),
     /// Phase 2b, acceptor to proposer, and to learners if so configured: it has accepted this
     /// proposal.
@@ -76,9 +76,9 @@ pub enum Message<V> {
         /// The promised ballot.
         promised: Ballot,
     },
-    /// To learners and to requests that come too late: this value is chosen.
+    /// This value is chosen. It is sent to learners, and answers requests that come too late.
     Chosen(V),
-    /// Learner to acceptor: asks what it has accepted.
+    /// Learner to acceptor: requests its vote.
     Inquire,
 }
 
@@ -87,7 +87,7 @@ pub enum Message<V> {
 pub enum Command<V> {
     /// Propose this value. The reply has the chosen value, which may be another one.
     Propose(V),
-    /// Ask for the chosen value. Proposes nothing: if no proposer is active it may wait for ever.
+    /// Request the chosen value. Proposes nothing: if no proposer is active it may wait for ever.
     Learn,
 }
 
@@ -131,7 +131,7 @@ impl<V> Default for Pledge<V> {
     }
 }
 
-/// What must survive a crash. The newest write replaces all older ones.
+/// The state that must survive a crash. The newest write replaces all older ones.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Write<V> {
     /// Written by a proposer that is not an acceptor: the highest ballot it has used (section 2.5:
@@ -148,7 +148,7 @@ pub enum Timer {
     Attempt,
     /// A proposer repeats its request to the acceptors that did not answer.
     Retry,
-    /// A learner repeats its question.
+    /// A learner repeats its request.
     Learn,
 }
 

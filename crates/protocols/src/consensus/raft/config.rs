@@ -73,31 +73,31 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// Deliberate bugs, to test that the checkers find them. Each is switched in the code that it
-/// breaks.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Flaws {
-    /// Answers are sent, and a leader counts itself, before the disk has the entries or the vote.
-    pub reply_before_durable: bool,
-    /// A restarted node has forgotten its vote.
-    pub forget_vote: bool,
-    /// Entries of older terms are committed by counting replicas (the paper's figure 8).
-    pub commit_older_term: bool,
-    /// A leader serves reads without checking that it still leads.
-    pub read_without_quorum: bool,
-    /// A follower's read uses the answer to a request that was sent before the read arrived.
-    pub read_joins_question: bool,
-    /// Leases ignore the drift of clocks.
-    pub lease_ignores_drift: bool,
-    /// Candidates with shorter logs get votes.
-    pub vote_for_stale_log: bool,
-    /// A membership change skips the joint phase.
-    pub skip_joint: bool,
-    /// A follower accepts entries without checking the preceding one.
-    pub append_without_check: bool,
-    /// The lease stays valid during a transfer of leadership.
-    pub lease_survives_transfer: bool,
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the invariants find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// Votes and entries are acknowledged, and a leader counts itself, before they are durable.
+        reply_before_durable,
+        /// A restarted node forgets its vote, and helps to elect a second leader.
+        forget_vote,
+        /// Entries of older terms are committed by counting replicas, and are lost (figure 8).
+        commit_older_term,
+        /// A leader serves reads without checking that it still leads.
+        read_without_quorum,
+        /// A follower's read uses the answer to a request that was sent before the read arrived.
+        read_joins_question,
+        /// Leases ignore the drift of clocks.
+        lease_ignores_drift,
+        /// Votes are given to candidates whose logs are behind.
+        vote_for_stale_log,
+        /// A membership change skips the joint phase.
+        skip_joint,
+        /// A follower accepts entries without checking the entry before them.
+        append_without_check,
+        /// The lease stays valid during a transfer of leadership.
+        lease_survives_transfer,
+    }
 }
 
 impl Default for Config {

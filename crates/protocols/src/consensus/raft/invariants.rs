@@ -8,10 +8,10 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use core::hash::{Hash, Hasher};
 
-use synod_machine::{Fingerprint, NodeId};
+use synod_machine::{BrokenInvariant, Fingerprint, NodeId};
 
 use super::{Configuration, Entry, EntryId, Index, Raft, Role, Term};
 use crate::quorum::Voters;
@@ -118,11 +118,19 @@ impl History {
         views.iter().try_for_each(|(_, raft)| self.observe(raft))
     }
 
-    /// Observes one node. Enough after each step if it is the node that made the step.
+    /// As [`History::check_step`], with the error as a sentence that begins with the property.
     ///
     /// # Errors
-    /// The first property that does not hold, as a sentence.
+    /// The first property that does not hold.
     pub fn observe(&mut self, raft: &Raft) -> Result<(), String> {
+        self.check_step(raft).map_err(|broken| broken.to_string())
+    }
+
+    /// Observes the node that has made a step.
+    ///
+    /// # Errors
+    /// The first property that does not hold.
+    pub fn check_step(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         self.votes_durable(raft)?;
         self.entries_durable(raft)?;
         self.never_back(raft)?;
@@ -138,7 +146,7 @@ impl History {
     }
 
     /// Election Safety (paper, figure 3): at most one leader is elected in a term.
-    fn election_safety(&mut self, raft: &Raft) -> Result<(), String> {
+    fn election_safety(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         if raft.role() != Role::Leader {
             return Ok(());
         }
@@ -146,22 +154,20 @@ impl History {
         if leader == raft.id() {
             return Ok(());
         }
-        Err(format!("election safety: {leader} and {} both lead in {}", raft.id(), raft.term()))
+        let sentence = format!("{leader} and {} both lead in {}", raft.id(), raft.term());
+        Err(BrokenInvariant::new("election safety", sentence))
     }
 
     /// Leader Append-Only (paper, figure 3): a leader never overwrites or deletes entries in its
     /// log; it only appends.
-    fn leader_append_only(&self, raft: &Raft) -> Result<(), String> {
+    fn leader_append_only(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let Some(past) = self.living(raft) else { return Ok(()) };
         let same = past.role == Role::Leader && raft.role() == Role::Leader && past.term == raft.term();
         let last = raft.log().last();
         if same && (past.generation != raft.log().generation() || last.index < past.last.index) {
-            return Err(format!(
-                "leader append-only: {} leads in {} and its log went from {:?} to {last:?}",
-                raft.id(),
-                raft.term(),
-                past.last
-            ));
+            let (node, term, before) = (raft.id(), raft.term(), past.last);
+            let sentence = format!("{node} leads in {term} and its log went from {before:?} to {last:?}");
+            return Err(BrokenInvariant::new("leader append-only", sentence));
         }
         Ok(())
     }
@@ -169,7 +175,7 @@ impl History {
     /// Log Matching (paper, figure 3): if two logs have an entry with the same index and term, they
     /// are identical up to it. By induction it is enough that entries with the same id have the
     /// same payload and the same predecessor.
-    fn log_matching(&mut self, raft: &Raft) -> Result<(), String> {
+    fn log_matching(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let log = raft.log();
         let known = match self.living(raft) {
             Some(past) if past.generation == log.generation() => past.last.index,
@@ -180,12 +186,9 @@ impl History {
             let found = Known { previous, digest: digest(entry) };
             let first = *self.entries.entry(entry.id()).or_insert(found);
             if first != found {
-                return Err(format!(
-                    "log matching: {} has another entry, or another predecessor, at {} of {} than others had",
-                    raft.id(),
-                    entry.index,
-                    entry.term
-                ));
+                let (node, id) = (raft.id(), entry.id());
+                let sentence = format!("{node} has another entry or predecessor than others at {id:?}");
+                return Err(BrokenInvariant::new("log matching", sentence));
             }
             previous = entry.term;
         }
@@ -194,7 +197,7 @@ impl History {
 
     /// Leader Completeness (paper, figure 3): an entry committed in a term is in the log of every
     /// leader of later terms.
-    fn leader_completeness(&self, raft: &Raft) -> Result<(), String> {
+    fn leader_completeness(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let already =
             self.living(raft).is_some_and(|past| past.role == Role::Leader && past.term == raft.term());
         if raft.role() != Role::Leader || already {
@@ -203,13 +206,11 @@ impl History {
         let log = raft.log();
         for (index, committed) in self.committed.range(log.first()..) {
             if committed.by < raft.term() && log.term(*index) != Some(committed.term) {
-                return Err(format!(
-                    "leader completeness: {} leads in {} without the entry of {} at {index}, which was committed in {}",
-                    raft.id(),
-                    raft.term(),
-                    committed.term,
-                    committed.by
-                ));
+                let (node, now, Committed { term, by, .. }) = (raft.id(), raft.term(), committed);
+                let sentence = format!(
+                    "{node} leads in {now} without the entry of {term} at {index}, committed in {by}"
+                );
+                return Err(BrokenInvariant::new("leader completeness", sentence));
             }
         }
         Ok(())
@@ -218,7 +219,7 @@ impl History {
     /// State Machine Safety (paper, figure 3): no two nodes apply different entries at one index.
     /// Also, a committed entry is durable at a majority, or it could be lost (paper, section 5.1:
     /// persistent state).
-    fn state_machine_safety(&mut self, raft: &Raft) -> Result<(), String> {
+    fn state_machine_safety(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let log = raft.log();
         let Some(before) = self.living(raft).map(|past| past.commit) else { return Ok(()) };
         let mut news = None;
@@ -231,13 +232,9 @@ impl History {
                 }
                 Some(first) if (first.term, first.digest) == (found.term, found.digest) => {}
                 Some(first) => {
-                    return Err(format!(
-                        "state machine safety: {} commits an entry of {} at {}, others one of {}",
-                        raft.id(),
-                        found.term,
-                        entry.index,
-                        first.term
-                    ));
+                    let (node, id) = (raft.id(), entry.id());
+                    let sentence = format!("{node} commits {id:?}, and others an entry of {}", first.term);
+                    return Err(BrokenInvariant::new("state machine safety", sentence));
                 }
             }
         }
@@ -248,56 +245,48 @@ impl History {
     }
 
     /// The entry that a node is the first to commit is durable at a majority of its configuration.
-    fn committed_durable(&self, raft: &Raft, id: EntryId) -> Result<(), String> {
+    fn committed_durable(&self, raft: &Raft, id: EntryId) -> Result<(), BrokenInvariant> {
         let holds = |node: NodeId| self.nodes.get(&node).is_some_and(|past| past.disk.holds(id));
         let decided = |c: &Configuration| Voters::joint(&c.voters, &c.outgoing).decided_by(holds);
         // In one step a leader may commit by one configuration and enter the next.
         if decided(raft.configuration()) || decided(raft.log().configuration_at(raft.commit())) {
             return Ok(());
         }
-        Err(format!(
-            "durability: {} commits {} of {} which no majority has on disk",
-            raft.id(),
-            id.index,
-            id.term
-        ))
+        let sentence = format!("{} commits {id:?}, which no majority has on disk", raft.id());
+        Err(BrokenInvariant::new("durability", sentence))
     }
 
     /// Terms and commit indices do not fall between restarts (paper, figure 2: "increases
     /// monotonically").
-    fn never_back(&self, raft: &Raft) -> Result<(), String> {
+    fn never_back(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let Some(past) = self.living(raft) else { return Ok(()) };
         if raft.commit() < past.commit {
-            return Err(format!(
-                "monotone commit: {} went from {} to {}",
-                raft.id(),
-                past.commit,
-                raft.commit()
-            ));
+            let sentence = format!("{} went from {} to {}", raft.id(), past.commit, raft.commit());
+            return Err(BrokenInvariant::new("monotone commit", sentence));
         }
         if raft.term() < past.term {
-            return Err(format!("monotone term: {} went from {} to {}", raft.id(), past.term, raft.term()));
+            let sentence = format!("{} went from {} to {}", raft.id(), past.term, raft.term());
+            return Err(BrokenInvariant::new("monotone term", sentence));
         }
         Ok(())
     }
 
     /// A durable term and vote are neither forgotten nor changed (paper, figure 2: persistent
     /// state).
-    fn votes_durable(&self, raft: &Raft) -> Result<(), String> {
+    fn votes_durable(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let Some(past) = self.nodes.get(&raft.id()) else { return Ok(()) };
         let ((old_term, old_vote), (term, vote)) = (past.vote, raft.durable_vote());
         let kept = term > old_term || (term == old_term && (old_vote.is_none() || old_vote == vote));
         if kept {
             return Ok(());
         }
-        Err(format!(
-            "durability of votes: {} voted for {old_vote:?} in {old_term} and now has the vote {vote:?} in {term}",
-            raft.id()
-        ))
+        let sentence =
+            format!("{} had voted for {old_vote:?} in {old_term}, and now for {vote:?} in {term}", raft.id());
+        Err(BrokenInvariant::new("durability of votes", sentence))
     }
 
     /// Entries that were durable before a crash are there after it, or included in the snapshot.
-    fn entries_durable(&self, raft: &Raft) -> Result<(), String> {
+    fn entries_durable(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let Some(past) = self.nodes.get(&raft.id()).filter(|past| !past.alive) else { return Ok(()) };
         let log = raft.log();
         let Some(term) = past.disk.term(past.disk.last) else { return Ok(()) };
@@ -305,12 +294,8 @@ impl History {
         if log.base().index >= id.index || log.matches(id) {
             return Ok(());
         }
-        Err(format!(
-            "durability of entries: {} had {} of {} on disk, and lacks it after its restart",
-            raft.id(),
-            id.index,
-            id.term
-        ))
+        let sentence = format!("{} had {id:?} on disk, and lacks it after its restart", raft.id());
+        Err(BrokenInvariant::new("durability of entries", sentence))
     }
 
     fn living(&self, raft: &Raft) -> Option<&LastSeen> {

@@ -100,19 +100,21 @@
 //!
 //! let names = [NodeId(1), NodeId(2), NodeId(3)];
 //! let group = SnapshotMeta { configuration: Configuration::of(names), ..SnapshotMeta::default() };
-//! let mut nodes = names.map(|me| (Raft::new(me, Config::default(), group.clone()), Buffer::new(First, Ticket(1))));
+//! let mut nodes = names.map(|me| (Raft::new(me, Config::default(), group.clone()), Runner::<Raft>::new(Ticket(0))));
 //! let mut committed = Vec::new();
 //! let mut drive = |first: (NodeId, Input<Raft>), now: Mono| {
 //!     let mut inputs = VecDeque::from([first]);
 //!     while let Some((me, input)) = inputs.pop_front() {
-//!         let (raft, buffer) = &mut nodes[me.0 as usize - 1];
-//!         raft.step(&Context::at(me, now), input, &mut buffer.effects());
-//!         for effect in buffer.effects.drain(..) {
-//!             match effect {
-//!                 // A fast disk: a write is durable before the next message arrives anywhere.
-//!                 Effect::Write { ticket, .. } => inputs.push_front((me, Input::Durable(ticket))),
-//!                 Effect::Send { to, message, .. } => inputs.push_back((to, Input::Receive { from: me, message })),
-//!                 Effect::Emit(Event::Committed(entries)) => committed.extend(entries.into_iter().map(|e| (me, e.payload))),
+//!         let (raft, runner) = &mut nodes[me.0 as usize - 1];
+//!         let mut actions = if let Input::Durable(ticket) = input { runner.synced(ticket) } else { Vec::new() };
+//!         let mut effects = Vec::new();
+//!         runner.step(raft, &Context::at(me, now), input, &mut FirstChoice, &mut effects);
+//!         actions.extend(effects.into_iter().filter_map(|effect| runner.admit(effect)));
+//!         for action in actions {
+//!             match action {
+//!                 Action::Write(ticket, _) => inputs.push_back((me, Input::Durable(ticket))),
+//!                 Action::Send { to, message, .. } => inputs.push_back((to, Input::Receive { from: me, message })),
+//!                 Action::Emit(Event::Committed(entries)) => committed.extend(entries.into_iter().map(|e| (me, e.payload))),
 //!                 _ => {} // a real driver also arms timers and answers commands
 //!             }
 //!         }
@@ -133,6 +135,8 @@
 mod checks;
 mod config;
 mod debug;
+#[cfg(feature = "all")]
+mod describe;
 mod election;
 mod follower;
 pub mod invariants;

@@ -5,10 +5,11 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::vec::Vec;
 
-use synod_machine::{NodeId, RequestId};
+use synod_machine::{NodeId, Observed, RequestId};
 
-use super::{Entry, Report, Slot, Value};
+use super::{Entry, ReplicatedLog, Report, Slot, Value};
 use crate::BrokenInvariant;
 
 /// The part of a group's past that the properties need.
@@ -50,14 +51,13 @@ impl History {
     pub fn report(&mut self, node: NodeId, report: &Report) -> Result<(), BrokenInvariant> {
         match report {
             Report::Chosen(entries) => entries.iter().try_for_each(|entry| self.entry(node, entry)),
+            Report::Restored(slot) if *slot > self.chosen() => {
+                let sentence =
+                    format!("{node} is restored to {slot}, and only {} slots are chosen", self.chosen());
+                Err(BrokenInvariant::new("prefix", sentence))
+            }
             Report::Restored(slot) => {
-                if *slot > self.chosen() {
-                    return Err(BrokenInvariant::new(
-                        "prefix",
-                        format!("{node} is restored to {slot}, and only {} slots are chosen", self.chosen()),
-                    ));
-                }
-                self.reported.insert(node, *slot);
+                self.started(node, *slot);
                 Ok(())
             }
         }
@@ -67,18 +67,15 @@ impl History {
     fn entry(&mut self, node: NodeId, entry: &Entry) -> Result<(), BrokenInvariant> {
         let expected = self.reported(node).next();
         if entry.slot != expected {
-            return Err(BrokenInvariant::new(
-                "prefix",
-                format!("{node} reports slot {}, and slot {expected} is next", entry.slot),
-            ));
+            let sentence = format!("{node} reports slot {}, and slot {expected} is next", entry.slot);
+            return Err(BrokenInvariant::new("prefix", sentence));
         }
         self.reported.insert(node, entry.slot);
         let (first, value) = self.log.entry(entry.slot).or_insert_with(|| (node, entry.value.clone()));
         if *value != entry.value {
-            return Err(BrokenInvariant::new(
-                "agreement",
-                format!("in slot {} {first} has {value:?}, {node} has {:?}", entry.slot, entry.value),
-            ));
+            let sentence =
+                format!("in slot {} {first} has {value:?}, {node} has {:?}", entry.slot, entry.value);
+            return Err(BrokenInvariant::new("agreement", sentence));
         }
         Ok(())
     }
@@ -100,5 +97,33 @@ impl History {
             )),
             _ => Ok(()),
         }
+    }
+}
+
+/// The history of an implementation's description: its own, and that of the log.
+#[derive(Clone, Debug, Default)]
+pub struct Histories<H> {
+    /// The history for the implementation's own invariants.
+    pub own: H,
+    /// The history of the log.
+    pub log: History,
+    /// The reports of the current step. They are checked after the implementation's own
+    /// invariants, which name the cause of a violation more exactly.
+    reports: Vec<(NodeId, Report)>,
+}
+
+impl<H> Histories<H> {
+    /// Checks the log after the implementation has checked its own invariants.
+    pub(crate) fn observe<L: ReplicatedLog>(
+        &mut self,
+        node: NodeId,
+        seen: Observed<'_, L>,
+    ) -> Result<(), BrokenInvariant> {
+        match seen {
+            Observed::Restart { .. } => self.log.started(node, Slot(0)),
+            Observed::Event(event) => self.reports.extend(L::report(event).map(|report| (node, report))),
+            _ => self.reports.drain(..).try_for_each(|(node, report)| self.log.report(node, &report))?,
+        }
+        Ok(())
     }
 }

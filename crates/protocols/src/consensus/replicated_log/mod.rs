@@ -46,11 +46,14 @@ mod multi_paxos;
 mod raft;
 
 use alloc::collections::BTreeSet;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
 use synod_machine::{Machine, NodeId};
+
+use crate::words::text;
 
 /// A position in the log. The first has 1; 0 stands before it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -69,12 +72,6 @@ impl fmt::Display for Slot {
     }
 }
 
-impl fmt::Debug for Slot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
 /// A value that can be chosen in a slot.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Value {
@@ -86,33 +83,18 @@ pub enum Value {
     Members(BTreeSet<NodeId>),
 }
 
-impl fmt::Debug for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Value::Noop => f.write_str("-"),
-            Value::Commands(commands) => format_list(commands.iter().map(|command| Text(command)), f),
-            Value::Members(members) => format_list(members.iter(), f),
-        }
+synod_machine::words! {
+    Slot { slot => "{slot}"; }
+    Value {
+        Self::Noop => "-";
+        Self::Commands(commands) => "{}", joined(commands.iter().map(|command| text(command)));
+        Self::Members(members) => "{}", joined(members.iter());
     }
 }
 
-fn format_list(items: impl Iterator<Item = impl fmt::Display>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    for (number, item) in items.enumerate() {
-        write!(f, "{}{item}", if number == 0 { "" } else { "+" })?;
-    }
-    Ok(())
-}
-
-/// A command as text: its first characters.
-pub(crate) struct Text<'a>(pub &'a [u8]);
-
-impl fmt::Display for Text<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const BYTES_MAX: usize = 12;
-        let shown = &self.0[..self.0.len().min(BYTES_MAX)];
-        write!(f, "{}", shown.escape_ascii())?;
-        if shown.len() < self.0.len() { f.write_str("…") } else { Ok(()) }
-    }
+/// The items with `+` between them.
+fn joined(items: impl Iterator<Item = impl ToString>) -> String {
+    items.map(|item| item.to_string()).collect::<Vec<_>>().join("+")
 }
 
 /// A chosen value.
@@ -158,6 +140,27 @@ pub enum Answer {
     Refused,
     /// Whether the command will be chosen is not known.
     Unknown,
+}
+
+/// The configuration of a whole group, for the descriptions of both implementations.
+#[derive(Clone, Debug)]
+pub struct GroupConfig<C> {
+    /// The options of each node.
+    pub options: C,
+    /// The first members. Other nodes may join later.
+    pub members: BTreeSet<NodeId>,
+}
+
+impl<C> GroupConfig<C> {
+    /// A group with these options and first members.
+    pub fn new(options: C, members: impl IntoIterator<Item = NodeId>) -> Self {
+        GroupConfig { options, members: members.into_iter().collect() }
+    }
+
+    /// The members that a node knows at its first start: none if it joins later.
+    pub fn known_at(&self, node: NodeId) -> BTreeSet<NodeId> {
+        if self.members.contains(&node) { self.members.clone() } else { BTreeSet::new() }
+    }
 }
 
 /// A node that keeps a replicated log.

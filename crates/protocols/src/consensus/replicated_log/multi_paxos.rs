@@ -39,12 +39,8 @@ impl ReplicatedLog for MultiPaxos {
     fn report(event: &Event) -> Option<Report> {
         match event {
             Event::Chosen { first, values } => {
-                let entry = |(slot, value): (u64, &_)| Entry {
-                    slot: Slot(slot),
-                    ballot: 0,
-                    value: Clone::clone(value),
-                };
-                Some(Report::Chosen((first.0..).zip(values).map(entry).collect()))
+                let entry = |(slot, value)| Entry { slot: Slot(slot), ballot: 0, value };
+                Some(Report::Chosen((first.0..).zip(values.iter().cloned()).map(entry).collect()))
             }
             Event::Restored(snapshot) => Some(Report::Restored(snapshot.slot)),
             Event::Leader(_) => None,

@@ -24,8 +24,7 @@ pub fn coordination<'a>(
     }
     let (Some(attacks), Some((stays, received))) = (attacks, stays) else { return Ok(()) };
     let plural = if received == 1 { "" } else { "s" };
-    Err(BrokenInvariant::new(
-        "coordination",
-        format!("{attacks} attacks alone: {stays} has received {received} message{plural}, and stays"),
-    ))
+    let sentence =
+        format!("{attacks} attacks alone: {stays} has received {received} message{plural}, and stays");
+    Err(BrokenInvariant::new("coordination", sentence))
 }

@@ -52,12 +52,12 @@
 //! as one over the number of messages, but not zero (Varghese and Lynch, "A Tradeoff Between Safety
 //! and Liveness for Randomized Coordinated Attack Protocols", PODC 1992).
 
-use core::fmt;
 use core::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
 
 pub mod cost;
+mod describe;
 pub mod invariants;
 
 /// This file, for programs that print the text above.
@@ -124,26 +124,11 @@ impl Message {
     }
 }
 
-impl fmt::Debug for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.number {
-            0 | 1 => f.write_str("attack"),
-            number => write!(f, "received {}", number - 1),
-        }
-    }
-}
-
 /// A request to the first general.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Command {
     /// Attack at dawn, together with the other.
     Attack,
-}
-
-impl fmt::Debug for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("attack at dawn")
-    }
 }
 
 /// A general's action at dawn.
@@ -155,23 +140,11 @@ pub enum Event {
     Stays,
 }
 
-impl fmt::Debug for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Event::Attacks { "attacks" } else { "stays" })
-    }
-}
-
 /// The timers of a general.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     /// The time of the attack.
     Dawn,
-}
-
-impl fmt::Debug for Timer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("dawn")
-    }
 }
 
 /// A general.

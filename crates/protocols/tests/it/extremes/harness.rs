@@ -50,6 +50,8 @@ pub struct Trial<M: Describe> {
     pub survives_lies: bool,
     /// Whether lies can make the nodes send messages without end. A run then ends early.
     pub may_storm: bool,
+    /// An invariant that is not checked, because an absurd value can break it unnoticed.
+    pub excused: Option<&'static str>,
     /// A check after every event, in addition to the invariants of the description.
     pub look: fn(&World<M>) -> Result<(), String>,
     /// Changes the world before the nodes start.
@@ -63,15 +65,18 @@ pub struct Trial<M: Describe> {
 pub struct Checks<M: Describe> {
     pub group: Group<M>,
     lied: bool,
+    excused: Option<&'static str>,
     work: fn(M::Job) -> Option<M::Done>,
 }
 
 impl<M: Describe> Checks<M> {
     fn observe(&mut self, node: NodeId, observed: Observed<'_, M>) -> Result<(), String> {
         if self.lied {
-            Ok(())
-        } else {
-            self.group.observe(node, observed).map_err(|broken| broken.to_string())
+            return Ok(());
+        }
+        match self.group.observe(node, observed) {
+            Err(broken) if Some(broken.property) != self.excused => Err(broken.to_string()),
+            _ => Ok(()),
         }
     }
 }
@@ -119,6 +124,7 @@ impl<M: Describe<Message: Fields> + Clone> Trial<M> {
             knows_members: true,
             survives_lies: true,
             may_storm: false,
+            excused: None,
             look: |_| Ok(()),
             prepare: |_| {},
             work: |_| None,
@@ -195,7 +201,12 @@ struct Run<'a, M: Describe> {
 
 impl<'a, M: Describe + Clone> Run<'a, M> {
     fn new(trial: &'a Trial<M>, seed: u64) -> Self {
-        let checks = Checks { group: Group::new(trial.config.clone()), lied: false, work: trial.work };
+        let checks = Checks {
+            group: Group::new(trial.config.clone()),
+            lied: false,
+            excused: trial.excused,
+            work: trial.work,
+        };
         let mut world = Cluster::with(checks).seeded(seed);
         world.delay = Delay::micros(500, 4_000);
         (trial.prepare)(&mut world);

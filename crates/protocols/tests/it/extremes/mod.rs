@@ -8,9 +8,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 mod alteration;
-mod consensus;
 mod harness;
-mod trial;
 
 pub use harness::{Trial, World};
 
@@ -32,33 +30,6 @@ macro_rules! trials {
             }
         }
     )+};
-}
-
-/// One mechanism's two tests, and its name for the list of all.
-macro_rules! old_trials {
-    ($($name:ident: $trial:ty, $machine:literal;)*) => {
-        $(mod $name {
-            #[test]
-            fn each_field() {
-                crate::extremes::trial::withstands_each_field::<$trial>();
-            }
-
-            #[test]
-            fn many_fields() {
-                crate::extremes::trial::withstands_many_fields::<$trial>();
-            }
-        })*
-        /// Where the machines that are tried are implemented.
-        const TRIED: &[&str] = &[$($machine),*];
-    };
-}
-
-old_trials! {
-    raft: crate::extremes::consensus::Raft, "consensus/raft/mod.rs";
-    ben_or: crate::extremes::consensus::BenOr, "consensus/ben_or/mod.rs";
-    flp: crate::extremes::consensus::Flp, "consensus/flp/mod.rs";
-    two_generals: crate::extremes::consensus::TwoGenerals, "consensus/two_generals/mod.rs";
-    multi_paxos: crate::extremes::consensus::MultiPaxos, "consensus/multi_paxos/mod.rs";
 }
 
 /// The folders of machines that are tried as parts of others.
@@ -85,10 +56,7 @@ fn sources(top: &str) -> Vec<(String, String)> {
 #[test]
 fn every_machine_is_tried() {
     let tests = sources("tests/it");
-    let has_trial = |folder: &str| {
-        TRIED.iter().any(|file| file.starts_with(folder))
-            || tests.iter().any(|(_, text)| text.contains(&format!("\"{folder}\" =>")))
-    };
+    let has_trial = |folder: &str| tests.iter().any(|(_, text)| text.contains(&format!("\"{folder}\" =>")));
     let machines = sources("src").into_iter().filter(|(_, text)| text.contains(" Machine for "));
     let untried: BTreeSet<String> = machines
         .map(|(folder, _)| folder)

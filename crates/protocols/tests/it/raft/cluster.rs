@@ -1,75 +1,74 @@
-//! What a Raft cluster has around it: a state machine beside each node, with its snapshots, and the
-//! invariants.
+//! [`Replicas`]: the state machines beside the nodes of a Raft group, with their snapshots.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_machine::*;
-use synod_protocols::consensus::raft::invariants::History;
 use synod_protocols::consensus::raft::*;
+use synod_protocols::consensus::replicated_log::Slot;
 
-use crate::steered::{World, boot, world};
+use crate::steered::{self, World, boot, configured};
 
-pub type Cluster = World<StateMachines>;
+pub type Cluster = World<Replicas>;
 
 /// A state machine that keeps all commands.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct StateMachine {
     pub point: SnapshotMeta,
     pub commands: Vec<Bytes>,
 }
 
-/// A node's state machine, and what it needs besides.
-#[derive(Clone, Debug, Default)]
+/// A node's state machine and its worker.
+#[derive(Default)]
 pub struct Replica {
-    pub config: Config,
     pub machine: StateMachine,
-    /// What a crash leaves.
+    /// The state that survives a crash.
     persisted: StateMachine,
     /// The snapshots that its peers are reading.
     snapshots: BTreeMap<NodeId, StateMachine>,
-    /// Commands of a snapshot that is coming in.
+    /// The commands of a snapshot that is being received.
     partial: Vec<Bytes>,
-    /// The next chunk that comes in is found to be damaged.
+    /// Whether the next received chunk counts as damaged.
     pub spoils_next: bool,
 }
 
-/// The state machines of all nodes.
-pub struct StateMachines {
+/// The state machines of all nodes, and the invariants of the group.
+pub struct Replicas {
+    pub group: Group<Raft>,
     pub replicas: BTreeMap<NodeId, Replica>,
-    pub history: History,
-    /// How many commands a chunk of a snapshot has.
+    /// The number of commands in a chunk of a snapshot.
     pub chunk_commands: usize,
 }
 
-impl Default for StateMachines {
+impl Default for Replicas {
     fn default() -> Self {
-        StateMachines { replicas: BTreeMap::new(), history: History::default(), chunk_commands: 2 }
+        Replicas {
+            group: Group::new(Raft::default_config(&[])),
+            replicas: BTreeMap::new(),
+            chunk_commands: 2,
+        }
     }
 }
 
-pub fn new() -> Cluster {
-    world(StateMachines::default(), [])
+/// A group of nodes with these options.
+pub fn world(nodes: &[NodeId], options: &str) -> Cluster {
+    let group = Group::new(configured::<Raft>(nodes, options));
+    steered::world(Replicas { group, ..Replicas::default() }, nodes.iter().copied())
 }
 
-pub fn add(cluster: &mut Cluster, id: NodeId, config: Config, first: Configuration) {
-    cluster.environment.stage.add(id, config, first);
-    boot(cluster, id);
-}
-
+/// The leader of the highest term.
 pub fn leader(cluster: &Cluster) -> Option<NodeId> {
     let leaders = cluster.machines().filter(|(_, raft)| raft.role() == Role::Leader);
     leaders.max_by_key(|(_, raft)| raft.term()).map(|(id, _)| id)
 }
 
-/// Persists the state machine and lets the log be cut.
+/// Persists a state machine, and compacts the log.
 pub fn compact(cluster: &mut Cluster, id: NodeId) {
     let point = cluster.environment.stage.persist(id);
     cluster.step(id, Input::Command { id: RequestId(0), command: Command::Compact(point) });
 }
 
-/// Gives a node a past: it comes back with entries of these terms, and has voted for nobody in
-/// `term`.
+/// Restarts a node in `term`, without a vote, on a log with entries of these terms.
 pub fn remember(cluster: &mut Cluster, id: NodeId, terms: &[u64], term: u64) {
     cluster.wipe(id);
     let entry =
@@ -82,28 +81,25 @@ pub fn remember(cluster: &mut Cluster, id: NodeId, terms: &[u64], term: u64) {
     boot(cluster, id);
 }
 
-impl StateMachines {
-    pub fn add(&mut self, id: NodeId, config: Config, first: Configuration) {
-        let point = SnapshotMeta { configuration: first, ..SnapshotMeta::default() };
-        let persisted = StateMachine { point, ..StateMachine::default() };
-        self.replicas.insert(id, Replica { config, persisted, ..Replica::default() });
-    }
-
+impl Replicas {
     pub fn replica(&mut self, id: NodeId) -> &mut Replica {
-        self.replicas.get_mut(&id).expect("a node of the cluster")
+        self.replicas.entry(id).or_default()
     }
 
-    /// A node starts with what its last life has persisted.
+    /// The machine of a node that starts with the state that it has persisted.
     pub fn raft(&mut self, id: NodeId) -> Raft {
-        self.history.restarted(id);
-        let replica = self.replica(id);
-        replica.machine = replica.persisted.clone();
-        replica.snapshots.clear();
-        replica.partial.clear();
-        Raft::new(id, replica.config.clone(), replica.machine.point.clone())
+        let first = self.group.reboot(id, false);
+        let mut persisted = std::mem::take(&mut self.replica(id).persisted);
+        if persisted.point.index == Index(0) {
+            persisted.point = first.log().base_meta();
+        }
+        let point = persisted.point.clone();
+        *self.replica(id) = Replica { machine: persisted.clone(), persisted, ..Replica::default() };
+        self.group.history.log.started(id, Slot(point.index.0));
+        Raft::new(id, first.config().clone(), point)
     }
 
-    /// Makes a state machine durable as it stands.
+    /// Makes the present state of a state machine durable.
     pub fn persist(&mut self, id: NodeId) -> SnapshotMeta {
         let replica = self.replica(id);
         replica.persisted = replica.machine.clone();
@@ -115,7 +111,6 @@ impl Replica {
     pub fn apply(&mut self, entries: &[Entry]) {
         let StateMachine { point, commands } = &mut self.machine;
         for entry in entries {
-            assert_eq!(entry.index.0, point.index.0 + 1, "entries are reported in order, without gap");
             (point.index, point.term) = (entry.index, entry.term);
             match &entry.payload {
                 Payload::Command(bytes) => commands.push(bytes.clone()),
@@ -125,7 +120,8 @@ impl Replica {
         }
     }
 
-    /// Snapshots in chunks of a few commands, each with its length before it.
+    /// Reads and installs snapshots. A chunk has a few commands, each followed by a newline, and
+    /// its cursor is the number of the first one.
     pub fn work(&mut self, job: Job, chunk_commands: usize) -> Option<Done> {
         match job {
             Job::Read { peer, point, cursor } => {
@@ -136,17 +132,12 @@ impl Replica {
                 let Some(snapshot) = snapshot.filter(|s| point.is_none_or(|point| point == s.point)) else {
                     return Some(Done::Unreadable { peer });
                 };
-                let first = cursor.first().map_or(0, |place| usize::from(*place));
-                let end = (first + chunk_commands).min(snapshot.commands.len());
-                let mut data = Vec::new();
-                for command in &snapshot.commands[first..end] {
-                    data.push(u8::try_from(command.len()).expect("short commands"));
-                    data.extend_from_slice(command);
-                }
-                let next = (end < snapshot.commands.len())
-                    .then(|| Bytes::from(vec![u8::try_from(end).expect("few commands")]));
-                let point = snapshot.point.clone();
-                Some(Done::Read { peer, point, chunk: Chunk { cursor, next, data: data.into() } })
+                let first = String::from_utf8_lossy(&cursor).parse().unwrap_or(0);
+                let end = snapshot.commands.len().min(first + chunk_commands);
+                let lines = snapshot.commands[first..end].iter().flat_map(|command| [command, &b"\n"[..]]);
+                let next = (end < snapshot.commands.len()).then(|| end.to_string().into());
+                let chunk = Chunk { cursor, next, data: lines.flatten().copied().collect() };
+                Some(Done::Read { peer, point: snapshot.point.clone(), chunk })
             }
             Job::Release { peer } => {
                 self.snapshots.remove(&peer);
@@ -155,14 +146,12 @@ impl Replica {
             Job::Install { point, .. } if std::mem::take(&mut self.spoils_next) => {
                 Some(Done::Uninstallable { point })
             }
-            Job::Install { point, chunk: Chunk { cursor, next, mut data }, .. } => {
+            Job::Install { point, chunk: Chunk { cursor, next, data }, .. } => {
                 if cursor.is_empty() {
                     self.partial.clear();
                 }
-                while !data.is_empty() {
-                    let length = usize::from(data.split_to(1)[0]);
-                    self.partial.push(data.split_to(length));
-                }
+                self.partial
+                    .extend(String::from_utf8_lossy(&data).lines().map(|line| line.to_owned().into()));
                 if next.is_none() {
                     let commands = std::mem::take(&mut self.partial);
                     self.machine = StateMachine { point: point.clone(), commands };

@@ -1,5 +1,5 @@
-//! Terms and places that no honest member could name: one message of them must not end a group, nor
-//! keep anybody out of it.
+//! Messages with terms and indices that no honest member could send. One such message must neither
+//! stop a group nor keep a member out of it.
 
 use std::time::Duration;
 
@@ -7,24 +7,26 @@ use synod_machine::*;
 use synod_protocols::consensus::raft::*;
 use synod_protocols::credible::{COUNT_MAX, LEAP_MAX, credible_max};
 
-use crate::raft::cluster::{self, Cluster};
+use super::cluster::{self, Cluster};
 use crate::steered::boot;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
-/// Longer than an election with all its questions takes.
+/// Longer than an election with all its pre-votes takes.
 const ELECTION: Duration = Duration::from_secs(10);
 
-/// Three voters that have a leader.
+/// Three voters that have a leader. Few heartbeats keep the tests quick.
 fn group() -> Cluster {
-    let mut group = cluster::new();
-    for id in [N1, N2, N3] {
-        cluster::add(&mut group, id, Config::default(), Configuration::of([N1, N2, N3]));
-    }
+    let mut group = cluster::world(&[N1, N2, N3], "heartbeat=500ms");
     pass(&mut group, ELECTION);
-    assert!(cluster::leader(&group).is_some(), "a group at peace elects a leader");
     group
+}
+
+/// The leader of a group, and one of its followers.
+fn roles(group: &Cluster) -> (NodeId, NodeId) {
+    let leader = cluster::leader(group).expect("a group without faults elects a leader");
+    (leader, if leader == N3 { N1 } else { N3 })
 }
 
 /// Time passes: messages arrive at once, timers fire when they are due at the latest.
@@ -33,16 +35,16 @@ fn pass(group: &mut Cluster, time: Duration) {
     assert_eq!(group.violation, None);
 }
 
-/// `liar` says that to `to`.
-fn tell(group: &mut Cluster, liar: NodeId, to: NodeId, message: Message) {
+/// Delivers a message to `to`, as if `liar` had sent it.
+fn inject(group: &mut Cluster, liar: NodeId, to: NodeId, message: Message) {
     group.step(to, Input::Receive { from: liar, message });
 }
 
-/// Whether a command is committed at all who are up, under one leader.
+/// Whether a command is committed at all nodes that are up, under one leader.
 fn commits(group: &mut Cluster) -> bool {
     pass(group, ELECTION);
     let Some(leader) = cluster::leader(group) else { return false };
-    group.step(leader, Input::Command { id: RequestId(1), command: Command::Propose("x".into()) });
+    group.command(leader, Command::Propose("x".into()));
     let last = group.machine(leader).expect("it leads").last_index();
     pass(group, ELECTION);
     group.machines().all(|(_, raft)| raft.commit() >= last)
@@ -75,13 +77,13 @@ fn no_message_uses_up_the_terms() {
             for to in [N1, N2, N3] {
                 let mut group = group();
                 let liar = if to == N3 { N1 } else { N3 };
-                tell(&mut group, liar, to, message.clone());
+                inject(&mut group, liar, to, message.clone());
                 assert!(commits(&mut group), "no progress after {message:?} to {to}");
-                // Nor when there is no leader, and all listen.
+                // The same holds without a leader, when all nodes accept a new term.
                 let leader = cluster::leader(&group).expect("it just committed");
                 group.crash(leader, 0);
                 for to in [N1, N2, N3] {
-                    tell(&mut group, if to == N3 { N1 } else { N3 }, to, message.clone());
+                    inject(&mut group, if to == N3 { N1 } else { N3 }, to, message.clone());
                 }
                 pass(&mut group, ELECTION);
                 assert!(commits(&mut group), "no progress after {message:?} to all without a leader");
@@ -96,25 +98,20 @@ fn no_message_uses_up_the_terms() {
     }
 }
 
-/// A member that says the last term there is, again and again, does not disturb the others.
+/// A member that sends the highest possible term, again and again, does not disturb the others.
 #[test]
-fn who_is_lost_in_the_last_term_disturbs_nobody() {
+fn a_member_in_the_last_term_does_not_disturb_the_others() {
     let mut group = group();
-    let (leader, term) =
-        (cluster::leader(&group).expect("it has one"), group.machine(N1).expect("it is up").term());
-    let lost = if leader == N3 { N1 } else { N3 };
+    let ((leader, lost), term) = (roles(&group), group.machine(N1).expect("it is up").term());
     group.crash(lost, 0);
     for _ in 0..100 {
         for to in [N1, N2, N3].into_iter().filter(|to| *to != lost) {
-            tell(&mut group, lost, to, Message::Outdated { term: Term(u64::MAX) });
+            inject(&mut group, lost, to, Message::Outdated { term: Term(u64::MAX) });
         }
         pass(&mut group, Duration::from_millis(50));
     }
-    assert_eq!(
-        (cluster::leader(&group), group.machine(leader).expect("it is up").term()),
-        (Some(leader), term)
-    );
-    // Also while the others elect: its answers come first, each time.
+    assert_eq!((roles(&group).0, group.machine(leader).map(Raft::term)), (leader, Some(term)));
+    // This also holds during an election, even if its answers always come first.
     let others = [N1, N2, N3].into_iter().filter(|id| *id != lost).collect::<Vec<_>>();
     for id in &others {
         group.crash(*id, 0);
@@ -123,15 +120,15 @@ fn who_is_lost_in_the_last_term_disturbs_nobody() {
     let end = group.now + ELECTION;
     while group.now < end && cluster::leader(&group).is_none() {
         for to in &others {
-            tell(&mut group, lost, *to, Message::Outdated { term: Term(u64::MAX) });
+            inject(&mut group, lost, *to, Message::Outdated { term: Term(u64::MAX) });
         }
         pass(&mut group, Duration::from_millis(1));
     }
-    assert!(cluster::leader(&group).is_some(), "two of three elect a leader whatever the third says");
+    assert!(cluster::leader(&group).is_some(), "two of three elect a leader whatever the third sends");
 }
 
-/// Nonsense has taken the group beyond what is believed at once. Who was away meanwhile, and who
-/// joins, still finds it.
+/// Invalid messages have raised the group's term by more than one message may. A member that was
+/// down meanwhile, and one that joins, still catch up.
 #[test]
 fn members_meet_again_however_far_their_terms_are_apart() {
     const JUMPS: u64 = 3;
@@ -139,7 +136,7 @@ fn members_meet_again_however_far_their_terms_are_apart() {
     group.crash(N3, 0);
     for _ in 0..JUMPS {
         let term = group.machine(N1).expect("it is up").term();
-        tell(&mut group, N3, N1, Message::Outdated { term: Term(credible_max(term.0)) });
+        inject(&mut group, N3, N1, Message::Outdated { term: Term(credible_max(term.0)) });
         pass(&mut group, ELECTION);
         assert!(commits(&mut group));
     }
@@ -147,51 +144,43 @@ fn members_meet_again_however_far_their_terms_are_apart() {
     assert!(far > credible_max(0) + (JUMPS - 1) * LEAP_MAX, "{far} is far");
     boot(&mut group, N3);
     pass(&mut group, ELECTION);
-    assert!(commits(&mut group), "who was away is back");
+    assert!(commits(&mut group), "the member that was down is back");
 
     let joining = NodeId(4);
-    cluster::add(&mut group, joining, Config::default(), Configuration::default());
+    boot(&mut group, joining);
     let leader = cluster::leader(&group).expect("it just committed");
     let (voters, learners) = ([N1, N2, N3, joining].into(), [].into());
-    let configure = Command::Configure { voters, learners };
-    group.step(leader, Input::Command { id: RequestId(2), command: configure });
+    let request = group.command(leader, Command::Configure { voters, learners });
     pass(&mut group, ELECTION);
     assert!(commits(&mut group), "a new member joins");
-    assert_eq!(group.reply(RequestId(2)), Some(&Reply::Completed));
+    assert_eq!(group.reply(request), Some(&Reply::Completed));
 }
 
-/// A leader that names more than a node has is not believed: what the node has may be about to give
-/// way.
+/// A node ignores a commit index beyond its log, because its last entries may yet be replaced.
 #[test]
-fn what_is_not_there_is_not_committed() {
+fn a_commit_index_beyond_the_log_is_ignored() {
     let mut group = group();
-    let leader = cluster::leader(&group).expect("it has one");
-    let follower = if leader == N3 { N1 } else { N3 };
+    let (leader, follower) = roles(&group);
     // An entry that only the follower has, of a leader that is gone.
     let raft = group.machine(follower).expect("it is up");
     let (term, last, commit) = (raft.term(), raft.log().last(), raft.commit());
     let entry = Entry { term, index: last.index.next(), payload: Payload::Command("lost".into()) };
-    tell(
-        &mut group,
-        leader,
-        follower,
-        Message::Append { term, previous: last, entries: vec![entry], commit },
-    );
+    let append = Message::Append { term, previous: last, entries: vec![entry], commit };
+    inject(&mut group, leader, follower, append);
     for message in [
         Message::Heartbeat { term, commit: Index(u64::MAX), round: 0, quiesce: false },
         Message::Committed { term, commit: Index(u64::MAX) },
     ] {
-        tell(&mut group, leader, follower, message);
+        inject(&mut group, leader, follower, message);
         assert_eq!(group.machine(follower).expect("it is up").commit(), commit);
     }
 }
 
-/// Snapshots of places that no log could go on from are not taken.
+/// No log could continue after these snapshots.
 #[test]
-fn a_snapshot_of_nowhere_is_not_taken() {
+fn a_snapshot_at_an_impossible_entry_is_refused() {
     let mut group = group();
-    let leader = cluster::leader(&group).expect("it has one");
-    let follower = if leader == N3 { N1 } else { N3 };
+    let (leader, follower) = roles(&group);
     let term = group.machine(follower).expect("it is up").term();
     let configuration = Configuration::of([N1, N2, N3]);
     let chunk = Chunk { cursor: "".into(), next: None, data: "".into() };
@@ -200,33 +189,33 @@ fn a_snapshot_of_nowhere_is_not_taken() {
         SnapshotMeta { index: Index(u64::MAX - 1), term, configuration: configuration.clone() },
         SnapshotMeta { index: Index(100), term: Term(term.0 + 1), configuration },
     ] {
-        tell(&mut group, leader, follower, Message::Snapshot { term, point, chunk: chunk.clone() });
+        inject(&mut group, leader, follower, Message::Snapshot { term, point, chunk: chunk.clone() });
     }
     assert!(commits(&mut group));
     assert_eq!(group.notes.get("raft.snapshot_installed"), None);
 }
 
-/// A place that a read would wait for without end is asked for again.
+/// The read would wait for that index for ever.
 #[test]
-fn a_read_at_no_place_is_asked_again() {
+fn a_read_that_gets_an_impossible_index_is_sent_again() {
     let mut group = group();
-    let leader = cluster::leader(&group).expect("it has one");
-    let follower = if leader == N3 { N1 } else { N3 };
-    group.step(follower, Input::Command { id: RequestId(5), command: Command::ReadIndex });
+    let (leader, follower) = roles(&group);
+    let read = group.command(follower, Command::ReadIndex);
     let token = group.network.iter().find_map(|flight| match flight.message {
         Message::ReadRequest { token, .. } => Some(token),
         _ => None,
     });
     let (term, index) = (group.machine(follower).expect("it is up").term(), Index(u64::MAX));
-    let token = token.expect("it asks its leader");
-    tell(&mut group, leader, follower, Message::ReadAnswer { term, token, index });
+    let token = token.expect("it sends a request to its leader");
+    inject(&mut group, leader, follower, Message::ReadAnswer { term, token, index });
     pass(&mut group, ELECTION);
-    let answers = group.replies.iter().filter(|(_, _, id, _)| *id == RequestId(5));
+    let answers = group.replies.iter().filter(|(_, _, id, _)| *id == read);
     let answers: Vec<&Reply> = answers.map(|(.., reply)| reply).collect();
     assert!(matches!(answers[..], [Reply::ReadAt(Index(1..=9))]), "{answers:?}");
 }
 
-/// Who finds the last term on its disk, where an older version could put it, goes on as a follower.
+/// A node that finds the highest term on its disk, where an older version could put it, goes on as
+/// a follower.
 #[test]
 fn a_disk_with_the_last_term_is_no_panic() {
     let mut group = group();

@@ -20,7 +20,7 @@ fn bytes() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..40).prop_map(Bytes::from)
 }
 
-fn place() -> impl Strategy<Value = EntryId> {
+fn entry_id() -> impl Strategy<Value = EntryId> {
     (number(), number()).prop_map(|(term, index)| EntryId { term: Term(term), index: Index(index) })
 }
 
@@ -37,9 +37,9 @@ fn configuration() -> impl Strategy<Value = Configuration> {
 }
 
 fn point() -> impl Strategy<Value = SnapshotMeta> {
-    (place(), configuration()).prop_map(|(place, configuration)| SnapshotMeta {
-        index: place.index,
-        term: place.term,
+    (entry_id(), configuration()).prop_map(|(id, configuration)| SnapshotMeta {
+        index: id.index,
+        term: id.term,
         configuration,
     })
 }
@@ -53,22 +53,22 @@ fn payload() -> impl Strategy<Value = Payload> {
 }
 
 fn entries() -> impl Strategy<Value = Vec<Entry>> {
-    let entry = (place(), payload());
-    vec(entry.prop_map(|(place, payload)| Entry { term: place.term, index: place.index, payload }), 0..5)
+    let entry = (entry_id(), payload());
+    vec(entry.prop_map(|(id, payload)| Entry { term: id.term, index: id.index, payload }), 0..5)
 }
 
 fn message() -> impl Strategy<Value = Message> {
-    let parts = (number(), number(), number(), place(), any::<bool>(), any::<bool>());
+    let parts = (number(), number(), number(), entry_id(), any::<bool>(), any::<bool>());
     let large = (entries(), point(), bytes(), option::of(bytes()), bytes());
     (0..14u8, parts, large).prop_map(
-        |(kind, (t, a, b, place, yes, no), (entries, point, cursor, next, data))| {
+        |(kind, (t, a, b, id, yes, no), (entries, point, cursor, next, data))| {
             let (term, index) = (Term(t), Index(a));
             match kind {
-                0 => Message::Vote { term, last: place, pre: yes, transfer: no },
+                0 => Message::Vote { term, last: id, pre: yes, transfer: no },
                 1 => Message::Voted { term, ballot: Term(a), pre: yes, granted: no },
-                2 => Message::Append { term, previous: place, entries, commit: index },
+                2 => Message::Append { term, previous: id, entries, commit: index },
                 3 => Message::Appended { term, matched: index },
-                4 => Message::Rejected { term, previous: index, hint: place },
+                4 => Message::Rejected { term, previous: index, hint: id },
                 5 => Message::Heartbeat { term, commit: index, round: b, quiesce: yes },
                 6 => Message::Alive { term, round: b },
                 7 => Message::Committed { term, commit: index },
@@ -249,7 +249,7 @@ proptest! {
         }
     }
 
-    /// Whatever two logs are, the hint never skips a place where they agree.
+    /// Whatever two logs are, the hint never skips an index where they agree.
     #[test]
     fn the_hint_never_skips_agreement(common in 0..6u64, a in vec(0..3u64, 0..8), b in vec(0..3u64, 0..8)) {
         let build = |rises: &[u64], from: u64| {

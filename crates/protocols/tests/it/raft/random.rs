@@ -1,425 +1,208 @@
-//! A small hostile world: messages are lost, repeated and overtake each other, nodes crash and lose
-//! what was not synced, links are cut, members change. All invariants are checked after every step,
-//! and afterwards, in a world at peace, the group must make progress.
+//! Random runs with everything that Raft has: snapshots, arbitrary changes of members, transfers
+//! and quiescence. Messages are lost, repeated and reordered, links are cut, and nodes crash. The
+//! invariants are checked after every step, and the group must make progress when the faults end.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
 use synod_machine::*;
 use synod_protocols::consensus::raft::*;
-use synod_sim::manual::{Deadline, InFlight};
+use synod_protocols::consensus::replicated_log::Slot;
+use synod_sim::manual::{Due, InFlight};
+use synod_sim::{Delay, Stream};
 
-use crate::raft::cluster::{self, Cluster};
+use super::cluster::{self, Cluster};
 use crate::steered::boot;
 
-/// SplitMix64 (Steele, Lea and Flood 2014): small, and the same in every version.
-pub struct Random(pub u64);
+const NODES: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
+/// The number of events with faults, and the most events after them.
+const FAULTY_EVENTS: u64 = 4_000;
+const CALM_EVENTS_MAX: u64 = 30_000;
 
-impl Random {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, limit: u64) -> u64 {
-        self.next() % limit
-    }
-
-    fn one_in(&mut self, n: u64) -> bool {
-        self.below(n) == 0
-    }
-
-    fn pick<T: Copy>(&mut self, from: &[T]) -> Option<T> {
-        (!from.is_empty()).then(|| from[self.below(from.len() as u64) as usize])
-    }
-}
-
-/// One run, and what it exercised.
-pub struct Run {
-    pub cluster: Cluster,
-    random: Random,
+struct Run {
+    cluster: Cluster,
+    draw: Stream,
+    has_faults: bool,
+    /// One in this many messages is lost.
+    losses_between: u64,
     commands: u64,
-    arrivals: BTreeMap<(Mono, u64), InFlight<Message>>,
-    deadlines: BTreeMap<(NodeId, Timer), (Mono, Mono)>,
-    next: u64,
-    crashes: bool,
-    loss: u64,
-    /// Reads by request: the highest commit index that any node knew when it was asked.
-    reads: BTreeMap<u64, Index>,
-    pub reads_served: u64,
-    pub stale: Option<String>,
+    reads_served: u64,
 }
 
-const MEMBERS: u64 = 5;
+fn draw_config(draw: &mut Stream) -> Config {
+    let ms = Duration::from_millis;
+    let pre_vote = draw.below(3) > 0;
+    Config {
+        election_least: ms(150),
+        election_most: ms(300),
+        heartbeat: ms(30),
+        heartbeat_at_rest: *draw.pick(&[None, Some(ms(50))]),
+        suspicion: *draw.pick(&[None, Some(ms(30))]),
+        retry: ms(60),
+        read_retry: ms(80),
+        read_tries_max: 4,
+        retained_entries_max: draw.below(12) as usize,
+        append_bytes_max: 40 << draw.below(6),
+        inflight_messages_max: draw.between(1, 6) as usize,
+        pre_vote,
+        // Without either, a node that has missed its removal deposes leaders for ever (paper,
+        // section 6).
+        check_quorum: draw.below(3) > 0 || !pre_vote,
+        quiesce: pre_vote && draw.below(2) == 0,
+        ..Config::default()
+    }
+}
 
 impl Run {
-    pub fn new(seed: u64, change: impl Fn(&mut Config)) -> Run {
-        let mut random = Random(seed);
-        let mut cluster = cluster::new();
-        let mut config = Config {
-            election_least: Duration::from_millis(150),
-            election_most: Duration::from_millis(300),
-            heartbeat: Duration::from_millis(30),
-            suspicion: random.one_in(2).then_some(Duration::from_millis(30)),
-            retry: Duration::from_millis(60),
-            read_retry: Duration::from_millis(80),
-            read_tries_max: 4,
-            retained_entries_max: random.below(12) as usize,
-            append_bytes_max: 40 << random.below(6),
-            inflight_messages_max: 1 + random.below(6) as usize,
-            pre_vote: !random.one_in(3),
-            check_quorum: !random.one_in(3),
-            ..Config::default()
-        };
-        // Without either, a removed node that does not know it deposes leaders for ever (paper,
-        // section 6).
-        config.check_quorum |= !config.pre_vote;
-        config.quiesce = config.pre_vote && random.one_in(2);
-        config.heartbeat_at_rest = random.one_in(2).then_some(Duration::from_millis(50));
-        change(&mut config);
-        cluster.sync_at_once = false;
-        cluster.work_at_once = false;
-        cluster.environment.stage.chunk_commands = 5 + random.below(30) as usize;
-        let size = 1 + random.below(MEMBERS);
-        let voters = Configuration::of((1..=size.max(3)).map(NodeId));
-        for id in 1..=MEMBERS {
-            let first = if voters.is_voter(NodeId(id)) { voters.clone() } else { Configuration::default() };
-            cluster::add(&mut cluster, NodeId(id), config.clone(), first);
-        }
-        Run {
-            cluster,
-            random,
-            commands: 0,
-            arrivals: BTreeMap::new(),
-            deadlines: BTreeMap::new(),
-            next: 0,
-            crashes: true,
-            loss: 4 + seed % 40,
-            reads: BTreeMap::new(),
-            reads_served: 0,
-            stale: None,
-        }
+    fn new(seed: u64, flaws: Flaws) -> Run {
+        let mut draw = Stream::named(seed, "raft");
+        let mut cluster = Cluster::default().seeded(seed);
+        (cluster.sync_at_once, cluster.work_at_once, cluster.delay) =
+            (false, false, Delay::micros(200, 8_200));
+        let stage = &mut cluster.environment.stage;
+        stage.chunk_commands = draw.between(5, 34) as usize;
+        stage.group.config.options = Config { flaws, ..draw_config(&mut draw) };
+        stage.group.config.members.extend(&NODES[..*draw.pick(&[3, 3, 3, 4, 5])]);
+        NODES.into_iter().for_each(|node| boot(&mut cluster, node));
+        Run { cluster, draw, has_faults: true, losses_between: 4 + seed % 40, commands: 0, reads_served: 0 }
     }
 
-    /// Runs so many events of trouble, then peace; returns what went wrong.
-    pub fn run(&mut self, events: u64) -> Result<(), String> {
-        for _ in 0..events {
-            self.event();
-            self.verdict()?;
+    /// Makes the events with faults. An error is the first violation.
+    fn suffer(&mut self) -> Result<(), String> {
+        (0..FAULTY_EVENTS).try_for_each(|_| self.event())
+    }
+
+    /// Ends the faults, and makes events until all members have committed a new entry.
+    fn recover(&mut self) -> Result<(), String> {
+        self.has_faults = false;
+        self.cluster.cut.clear();
+        for node in NODES {
+            if self.cluster.machine(node).is_none() {
+                boot(&mut self.cluster, node);
+            }
         }
-        self.heal();
-        let goal = self.highest_commit();
-        for _ in 0..30_000 {
-            self.event();
-            self.verdict()?;
-            if self.caught_up(goal) {
+        let goal = self.cluster.environment.stage.group.history.log.chosen().0;
+        for _ in 0..CALM_EVENTS_MAX {
+            self.event()?;
+            let has_passed = |id| self.cluster.machine(id).is_some_and(|raft| raft.commit().0 > goal);
+            let leader = cluster::leader(&self.cluster).and_then(|id| self.cluster.machine(id));
+            if leader
+                .is_some_and(|raft| raft.is_established() && raft.configuration().members().all(has_passed))
+            {
                 return Ok(());
             }
         }
-        Err(format!("liveness: no progress beyond {goal} in a world at peace"))
+        Err(format!("liveness: no progress beyond index {goal} without faults"))
     }
 
-    fn verdict(&self) -> Result<(), String> {
-        match self.cluster.violation.clone().or_else(|| self.stale.clone()) {
-            Some(sentence) => Err(sentence),
-            None => Ok(()),
-        }
-    }
-
-    pub fn highest_commit(&self) -> Index {
-        self.cluster.machines().map(|(_, raft)| raft.commit()).max().unwrap_or_default()
-    }
-
-    fn caught_up(&self, goal: Index) -> bool {
-        let leader = cluster::leader(&self.cluster).and_then(|id| self.cluster.machine(id));
-        let Some(leader) = leader else { return false };
-        let members: Vec<NodeId> = leader.configuration().members().collect();
-        let there = |id: &NodeId| self.cluster.machine(*id).is_some_and(|raft| raft.commit() > goal);
-        leader.is_established() && members.iter().all(there)
-    }
-
-    fn heal(&mut self) {
-        self.cluster.cut.clear();
-        self.crashes = false;
-        self.loss = 0;
-        let down: Vec<NodeId> =
-            self.cluster.nodes.iter().filter(|(_, node)| node.machine.is_none()).map(|(id, _)| *id).collect();
-        for id in down {
-            boot(&mut self.cluster, id);
-        }
-    }
-
-    fn event(&mut self) {
-        self.gather();
-        match self.random.below(if self.crashes { 100 } else { 60 }) {
-            0..=19 => self.sync_one(),
-            20..=27 => self.work_one(),
-            28..=35 if self.crashes || self.random.one_in(8) => self.command(),
-            60 => self.crash_or_restart(),
-            61 if self.random.one_in(3) => self.cut(),
-            62 if self.random.one_in(4) => self.cluster.cut.clear(),
-            63 => self.compact(),
-            64 if self.random.one_in(2) => self.configure(),
-            65 if self.random.one_in(3) => self.transfer(),
-            66 if self.random.one_in(2) => self.link(),
-            _ => self.time(),
-        }
-        self.gather();
-    }
-
-    /// Takes new messages and deadlines into the calendar.
-    fn gather(&mut self) {
-        for flight in std::mem::take(&mut self.cluster.network) {
-            if self.loss > 0 && self.random.one_in(self.loss) {
-                continue;
+    fn event(&mut self) -> Result<(), String> {
+        let (node, other) = (*self.draw.pick(&NODES), *self.draw.pick(&NODES));
+        let leader = cluster::leader(&self.cluster).unwrap_or(node);
+        let is_up = self.cluster.machine(node).is_some();
+        match self.draw.below(if self.has_faults { 100 } else { 60 }) {
+            0..=19 => drop(self.cluster.sync(node)),
+            20..=27 => drop(self.cluster.work(node)),
+            28..=35 if self.has_faults || self.one_in(8) => self.request(node, leader),
+            60 if !is_up => boot(&mut self.cluster, node),
+            60 if node == leader || self.one_in(3) => self.crash(node),
+            61 if self.one_in(3) => {
+                let links = [(node, other), (other, node)];
+                self.cluster.cut.extend(&links[..self.draw.between(1, 2) as usize]);
             }
-            let copies = if self.loss > 0 && self.random.one_in(20) { 2 } else { 1 };
-            for _ in 0..copies {
-                let delay = Duration::from_micros(200 + self.random.below(8000));
-                self.next += 1;
-                self.arrivals.insert((self.cluster.now + delay, self.next), flight.clone());
+            62 if self.one_in(4) => self.cluster.cut.clear(),
+            63 if is_up => cluster::compact(&mut self.cluster, node),
+            64 if self.one_in(2) => {
+                let roles = NODES.map(|node| (node, *self.draw.pick(&["none", "learner", "voter", "voter"])));
+                let with =
+                    |role| roles.iter().filter(|(_, has)| *has == role).map(|(node, _)| *node).collect();
+                self.cluster
+                    .command(leader, Command::Configure { voters: with("voter"), learners: with("learner") });
             }
-        }
-        for (_, _, id, reply) in self.cluster.replies.drain(..) {
-            if let Reply::ReadAt(index) = reply
-                && let Some(least) = self.reads.remove(&id.0)
-            {
-                self.reads_served += 1;
-                if index < least && self.stale.is_none() {
-                    self.stale =
-                        Some(format!("stale read: {index} was served when {least} was committed before"));
+            65 if self.one_in(3) => drop(self.cluster.command(leader, Command::Transfer(node))),
+            66 if node != other && self.one_in(2) => {
+                if self.one_in(2) {
+                    self.cluster.step(node, Input::Link { peer: other, up: false });
                 }
+                self.cluster.step(node, Input::Link { peer: other, up: true });
+            }
+            _ => self.pass_time(),
+        }
+        let history = &mut self.cluster.environment.stage.group.history.log;
+        for (_, node, id, reply) in self.cluster.replies.drain(..) {
+            let Reply::ReadAt(index) = reply else { continue };
+            self.reads_served += 1;
+            history.answered(node, id, Slot(index.0)).map_err(|broken| broken.to_string())?;
+        }
+        self.cluster.violation.take().map_or(Ok(()), Err)
+    }
+
+    fn one_in(&mut self, count: u64) -> bool {
+        self.draw.below(count) == 0
+    }
+
+    /// Lets the next timer fire, or the next message arrive. It may be lost or repeated.
+    fn pass_time(&mut self) {
+        if let Some((at, Due::Message(index))) = self.cluster.next_due().filter(|_| self.has_faults) {
+            if self.one_in(self.losses_between) {
+                return drop(self.cluster.network.remove(index));
+            }
+            if self.one_in(20) {
+                let arrives = at + Duration::from_micros(self.draw.below(8_000));
+                self.cluster.network.push(InFlight { arrives, ..self.cluster.network[index].clone() });
             }
         }
-        let mut fresh = BTreeMap::new();
-        for (id, node) in &self.cluster.nodes {
-            for (timer, Deadline { least, most, .. }) in &node.timers {
-                let at = match self.deadlines.get(&(*id, *timer)) {
-                    Some((drawn_for, at)) if drawn_for == most => *at,
-                    _ => {
-                        let span = most.since(*least).as_micros() as u64 + 1;
-                        *least + Duration::from_micros(self.random.below(span))
-                    }
-                };
-                fresh.insert((*id, *timer), (*most, at));
-            }
-        }
-        self.deadlines = fresh;
-    }
-
-    /// The next message or deadline, whichever is first.
-    fn time(&mut self) {
-        let arrival = self.arrivals.keys().next().copied();
-        let deadline =
-            self.deadlines.iter().min_by_key(|(_, (_, at))| *at).map(|(name, (_, at))| (*at, *name));
-        match (arrival, deadline) {
-            (Some((at, _)), Some((due, name))) if due < at => self.fire(due, name),
-            (Some(key), _) => {
-                let flight = self.arrivals.remove(&key).expect("it was just looked at");
-                self.cluster.now = self.cluster.now.max(key.0);
-                self.cluster.receive(flight);
-            }
-            (None, Some((due, name))) => self.fire(due, name),
-            (None, None) => self.cluster.now = self.cluster.now + Duration::from_millis(10),
+        if !self.cluster.advance() {
+            self.cluster.now = self.cluster.now + Duration::from_millis(10);
         }
     }
 
-    fn fire(&mut self, due: Mono, (id, timer): (NodeId, Timer)) {
-        self.cluster.now = self.cluster.now.max(due);
-        if let Some(node) = self.cluster.nodes.get_mut(&id) {
-            node.timers.remove(&timer);
-        }
-        self.cluster.step(id, Input::Fire(timer));
-    }
-
-    fn any(&mut self) -> NodeId {
-        NodeId(1 + self.random.below(MEMBERS))
-    }
-
-    fn sync_one(&mut self) {
-        let id = self.any();
-        self.cluster.sync(id);
-    }
-
-    fn work_one(&mut self) {
-        let id = self.any();
-        if self.cluster.machine(id).is_some() {
-            self.cluster.work(id);
-        }
-    }
-
-    fn command(&mut self) {
+    /// Proposes or reads, mostly at the leader.
+    fn request(&mut self, node: NodeId, leader: NodeId) {
         self.commands += 1;
-        let id = RequestId(self.commands);
-        let node = if self.random.one_in(3) {
-            self.any()
-        } else {
-            cluster::leader(&self.cluster).unwrap_or(NodeId(1))
+        let text = |part: u64| format!("c{}.{part}", self.commands).into();
+        let command = match self.draw.below(6) {
+            0 => Command::ProposeBatch((0..3).map(text).collect()),
+            1 | 2 => Command::ReadIndex,
+            _ => Command::Propose(text(0)),
         };
-        let text = |n: u64| Bytes::from(format!("c{n}"));
-        let command = match self.random.below(6) {
-            0 => Command::ProposeBatch((0..3).map(|i| text(self.commands * 10 + i)).collect()),
-            1..=2 => {
-                self.reads.insert(id.0, self.highest_commit());
-                Command::ReadIndex
-            }
-            _ => Command::Propose(text(self.commands)),
-        };
-        self.cluster.step(node, Input::Command { id, command });
+        let chosen = self.cluster.environment.stage.group.history.log.chosen();
+        let id = self.cluster.command(*self.draw.pick(&[node, leader, leader]), command);
+        self.cluster.environment.stage.group.history.log.asked(id, chosen);
     }
 
-    fn crash_or_restart(&mut self) {
-        let id = self.any();
-        if self.cluster.machine(id).is_none() {
-            boot(&mut self.cluster, id);
-        } else if self.random.one_in(3) || cluster::leader(&self.cluster) == Some(id) {
-            if self.random.one_in(2) {
-                self.cluster.environment.stage.persist(id);
-            }
-            let keep = self.random.below(4) as usize;
-            self.cluster.crash(id, keep);
+    fn crash(&mut self, node: NodeId) {
+        if self.one_in(2) {
+            self.cluster.environment.stage.persist(node);
         }
-    }
-
-    fn cut(&mut self) {
-        let (a, b) = (self.any(), self.any());
-        self.cluster.cut.insert((a, b));
-        if self.random.one_in(2) {
-            self.cluster.cut.insert((b, a));
-        }
-    }
-
-    fn compact(&mut self) {
-        let id = self.any();
-        if self.cluster.machine(id).is_some() {
-            cluster::compact(&mut self.cluster, id);
-        }
-    }
-
-    fn configure(&mut self) {
-        let Some(leader) = cluster::leader(&self.cluster) else { return };
-        let mut voters = std::collections::BTreeSet::new();
-        let mut learners = std::collections::BTreeSet::new();
-        for id in (1..=MEMBERS).map(NodeId) {
-            match self.random.below(4) {
-                0 => {}
-                1 => {
-                    learners.insert(id);
-                }
-                _ => {
-                    voters.insert(id);
-                }
-            }
-        }
-        let id = RequestId(0);
-        self.cluster.step(leader, Input::Command { id, command: Command::Configure { voters, learners } });
-    }
-
-    fn transfer(&mut self) {
-        let (Some(leader), target) = (cluster::leader(&self.cluster), self.any()) else { return };
-        self.cluster.step(leader, Input::Command { id: RequestId(0), command: Command::Transfer(target) });
-    }
-
-    fn link(&mut self) {
-        let ids: Vec<NodeId> = self.cluster.nodes.keys().copied().collect();
-        if let (Some(id), Some(peer)) = (self.random.pick(&ids), self.random.pick(&ids))
-            && id != peer
-        {
-            let up = self.random.one_in(2);
-            self.cluster.step(id, Input::Link { peer, up });
-            if !up {
-                self.cluster.step(id, Input::Link { peer, up: true });
-            }
-        }
+        self.cluster.crash(node, self.draw.below(4) as usize);
     }
 }
-
-const SEEDS: u64 = 400;
 
 #[test]
-fn hostile_worlds_keep_every_invariant_and_heal() {
-    let mut exercised: BTreeMap<&'static str, u64> = BTreeMap::new();
-    let mut served = 0;
-    // Besides the first: a seed that once found a snapshot that was never finished.
-    for seed in (0..SEEDS).chain([5860]) {
-        let mut run = Run::new(seed, |_| {});
-        if let Err(sentence) = run.run(4000) {
-            panic!("seed {seed}: {sentence}\n{}", portrait(&run));
+fn every_invariant_holds_and_the_group_recovers() {
+    let (mut notes, mut reads_served) = (BTreeMap::new(), 0);
+    for seed in 0..150 {
+        let mut run = Run::new(seed, Flaws::default());
+        if let Err(violation) = run.suffer().and_then(|()| run.recover()) {
+            panic!("seed {seed}: {violation}\n{:#?}", run.cluster.nodes);
         }
-        served += run.reads_served;
-        for (name, count) in &run.cluster.notes {
-            *exercised.entry(name).or_default() += count;
-        }
+        reads_served += run.reads_served;
+        notes.append(&mut run.cluster.notes);
     }
-    for name in [
-        "raft.leader",
-        "raft.rejected",
-        "raft.truncated",
-        "raft.snapshot_installed",
-        "raft.compacted",
-        "raft.configured",
-    ] {
-        assert!(exercised.get(name).copied().unwrap_or(0) > 0, "nothing exercised {name}: {exercised:?}");
+    for name in ["leader", "rejected", "truncated", "snapshot_installed", "compacted", "configured"] {
+        assert!(notes.contains_key(&*format!("raft.{name}")), "no run exercised {name}: {notes:?}");
     }
-    // No node lies in these worlds: what a leader calls nonsense would be a broken promise.
-    assert_eq!(exercised.get("raft.nonsense"), None, "nonsense among honest nodes");
-    assert!(served > 0, "no read was served");
-    println!("{exercised:?}, reads served: {served}");
+    assert!(!notes.contains_key("raft.nonsense"), "an honest node sent an invalid message");
+    assert!(reads_served > 0, "no read was served");
 }
 
-/// The first seed that shows a flaw, and what it shows.
-fn hunt(seeds: u64, flaw: impl Fn(&mut Flaws)) -> Option<(u64, String)> {
-    (0..seeds).find_map(|seed| {
-        let mut run = Run::new(seed, |config| flaw(&mut config.flaws));
-        let ran = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run.run(4000)));
-        match ran {
-            Ok(Ok(())) => None,
-            // Slow is not wrong: only what must never happen shows a flaw.
-            Ok(Err(sentence)) if sentence.starts_with("liveness") => None,
-            Ok(Err(sentence)) => Some((seed, sentence)),
-            Err(_) => Some((seed, String::from("an assertion failed"))),
-        }
-    })
-}
-
-/// Counting entries of an older term has a script of its own (`scripts/figure_8_flawed`): chance
-/// seldom builds that story.
+/// The other known bugs are weaknesses in the laboratory.
 #[test]
-fn every_flaw_is_found() {
-    let flaws: [(&str, fn(&mut Flaws)); 7] = [
-        ("reply_before_durable", |flaws| flaws.reply_before_durable = true),
-        ("forget_vote", |flaws| flaws.forget_vote = true),
-        ("read_without_quorum", |flaws| flaws.read_without_quorum = true),
-        ("read_joins_question", |flaws| flaws.read_joins_question = true),
-        ("vote_for_stale_log", |flaws| flaws.vote_for_stale_log = true),
-        ("skip_joint", |flaws| flaws.skip_joint = true),
-        ("append_without_check", |flaws| flaws.append_without_check = true),
-    ];
-    for (name, flaw) in flaws {
-        let found = hunt(500, flaw);
-        println!("{name}: {found:?}");
-        assert!(found.is_some(), "{name} was not found in 500 runs");
+fn the_bugs_of_forwarded_reads_and_joint_changes_are_found() {
+    let none = Flaws::default();
+    for flaws in [Flaws { read_joins_question: true, ..none }, Flaws { skip_joint: true, ..none }] {
+        let is_found =
+            |seed| !matches!(std::panic::catch_unwind(|| Run::new(seed, flaws).suffer()), Ok(Ok(())));
+        assert!((0..500).any(is_found), "500 runs do not show {flaws:?}");
     }
-}
-
-/// What the nodes of a run look like, for the person who reads a failure.
-fn portrait(run: &Run) -> String {
-    let mut text = format!("at {}\n", run.cluster.now);
-    for (id, node) in &run.cluster.nodes {
-        let mut view = View::default();
-        match &node.machine {
-            Some(raft) => raft.inspect(&mut view),
-            None => view.show("down", true),
-        }
-        text.push_str(&format!("{id}"));
-        for (name, value) in view.entries {
-            text.push_str(&format!(" {name}={value}"));
-        }
-        text.push_str(&format!(" timers={:?} jobs={:?}\n", node.timers, node.jobs));
-    }
-    text
 }

@@ -1,69 +1,53 @@
 //! Measures how many rounds a decision takes.
 
-use std::sync::Arc;
-
-use synod_machine::NodeId;
+use synod_machine::Describe;
 use synod_protocols::consensus::ben_or::{Process, cost};
 use synod_protocols::consensus::binary::{BinaryProcess as _, Bit, Command};
 use synod_sim::Stream;
 use synod_sim::manual::Cluster;
 
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Settings, Tolerance, Trial};
-
-const MODEL: &str = "Ben-Or 1983, computed for this scheduler";
-
-const fn row(settings: &'static [(&'static str, &'static str)], expected: &'static [Expected]) -> Row {
-    Row { settings, expected }
-}
+use crate::entry::*;
+use crate::mechanism::shorthand::{mean, row};
 
 const fn rounds(mean: f64) -> Expected {
-    Expected::is("rounds", mean, Tolerance::Relative(0.05), MODEL)
+    Expected::is("rounds", mean, Tolerance::Relative(0.05), "Ben-Or 1983, computed for this scheduler")
 }
+
+const RABIN: &str = "Rabin 1983: a constant; all are equal after a round with odds of 1/2";
+const BOUNDED: Expected =
+    Expected::is("rounds", cost::COMMON_COIN_ROUNDS_MAX as f64, Tolerance::AtMost, RABIN);
 
 pub(super) const ROUNDS: Experiment = Experiment {
     name: "ben-or-rounds",
-    sentence: "Rounds until all have decided, from split inputs, if any minority may crash and nobody does. The scheduler is fair: \
-               what is under way arrives in random order, before what is sent meanwhile. Driven step by step, without time.",
+    sentence: "The rounds until all processes have decided, from split inputs. Any minority may crash, but none \
+               does. The scheduler is fair and has no time: the messages in flight arrive in random order, before \
+               all later ones.",
     parameters: &[Parameter::integer("nodes", 3, 1..=31, "Processes (N)."), super::COIN],
     runs: 3_000,
     rows: &[
         row(&[], &[rounds(2.69)]),
         row(&[("nodes", "5")], &[rounds(3.86)]),
         row(&[("nodes", "7")], &[rounds(5.30)]),
-        row(
-            &[("nodes", "*"), ("coin", "common")],
-            &[Expected::is(
-                "rounds",
-                cost::COMMON_COIN_ROUNDS_MAX as f64,
-                Tolerance::AtMost,
-                "Rabin 1983: a constant; all are equal after a round with odds of 1/2",
-            )],
-        ),
+        row(&[("nodes", "*"), ("coin", "common")], &[BOUNDED]),
     ],
-    run: measure,
+    run: |trial| {
+        let runs = trial.collect(|run, stream| decide(trial.settings, trial.seed_of(run), stream));
+        Ok(vec![mean("rounds", &runs, |run| run.0 as f64), mean("messages", &runs, |run| run.1 as f64)])
+    },
 };
-
-fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let runs = trial.collect(|run, stream| decide(trial.settings, trial.seed_of(run), stream));
-    let rounds: Sample = runs.iter().map(|(rounds, _)| *rounds as f64).collect();
-    let messages: Sample = runs.iter().map(|(_, messages)| *messages as f64).collect();
-    Ok(vec![rounds.mean_as("rounds"), messages.mean_as("messages")])
-}
 
 /// The round in which the last process decides, and the number of messages.
 fn decide(settings: &Settings, seed: u64, stream: &mut Stream) -> (u64, u64) {
-    let config = Arc::new(super::usual_config(settings.integer("nodes"), seed, settings));
+    let config = super::config(settings.integer("nodes"), seed, settings);
     let mut cluster = Cluster::new().seeded(seed);
     for node in &config.processes {
-        cluster.start(*node, Process::new(*node, config.clone()));
-    }
-    for NodeId(node) in config.processes.iter().copied() {
-        cluster.command(NodeId(node), Command::Propose(Bit::of(node)));
+        cluster.start(*node, Process::boot(&config, *node));
+        cluster.command(*node, Command::Propose(Bit::of(node.0)));
     }
     while cluster.machines().any(|(_, process)| process.decision().is_none()) {
-        let mut under_way = std::mem::take(&mut cluster.network);
-        stream.shuffle(&mut under_way);
-        for message in under_way {
+        let mut in_flight = std::mem::take(&mut cluster.network);
+        stream.shuffle(&mut in_flight);
+        for message in in_flight {
             cluster.receive(message);
         }
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_machine::{Buffer, Choices, Context, Effect, Input, Machine, Mono, NodeId, RequestId, Ticket};
+use synod_machine::{Action, Choices, Context, Input, Machine, Mono, NodeId, RequestId, Runner, Ticket};
 use synod_protocols::consensus::binary::{BinaryProcess, Bit};
 use synod_sim::explore::{Explorable, fingerprint};
 
@@ -14,12 +14,12 @@ use synod_sim::explore::{Explorable, fingerprint};
 pub trait Protocol: Explorable + BinaryProcess {}
 impl<P: Explorable + BinaryProcess> Protocol for P {}
 
-/// A process, with the number of its steps and the ticket of its next write.
+/// A process, with its runner and the number of its steps.
 #[derive(Clone, Hash)]
-struct Member<P> {
+struct Member<P: Machine> {
     process: P,
     steps: u64,
-    next: Ticket,
+    runner: Runner<P>,
 }
 
 /// The state of all processes, and the events that are possible.
@@ -35,13 +35,13 @@ pub struct Configuration<P: Machine> {
     pub coin: Option<Bit>,
 }
 
-/// Something that can happen next.
+/// An event that can happen next.
 #[derive(Clone)]
 pub struct Event<P: Machine> {
     /// The process that takes the step.
-    pub node: NodeId,
-    /// What happens to it.
-    pub what: EventKind<P>,
+    node: NodeId,
+    /// Its input.
+    what: EventKind<P>,
     /// The step since which it is possible.
     pub since: u64,
     /// The number of its process's steps when it was put off last.
@@ -50,7 +50,7 @@ pub struct Event<P: Machine> {
 
 /// The kind of an [`Event`].
 #[derive(Clone)]
-pub enum EventKind<P: Machine> {
+enum EventKind<P: Machine> {
     /// A message arrives.
     Arrival(NodeId, P::Message),
     /// A timer fires.
@@ -58,7 +58,12 @@ pub enum EventKind<P: Machine> {
 }
 
 impl<P: Machine> Event<P> {
-    /// Whether it was put off before, which need not be told again.
+    /// Whether a message arrives.
+    pub fn is_arrival(&self) -> bool {
+        matches!(self.what, EventKind::Arrival(..))
+    }
+
+    /// Whether it was put off before.
     pub fn was_put_off(&self) -> bool {
         self.put_off.is_some()
     }
@@ -76,24 +81,16 @@ impl<P: Machine> std::fmt::Display for Event<P> {
 impl<P: Protocol> Configuration<P> {
     /// The configuration after each process got its first command, if it has one.
     pub fn first(processes: impl IntoIterator<Item = (P, Option<P::Command>)>) -> Self {
-        let (members, commands): (BTreeMap<_, _>, Vec<_>) = processes
-            .into_iter()
-            .map(|(process, command)| {
-                let id = process.id();
-                ((id, Member { process, steps: 0, next: Ticket(1) }), (id, command))
-            })
-            .unzip();
-        let mut first = Configuration { members, events: Vec::new(), steps: 0, wait_max: 0, coin: None };
-        for (id, _) in &commands {
-            first.step(*id, Input::Start { saved: Vec::new() }, &mut Rigged(Bit::Zero));
+        let mut first =
+            Configuration { members: BTreeMap::new(), events: Vec::new(), steps: 0, wait_max: 0, coin: None };
+        let mut commands = Vec::new();
+        for (process, command) in processes {
+            let id = process.id();
+            commands.extend(command.map(|command| (id, Input::Command { id: RequestId(id.0), command })));
+            first.members.insert(id, Member { process, steps: 0, runner: Runner::new(Ticket(0)) });
+            first.step(id, Input::Start { saved: Vec::new() }, Bit::Zero);
         }
-        for (number, (id, command)) in (1..).zip(commands) {
-            if let Some(command) = command {
-                let input = Input::Command { id: RequestId(number), command };
-                first.step(id, input, &mut Rigged(Bit::Zero));
-            }
-        }
-        first.coin = None;
+        commands.into_iter().for_each(|(id, command)| first.step(id, command, Bit::Zero));
         first
     }
 
@@ -107,7 +104,7 @@ impl<P: Protocol> Configuration<P> {
         &self.events
     }
 
-    /// The value that somebody has decided, and who.
+    /// A process that has decided, and its value.
     pub fn decision(&self) -> Option<(NodeId, Bit)> {
         self.processes().find_map(|process| Some((process.id(), process.decision()?)))
     }
@@ -117,12 +114,12 @@ impl<P: Protocol> Configuration<P> {
         self.members.values().map(|member| member.steps).min().unwrap_or(0)
     }
 
-    /// 64 bits that tell configurations apart.
+    /// A hash that distinguishes configurations.
     pub fn fingerprint(&self) -> u64 {
         fingerprint(&(self.steps, &self.members))
     }
 
-    /// The same configuration without all other processes and what they have sent.
+    /// The same configuration without all other processes and their messages.
     pub fn alone(&self, group: &[NodeId]) -> Self {
         let is_inside = |event: &&Event<P>| {
             group.contains(&event.node)
@@ -145,14 +142,14 @@ impl<P: Protocol> Configuration<P> {
     }
 
     /// Puts an event off.
-    pub fn put_off(&mut self, place: usize) {
-        let event = &mut self.events[place];
+    pub fn put_off(&mut self, index: usize) {
+        let event = &mut self.events[index];
         event.put_off = self.members.get(&event.node).map(|member| member.steps);
     }
 
-    /// Lets an event happen.
-    pub fn happen(&mut self, place: usize, coins: &mut dyn Choices) {
-        let event = self.events.remove(place);
+    /// Lets an event happen. All coins of its step show `side`.
+    pub fn happen(&mut self, index: usize, side: Bit) {
+        let event = self.events.remove(index);
         self.steps += 1;
         self.coin = None;
         let input = match event.what {
@@ -162,32 +159,32 @@ impl<P: Protocol> Configuration<P> {
             }
             EventKind::Timeout(timer) => Input::Fire(timer),
         };
-        self.step(event.node, input, coins);
+        self.step(event.node, input, side);
     }
 
     /// Takes a step, and makes its writes durable at once.
-    fn step(&mut self, id: NodeId, input: Input<P>, coins: &mut dyn Choices) {
-        let Some(member) = self.members.get_mut(&id) else { return };
-        let mut buffer = Buffer::new(Coins { coins, last: None }, member.next);
-        member.process.step(&Context::at(id, Mono::ZERO), input, &mut buffer.effects());
-        member.steps += 1;
-        let wrote = buffer.next_ticket() != member.next;
-        member.next = buffer.next_ticket();
-        let last = Ticket(member.next.0 - 1);
-        self.coin = self.coin.or(buffer.choices.last);
-        for effect in std::mem::take(&mut buffer.effects) {
-            match effect {
-                Effect::Send { to, message, .. } => self.add(to, EventKind::Arrival(id, message)),
-                Effect::Arm { timer, .. } => {
+    fn step(&mut self, id: NodeId, input: Input<P>, side: Bit) {
+        let Some(Member { process, steps, runner }) = self.members.get_mut(&id) else { return };
+        let (mut coin, mut effects) = (Coin { side, is_flipped: false }, Vec::new());
+        runner.step(process, &Context::at(id, Mono::ZERO), input, &mut coin, &mut effects);
+        *steps += 1;
+        self.coin = self.coin.or(coin.is_flipped.then_some(side));
+        let actions: Vec<_> = effects.into_iter().filter_map(|effect| runner.admit(effect)).collect();
+        let (durable, written) = (runner.durable(), runner.written());
+        // Messages that waited for the disk are older than the timers that would repeat them.
+        for action in runner.synced(written).into_iter().chain(actions) {
+            match action {
+                Action::Send { to, message, .. } => self.add(to, EventKind::Arrival(id, message)),
+                Action::Arm(timer, ..) => {
                     self.disarm(id, &timer);
                     self.add(id, EventKind::Timeout(timer));
                 }
-                Effect::Disarm(timer) => self.disarm(id, &timer),
+                Action::Disarmed(timer) => self.disarm(id, &timer),
                 _ => {}
             }
         }
-        if wrote {
-            self.step(id, Input::Durable(last), coins);
+        if written > durable {
+            self.step(id, Input::Durable(written), side);
         }
     }
 
@@ -204,33 +201,19 @@ impl<P: Protocol> Configuration<P> {
     }
 }
 
-/// Coins that all show the same.
-pub struct Rigged(pub Bit);
+/// A coin whose side is given.
+struct Coin {
+    side: Bit,
+    is_flipped: bool,
+}
 
-impl Choices for Rigged {
+impl Choices for Coin {
     fn choose(&mut self, _: &'static str, options: u32) -> u32 {
-        u32::from(self.0 == Bit::One).min(options - 1)
+        self.is_flipped = true;
+        (self.side as u32).min(options - 1)
     }
 
     fn entropy(&mut self) -> u64 {
         0
-    }
-}
-
-/// Remembers the last coin.
-struct Coins<'a> {
-    coins: &'a mut dyn Choices,
-    last: Option<Bit>,
-}
-
-impl Choices for Coins<'_> {
-    fn choose(&mut self, label: &'static str, options: u32) -> u32 {
-        let choice = self.coins.choose(label, options);
-        self.last = Some(Bit::of(choice.into()));
-        choice
-    }
-
-    fn entropy(&mut self) -> u64 {
-        self.coins.entropy()
     }
 }

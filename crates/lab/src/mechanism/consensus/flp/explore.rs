@@ -4,102 +4,49 @@ use std::sync::Arc;
 
 use synod_machine::NodeId;
 use synod_protocols::consensus::ben_or;
-use synod_protocols::consensus::binary::{BinaryProcess, Bit, Command};
+use synod_protocols::consensus::binary::{Bit, Command};
 use synod_protocols::consensus::flp::Process;
 use synod_protocols::consensus::paxos::{self, Paxos};
+use synod_protocols::words::few;
 use synod_sim::explore::{Budgets, Model, Path, Property, SmallWorld};
 
 use super::adversary::{Adversary, Choice, after};
 use super::configuration::{Configuration, Protocol};
 use crate::entry::{Exploration, Parameter, Settings};
-use crate::mechanism::consensus::binary::{self, Process as _};
+use crate::mechanism::consensus::binary::{Decided, all_decide, small_world};
+use crate::mechanism::shorthand::explorer;
 
-static STEPS: [Parameter; 1] =
-    [Parameter::integer("steps", 40, 1..=10_000, "Steps after which the adversary has won.")];
-
-static NODES: [Parameter; 1] = [Parameter::integer("nodes", 3, 2..=4, "Processes.")];
+const STEPS: Parameter =
+    Parameter::integer("steps", 40, 1..=10_000, "Steps after which the adversary has won.");
+const NODES: Parameter = Parameter::integer("nodes", 3, 2..=4, "Processes.");
 
 pub static EXPLORATIONS: [Exploration; 4] = [
-    Exploration {
-        name: "bivalent",
-        sentence: "Processes begin with 0 and 1 in turn, and the first configuration is bivalent: the order of messages alone says which \
-                   value is decided.",
-        parameters: &NODES,
-        run: |settings, explore, progress| explore.run_with(&initial_clique(settings, 0), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "one-crash",
-        sentence: "The same, and one process may crash at any moment: there is one at which the others wait for ever.",
-        parameters: &NODES,
-        violates: Some("termination"),
-        run: |settings, explore, progress| explore.run_with(&initial_clique(settings, 1), progress),
-    },
-    Exploration {
-        name: "undecided",
-        sentence: "The adversary against Paxos: two proposers and three acceptors, of whom nobody crashes. At each step, both values can \
-                   still be decided.",
-        parameters: &STEPS,
-        violates: Some("termination"),
-        run: |settings, explore, progress| {
-            let (first, adversary) = against_paxos(2, 3, u64::MAX);
-            explore.run_with(&Schedule::undecided(first, adversary, settings.integer("steps")), progress)
-        },
-    },
-    Exploration {
-        name: "escape",
-        sentence: "The same adversary against Ben-Or's consensus, with every coin: a shortest way out.",
-        parameters: &[],
-        violates: Some("undecided"),
-        run: |_, explore, progress| {
-            let (first, adversary) = against_ben_or(3, u64::MAX);
-            explore.run_with(&Schedule::escaping(first, adversary), progress)
-        },
-    },
+    Exploration::new("bivalent", &[NODES], explorer!(|settings| initial_clique(settings, 0)))
+        .sentence("Processes begin with 0 and 1 in turn. That is bivalent: only the order of messages determines the decision."),
+    Exploration::new("one-crash", &[NODES], explorer!(|settings| initial_clique(settings, 1)))
+        .sentence("One of these processes may crash at any moment. At one such moment, the others wait for ever.")
+        .violates("termination"),
+    Exploration::new("undecided", &[STEPS], |settings, explore, progress| {
+        explore.run_with(&undecided(settings.integer("steps")), progress)
+    })
+        .sentence("The adversary orders two proposers and three acceptors of Paxos, so that both values always remain possible.")
+        .violates("termination"),
+    Exploration::new("escape", &[], |_, explore, progress| explore.run_with(&escaping(), progress))
+        .sentence("The same adversary orders Ben-Or's consensus, and all coins are tried: the shortest run to a decision.")
+        .violates("undecided"),
 ];
 
-fn names(group: &[NodeId]) -> String {
-    group.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
-}
-
 /// The protocol of section 4 of the paper.
-fn initial_clique(settings: &Settings, crashes: u32) -> SmallWorld<Process> {
+fn initial_clique(settings: &Settings, crashes: u32) -> SmallWorld<Process, Decided> {
     let nodes = settings.integer("nodes");
-    let world = SmallWorld::new(nodes as usize, move |me| Process::new(me, (1..=nodes).map(NodeId)));
-    let propose = |node: u64| (NodeId(node), Command::Propose(Bit::of(node - 1)));
-    (1..=nodes)
-        .map(propose)
-        .fold(world, |world, (node, command)| world.command(node, command))
+    small_world::<Process>(settings.config::<Process>(nodes), &(0..nodes).map(Bit::of).collect::<Vec<_>>())
         .budgets(Budgets { crashes, ..Budgets::NONE })
-        .role(|process| match (process.decision(), process.input()) {
-            (Some(Bit::Zero), _) => '0',
-            (Some(Bit::One), _) => '1',
-            (None, Some(_)) => process.phase(),
-            (None, None) => '·',
-        })
-        .role_names(binary::ROLES)
-        .always("agreement", |view| {
-            let mut decided = view.machines().filter_map(|(id, process)| Some((id, process.decision()?)));
-            let Some((first, value)) = decided.next() else { return Ok(()) };
-            match decided.find(|(_, other)| *other != value) {
-                Some((id, other)) => Err(format!("{first} has decided {value}, and {id} {other}")),
-                None => Ok(()),
-            }
-        })
-        .eventually("termination", |view| {
-            match view.machines().find(|(_, process)| process.decision().is_none()) {
-                Some((id, process)) => {
-                    let awaited = names(&process.awaits().into_iter().collect::<Vec<_>>());
-                    Err(format!("{id} waits for ever to be told whom {awaited} has heard"))
-                }
-                None => Ok(()),
-            }
-        })
-        .sometimes("0 is decided", |view| view.machines().any(|(_, of)| of.decision() == Some(Bit::Zero)))
-        .sometimes("1 is decided", |view| view.machines().any(|(_, of)| of.decision() == Some(Bit::One)))
+        .eventually("termination", all_decide)
+        .sometimes("0 is decided", |view| view.history().contains(&Bit::Zero))
+        .sometimes("1 is decided", |view| view.history().contains(&Bit::One))
 }
 
-/// Paxos with proposers who want 0 and 1 in turn, and the adversary of that group.
+/// Paxos with proposers that want 0 and 1 in turn, and the adversary of that group.
 pub(super) fn against_paxos(
     proposers: u64,
     acceptors: u64,
@@ -113,11 +60,11 @@ pub(super) fn against_paxos(
         let command = config.proposers.contains(&id).then_some(paxos::Command::Propose(value));
         (Paxos::new(id, config.clone()), command)
     });
-    let first = Configuration::first(processes.collect::<Vec<_>>());
+    let first = Configuration::first(processes);
     // A proposer with a majority can decide alone. Neighbours are enough to find two that differ.
-    let majority = |from: u64| (from..from + config.accept_quorum as u64).map(move |place| place % acceptors);
+    let majority = |from: u64| (from..from + config.accept_quorum as u64).map(move |index| index % acceptors);
     let group = |proposer: u64, from: u64| {
-        let acceptors = majority(from).map(|place| NodeId(proposers + 1 + place));
+        let acceptors = majority(from).map(|index| NodeId(proposers + 1 + index));
         std::iter::once(NodeId(proposer)).chain(acceptors).collect()
     };
     let groups = (0..acceptors).flat_map(|from| (1..=proposers).map(move |proposer| (proposer, from)));
@@ -131,9 +78,9 @@ pub(super) fn against_ben_or(processes: u64, patience: u64) -> (Configuration<be
         .processes
         .iter()
         .map(|id| (ben_or::Process::new(*id, config.clone()), Some(Command::Propose(Bit::of(id.0 - 1)))));
-    let first = Configuration::first(members.collect::<Vec<_>>());
+    let first = Configuration::first(members);
     let awaited = config.awaited() as u64;
-    let group = |from: u64| (from..from + awaited).map(|place| NodeId(1 + place % processes)).collect();
+    let group = |from: u64| (from..from + awaited).map(|index| NodeId(1 + index % processes)).collect();
     (first, Adversary { groups: (0..processes).map(group).collect(), patience })
 }
 
@@ -144,41 +91,42 @@ struct Schedule<P: Protocol> {
     properties: Vec<Property<Self>>,
 }
 
+/// Shows that no node of Paxos has decided after some steps.
+fn undecided(steps: u64) -> Schedule<Paxos<Bit>> {
+    let (first, adversary) = against_paxos(2, 3, u64::MAX);
+    let termination = Property::always("termination", move |_: &_, state: &Configuration<Paxos<Bit>>| {
+        if state.steps < steps || state.decision().is_some() {
+            return Ok(());
+        }
+        let (each, wait) = (state.steps_min(), state.wait_max);
+        Err(format!(
+            "after {steps} steps no process has decided; each has taken {each} steps or more, and no message \
+             has waited for more than {wait}"
+        ))
+    });
+    Schedule { first, adversary, properties: vec![termination] }
+}
+
+/// Shows how a process of Ben-Or's consensus decides in spite of the adversary.
+fn escaping() -> Schedule<ben_or::Process> {
+    let (first, adversary) = against_ben_or(3, u64::MAX);
+    let undecided = Property::always("undecided", |_: &_, state: &Configuration<ben_or::Process>| {
+        state
+            .decision()
+            .map_or(Ok(()), |(id, value)| Err(format!("{id} has decided {value}: the coins fell alike")))
+    });
+    Schedule { first, adversary, properties: vec![undecided] }
+}
+
 impl<P: Protocol> Schedule<P> {
-    /// Shows that nobody has decided after some steps.
-    fn undecided(first: Configuration<P>, adversary: Adversary, steps: u64) -> Self {
-        let termination = Property::always("termination", move |_: &Self, state: &Configuration<P>| {
-            if state.steps < steps || state.decision().is_some() {
-                return Ok(());
-            }
-            Err(format!(
-                "after {steps} steps nobody has decided; each process has taken {} steps or more, and no message has waited for more \
-                 than {}",
-                state.steps_min(),
-                state.wait_max
-            ))
-        });
-        Schedule { first, adversary, properties: vec![termination] }
-    }
-
-    /// Shows how somebody decides in spite of the adversary.
-    fn escaping(first: Configuration<P>, adversary: Adversary) -> Self {
-        let undecided =
-            Property::always("undecided", |_: &Self, state: &Configuration<P>| match state.decision() {
-                Some((id, value)) => Err(format!("{id} has decided {value}: the coins fell alike")),
-                None => Ok(()),
-            });
-        Schedule { first, adversary, properties: vec![undecided] }
-    }
-
-    /// What can be decided from here, in words.
+    /// The values that can still be decided, in words.
     fn prospects(&self, configuration: &Configuration<P>) -> String {
         if let Some((id, value)) = configuration.decision() {
             return format!("{id} has decided {value}");
         }
         match self.adversary.outcomes(configuration) {
             [Some(zero), Some(one)] => {
-                format!("{} could decide 0 alone, and {} 1", names(zero), names(one))
+                format!("{} could decide 0 alone, and {} 1", few(zero, usize::MAX), few(one, usize::MAX))
             }
             [Some(_), None] => "only 0 is left".to_owned(),
             [None, Some(_)] => "only 1 is left".to_owned(),
@@ -201,9 +149,9 @@ impl<P: Protocol> Model for Schedule<P> {
 
     fn apply(&self, state: &Configuration<P>, choice: &Choice, next: &mut Vec<Configuration<P>>) {
         let mut state = state.clone();
-        choice.put_off.iter().for_each(|place| state.put_off(*place));
+        choice.put_off.iter().for_each(|index| state.put_off(*index));
         for side in Bit::BOTH {
-            let outcome = after(&state, choice.place, side);
+            let outcome = after(&state, choice.index, side);
             let flipped = outcome.coin.is_some();
             next.push(outcome);
             if !flipped {
@@ -231,11 +179,11 @@ impl<P: Protocol> Model for Schedule<P> {
         };
         let (mut lines, mut known) = (Vec::new(), self.prospects(&self.first));
         for ((before, next), choice) in walk.states.iter().zip(&walk.states[1..]).zip(&walk.actions) {
-            for place in choice.put_off.iter().filter(|place| !before.events()[**place].was_put_off()) {
-                let left = self.prospects(&after(before, *place, Bit::Zero));
-                lines.push(format!("     {} has to wait: then {left}", before.events()[*place]));
+            for index in choice.put_off.iter().filter(|index| !before.events()[**index].was_put_off()) {
+                let left = self.prospects(&after(before, *index, Bit::Zero));
+                lines.push(format!("     {} has to wait: then {left}", before.events()[*index]));
             }
-            let mut line = format!("{:>3}  {}", next.steps, before.events()[choice.place]);
+            let mut line = format!("{:>3}  {}", next.steps, before.events()[choice.index]);
             if let Some(coin) = next.coin {
                 line += &format!(", and the coin shows {coin}");
             }

@@ -1,52 +1,34 @@
 //! Multi-Paxos in small worlds, for the model checker: two leaders, and two commands for one slot.
 //!
-//! Acceptors believe every candidate here, because what they know of a living leader depends on
-//! clocks.
+//! Acceptors answer every candidate here, because their trust in a live leader depends on clocks.
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use synod_machine::NodeId;
-use synod_protocols::consensus::multi_paxos::{Command, Config, Flaws, MultiPaxos};
+use synod_machine::{Describe, NodeId};
+use synod_protocols::consensus::multi_paxos::{Command, Config, MultiPaxos};
 use synod_protocols::consensus::replicated_log::invariants::History;
-use synod_protocols::consensus::replicated_log::{ReplicatedLog, Slot};
-use synod_sim::explore::{Budgets, Observation, SmallWorld};
+use synod_protocols::consensus::replicated_log::{GroupConfig, ReplicatedLog, Slot};
+use synod_sim::explore::{Observation, SmallWorld};
 
-use crate::entry::{Exploration, Parameter, Settings};
+use crate::entry::*;
+use crate::mechanism::consensus::shared::budgets;
+use crate::mechanism::shorthand::explorer;
 
 /// The worlds.
 pub static EXPLORATIONS: [Exploration; 3] = [
-    Exploration {
-        name: "two-leaders",
-        sentence: "n1 wants X in the log, n2 wants Y, and either may lead when the other does. Each slot gets one of them.",
-        parameters: &PAIR,
-        run: |settings, explore, progress| explore.run_with(&world(settings, Flaws::default()), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "ignore-votes",
-        sentence: "The same with three nodes, and a new leader does not propose again what promises report: two values are chosen for a slot.",
-        parameters: &MAJORITY,
-        violates: Some("agreement"),
-        run: |settings, explore, progress| {
-            let careless = Flaws { ignore_votes: true, ..Flaws::default() };
-            explore.run_with(&world(settings, careless), progress)
-        },
-    },
-    Exploration {
-        name: "accept-below-promise",
-        sentence: "The same with three nodes, and acceptors accept what a deposed leader proposes: two values are chosen for a slot.",
-        parameters: &MAJORITY,
-        violates: Some("agreement"),
-        run: |settings, explore, progress| {
-            let disloyal = Flaws { accept_below_promise: true, ..Flaws::default() };
-            explore.run_with(&world(settings, disloyal), progress)
-        },
-    },
+    Exploration::new("two-leaders", &parameters(2), explorer!(|settings| world(settings, "none")))
+        .sentence("n1 proposes X, n2 proposes Y, and both may lead at once. Each slot gets only one value."),
+    Exploration::new("ignore-votes", &parameters(3), explorer!(|settings| world(settings, "ignore-votes")))
+        .sentence("Among three nodes, a new leader ignores the reported votes: a slot gets two values.")
+        .violates("agreement"),
+    Exploration::new(
+        "accept-below-promise",
+        &parameters(3),
+        explorer!(|settings| world(settings, "accept-below-promise")),
+    )
+    .sentence("Three acceptors accept the proposals of a deposed leader: a slot gets two values.")
+    .violates("agreement"),
 ];
-
-static PAIR: [Parameter; 3] = parameters(2);
-static MAJORITY: [Parameter; 3] = parameters(3);
 
 const fn parameters(nodes: u64) -> [Parameter; 3] {
     [
@@ -56,7 +38,7 @@ const fn parameters(nodes: u64) -> [Parameter; 3] {
     ]
 }
 
-/// What nodes have reported, and the first property that did not hold.
+/// The reports of all nodes, and the first property that did not hold.
 #[derive(Clone, Debug, Default, Hash)]
 struct Past {
     log: History,
@@ -66,7 +48,7 @@ struct Past {
 impl Past {
     fn see(&mut self, seen: Observation<'_, MultiPaxos>) {
         match seen {
-            // It will report the log again.
+            // The node will report the log again.
             Observation::Crash { node } => self.log.started(node, Slot(0)),
             Observation::Event { node, event } => {
                 if let Some(report) = MultiPaxos::report(event)
@@ -83,27 +65,23 @@ impl Past {
 /// The election timeout.
 const ELECTION_MOST: Duration = Duration::from_secs(2);
 
-fn world(settings: &Settings, flaws: Flaws) -> SmallWorld<MultiPaxos, Past> {
-    let few = |name: &str| u32::try_from(settings.integer(name)).unwrap_or(u32::MAX);
-    let (nodes, crashes) = (settings.integer("nodes"), few("crashes"));
-    let config = Config { election_most: ELECTION_MOST, trust_leader: false, flaws, ..Config::default() };
-    let boot = move |me| MultiPaxos::new(me, config.clone(), (1..=nodes).map(NodeId));
+fn world(settings: &Settings, bug: &str) -> SmallWorld<MultiPaxos, Past> {
+    let mut config = Config { election_most: ELECTION_MOST, trust_leader: false, ..Config::default() };
+    config.flaws.set(bug).expect("the catalogue names a known bug");
+    let nodes = settings.integer("nodes");
+    let group = GroupConfig::new(config, (1..=nodes).map(NodeId));
+    let boot = move |me| MultiPaxos::boot(&group, me);
     SmallWorld::with_history(nodes as usize, boot, Past::default(), Past::see)
-        .command(NodeId(1), Command::Propose(Bytes::from_static(b"X")))
-        .command(NodeId(2), Command::Propose(Bytes::from_static(b"Y")))
-        .budgets(Budgets { timeouts: few("timeouts"), crashes, restarts: crashes, ..Budgets::NONE })
+        .with_description()
+        .command(NodeId(1), Command::Propose("X".into()))
+        .command(NodeId(2), Command::Propose("Y".into()))
+        .budgets(budgets(settings))
         .clock_step(ELECTION_MOST)
         // Heartbeats in any order among proposals would give many more states.
         .fifo()
         // All messages wait for the writes before them, so a crash between a step and its sync adds
         // no behaviour.
         .synchronous_disk()
-        .role(|node| match node.ballot() {
-            Some(_) if node.leads() => 'L',
-            Some(_) => 'C',
-            None => '·',
-        })
-        .role_names(super::group::ROLES)
         .always("agreement", |view| view.history().broken.clone().map_or(Ok(()), Err))
         .sometimes("a command is chosen", |view| view.history().log.chosen() > Slot(0))
 }

@@ -1,18 +1,18 @@
-//! The group, its clients and its properties. Somebody hands snapshots to the nodes and changes the
-//! members now and then, if the run has that.
+//! The group, its clients and its properties. In some runs, an operator gives snapshots to the
+//! nodes and changes the members.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
-use synod_protocols::consensus::multi_paxos::invariants::History;
-use synod_protocols::consensus::multi_paxos::{Command, Config, Message, MultiPaxos, Reply, Slot, Write};
-use synod_sim::{Boot, BootKind, Clients, Ensemble, Invariant, Nodes, RoleNames, Step, Violation};
+use synod_protocols::consensus::multi_paxos::{Command, Config, MultiPaxos, Reply, Slot, Write};
+use synod_protocols::consensus::replicated_log::GroupConfig;
+use synod_sim::{Clients, Ensemble, Nodes, Step, Violation};
 
 use crate::client_history::ClientHistory;
-use crate::mechanism::consensus::log_clients::{LogClients, violation};
+use crate::mechanism::consensus::log_clients::LogClients;
 
-/// What happens in a run beside proposals and reads.
+/// The requests of a run beside proposals and reads.
 #[derive(Clone, Copy, Debug)]
 pub struct Upkeep {
     /// Nodes get snapshots of their state machines.
@@ -21,20 +21,19 @@ pub struct Upkeep {
     pub changes: bool,
 }
 
-/// The timer of the upkeep; clients have those of their nodes.
+/// The timer of the upkeep; the timer of a client has the number of its node.
 const UPKEEP: u64 = 0;
-/// The longest time between two pieces of it.
+/// The longest time between two requests of the upkeep.
 const UPKEEP_PAUSE: Duration = Duration::from_millis(400);
 
 /// All nodes of a run, with a client at each.
 #[derive(Debug)]
 pub struct Group {
     nodes: u64,
-    config: Config,
+    group: synod_machine::Group<MultiPaxos>,
     upkeep: Upkeep,
-    history: History,
-    clients: LogClients<MultiPaxos>,
-    /// Who led last.
+    clients: LogClients,
+    /// The last node that led.
     leader: NodeId,
     snapshots: u64,
     changes: u64,
@@ -43,26 +42,19 @@ pub struct Group {
 impl Group {
     /// `nodes` nodes, at first all of them members, whose clients pause up to `pause`.
     pub fn new(nodes: u64, config: Config, pause: Duration, upkeep: Upkeep) -> Self {
-        Group {
-            nodes,
-            config,
-            upkeep,
-            history: History::default(),
-            clients: LogClients::new(pause),
-            leader: NodeId(1),
-            snapshots: 0,
-            changes: 0,
-        }
+        let group = synod_machine::Group::new(GroupConfig::new(config, (1..=nodes).map(NodeId)));
+        let clients = LogClients::new(pause);
+        Group { nodes, group, upkeep, clients, leader: NodeId(1), snapshots: 0, changes: 0 }
     }
 
     /// The clients' history: a register, to which each command of the log writes.
     pub fn client_history(&mut self) -> &mut ClientHistory {
-        self.clients.client_history()
+        &mut self.clients.register.client_history
     }
 
     fn keep_up(&mut self, clients: &mut Clients<MultiPaxos>) {
         let node = NodeId(1 + clients.draw.below(self.nodes));
-        let slot = self.clients.history().reported(node);
+        let slot = self.group.history.log.reported(node);
         if self.upkeep.snapshots && slot > Slot(0) {
             self.snapshots += 1;
             clients.send(node.0, node, Command::Snapshot { slot, state: Bytes::from(slot.to_string()) });
@@ -81,24 +73,10 @@ impl Group {
     }
 }
 
-/// The names of the letters of its roles.
-pub(super) const ROLES: RoleNames = &[('L', "leader"), ('C', "candidate"), ('·', "follower")];
-
 impl Ensemble for Group {
     type Machine = MultiPaxos;
 
-    const ROLES: RoleNames = ROLES;
-
-    // `observe` checks the node of each step against the past.
-    const INVARIANTS: &'static [Invariant<Self>] = &[];
-
-    fn boot(&mut self, boot: &Boot<()>) -> MultiPaxos {
-        if boot.kind == BootKind::Wiped {
-            self.history.wiped(boot.node);
-        }
-        self.clients.started(boot.node);
-        MultiPaxos::new(boot.node, self.config.clone(), (1..=self.nodes).map(NodeId))
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<MultiPaxos>) {
         self.clients.begin(clients);
@@ -117,24 +95,19 @@ impl Ensemble for Group {
 
     fn on_reply(
         &mut self,
-        _: NodeId,
+        from: NodeId,
         id: RequestId,
         reply: Reply,
         clients: &mut Clients<MultiPaxos>,
     ) -> Result<(), Violation> {
-        self.clients.on_reply(id, &reply, clients);
-        Ok(())
+        self.clients.on_reply(&self.group.history.log, (from, id), &reply, clients)
     }
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, MultiPaxos>) -> Result<(), Violation> {
-        self.clients.check_reads(step)?;
-        if let Some(node) = nodes.machine(step.node) {
-            if node.leads() {
-                self.leader = step.node;
-            }
-            self.history.observe(node).map_err(|broken| violation(broken, step))?;
+        if nodes.machine(step.node).is_some_and(MultiPaxos::leads) {
+            self.leader = step.node;
         }
-        self.clients.check_reports(step)
+        self.clients.check_reads(&mut self.group.history.log, step)
     }
 
     fn heal(
@@ -143,36 +116,21 @@ impl Ensemble for Group {
         _: &[NodeId],
         _: &mut Clients<MultiPaxos>,
     ) -> Result<(), Violation> {
-        self.clients.heal();
+        self.clients.heal(&self.group.history.log);
         Ok(())
     }
 
     fn progressed(&mut self, nodes: &Nodes<'_, Self>, survivors: &[NodeId]) -> bool {
-        self.clients.progressed(survivors.iter().map(|node| nodes.machine(*node)))
+        survivors.iter().all(|node| self.clients.has_progressed(nodes.machine(*node)))
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        let names = ["client.asked", "client.proposed", "log.reads served", "log.chosen"];
-        let upkeep = [("log.snapshots", self.snapshots), ("log.changes of members", self.changes)];
-        names.into_iter().zip(self.clients.exercised()).chain(upkeep).collect()
-    }
-
-    fn message_kind(&self, message: &Message) -> &'static str {
-        message.name()
+        let mut counts = self.clients.exercised(&self.group.history.log, ["log.reads served", "log.chosen"]);
+        counts.extend([("log.snapshots", self.snapshots), ("log.changes of members", self.changes)]);
+        counts
     }
 
     fn write_bytes(&self, write: &Write) -> usize {
-        match write {
-            Write::Promise(_) => 40,
-            _ => 700,
-        }
-    }
-
-    fn role(&self, node: &MultiPaxos) -> char {
-        match node.ballot() {
-            Some(_) if node.leads() => 'L',
-            Some(_) => 'C',
-            None => '·',
-        }
+        if matches!(write, Write::Promise(_)) { 40 } else { 700 }
     }
 }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use synod_machine::Machine;
-use synod_protocols::consensus::multi_paxos::{Config, MultiPaxos, SOURCE, cost};
-use synod_sim::{Plan, Swarm, Tolerance};
+use synod_protocols::consensus::multi_paxos::{Config, Flaws, MultiPaxos, SOURCE, cost};
+use synod_sim::{Plan, Swarm};
 
+use super::shared::{self, ANY_YES_NO, has_option};
 use super::{log_clients, log_measure};
 use crate::client_history::ClientHistory;
-use crate::entry::{
-    About, Cost, EnsembleSubject, Family, Figure, Mechanism, Origin, Parameter, Property, Settings, Weakness,
-};
+use crate::entry::*;
+use crate::planted;
 
 mod explore;
 mod group;
@@ -24,23 +24,11 @@ impl Mechanism for MultiPaxosEntry {
     type Subject = EnsembleSubject<Group>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &[
-        "prepare",
-        "promise",
-        "accept",
-        "accepted",
-        "refused",
-        "heartbeat",
-        "alive",
-        "ask",
-        "chosen",
-        "snapshot",
-    ];
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Group> {
-        let upkeep =
-            Upkeep { snapshots: chosen("snapshots", 0, plan, settings), changes: changes(plan, settings) };
-        let config = config(plan, settings);
+    fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
+        let snapshots = has_option("snapshots", 0, plan, settings);
+        let (config, upkeep) =
+            (config(plan, settings), Upkeep { snapshots, changes: changes(plan, settings) });
         EnsembleSubject::new(Group::new(plan.nodes, config, settings.duration("pause"), upkeep))
     }
 
@@ -49,73 +37,47 @@ impl Mechanism for MultiPaxosEntry {
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
-        Swarm {
-            needs: <MultiPaxos as Machine>::NEEDS,
-            nodes: settings.sizes(&[3, 5]),
-            safety: (Duration::from_secs(1), Duration::from_secs(10)),
-            ..Swarm::default()
-        }
+        let (nodes, safety) = (settings.sizes(&[3, 5]), shared::LOG_RUN);
+        Swarm { needs: MultiPaxos::NEEDS, nodes, safety, ..Swarm::default() }
     }
 
     fn shape(&self, plan: &mut Plan, settings: &Settings) {
         if changes(plan, settings) {
-            // Those who are members at the end need not be a majority that survives, and who is
-            // none learns nothing.
+            // A majority of the last members need not survive, and other nodes learn nothing.
             plan.heal = Duration::ZERO;
         }
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        // Neither snapshots nor changes, unless they are asked for.
+        // A story has snapshots and changes only if they are set.
         plan.workload = 0;
-        plan.safety = Duration::from_millis(330);
-    }
-}
-
-/// Whether a run has an option: as it is set, or by a bit of the workload.
-fn chosen(name: &str, bit: u32, plan: &Plan, settings: &Settings) -> bool {
-    match settings.word(name).as_str() {
-        "yes" => true,
-        "no" => false,
-        _ => plan.workload >> bit & 1 == 1,
+        plan.safety = ms(330);
     }
 }
 
 /// One run in four changes its members.
 fn changes(plan: &Plan, settings: &Settings) -> bool {
-    chosen("changes", 1, plan, settings) && (settings.word("changes") == "yes" || plan.workload >> 2 & 1 == 1)
+    has_option("changes", 1, plan, settings) && has_option("changes", 2, plan, settings)
 }
 
 fn config(plan: &Plan, settings: &Settings) -> Config {
     let least = settings.duration("timeout-least");
-    let mut window = settings.integer("window");
-    if !settings.is_given("window") && plan.workload >> 3 & 1 == 1 {
-        // So short that commands wait and share slots.
-        window = 2;
-    }
+    // In a short window, commands wait and share slots.
+    let is_short = !settings.is_given("window") && plan.workload >> 3 & 1 == 1;
     let mut config = Config {
         election_least: least,
         election_most: settings.duration("timeout-most").max(least),
         heartbeat: least / 5,
         retry: least / 3,
-        window,
+        window: if is_short { 2 } else { settings.integer("window") },
         ..Config::default()
     };
-    let flaws = &mut config.flaws;
-    match settings.word("bug").as_str() {
-        "answer-before-durable" => flaws.answer_before_durable = true,
-        "accept-below-promise" => flaws.accept_below_promise = true,
-        "ignore-votes" => flaws.ignore_votes = true,
-        "read-without-quorum" => flaws.read_without_quorum = true,
-        "change-at-once" => flaws.change_at_once = true,
-        _ => {}
-    }
+    config.flaws.set(&settings.word("bug")).expect("the parameter allows only known bugs");
     config
 }
 
-/// The properties of which a broken rule violates one.
+/// A broken rule violates one of these properties.
 const SAFETY: &[&str] = &["agreement", "prefix", "P1a", "votes kept", "one value a ballot", "durability"];
-const PLANTED: Weakness = Weakness { origin: Origin::Planted, violates: SAFETY, ..Weakness::EMPTY };
 
 static ABOUT: About = About {
     name: "multi-paxos",
@@ -123,167 +85,59 @@ static ABOUT: About = About {
     chapter: "4.2",
     question: "How does Paxos choose one command after the other, with one round trip for each?",
     source: SOURCE,
-    survives: &[
-        "crashes of any node at any moment, also in the middle of a sync; disks that are lost for good, below a majority",
-        "loss, repetition, reordering and any delay of messages; partitions",
-        "clocks of any rate",
+    survives: &[shared::CRASHES, shared::NETWORK, "clocks of any rate"],
+    parameters: parameters![
+        shared::NODES,
+        shared::TIMEOUT_LEAST,
+        shared::TIMEOUT_MOST,
+        /// How many slots a leader may be ahead (α); a hunt also tries 2 if it is not set.
+        integer("window", 16, 1..=1_000_000),
+        /// The longest pause of a client.
+        duration("pause", log_clients::PAUSE, ms(1)..=secs(60)),
+        /// Whether snapshots replace the beginning of logs; with any, each run draws it.
+        word("snapshots", ANY_YES_NO),
+        /// Whether the members change, each time to a random majority of the nodes.
+        word("changes", ANY_YES_NO),
+        /// A known bug to switch on.
+        word("bug", Flaws::NAMES),
     ],
-    parameters: &[
-        Parameter::integer("nodes", 3, 1..=9, "Nodes; a hunt draws 3 or 5 if it is not set."),
-        Parameter::duration(
-            "timeout-least",
-            Duration::from_millis(150),
-            Duration::from_millis(10)..=Duration::from_secs(60),
-            "Shortest time without a leader after which a node becomes a candidate.",
-        ),
-        Parameter::duration(
-            "timeout-most",
-            Duration::from_millis(300),
-            Duration::from_millis(10)..=Duration::from_secs(60),
-            "Longest such time.",
-        ),
-        Parameter::integer(
-            "window",
-            16,
-            1..=1_000_000,
-            "How many slots a leader may be ahead (α); a hunt also tries 2 if it is not set.",
-        ),
-        Parameter::duration(
-            "pause",
-            log_clients::PAUSE,
-            Duration::from_millis(1)..=Duration::from_secs(60),
-            "Longest pause of a client.",
-        ),
-        Parameter::word(
-            "snapshots",
-            &["any", "yes", "no"],
-            "Whether snapshots replace the beginning of logs; any: a run draws it.",
-        ),
-        Parameter::word(
-            "changes",
-            &["any", "yes", "no"],
-            "Whether the members change, a random majority of the nodes each time.",
-        ),
-        Parameter::word(
-            "bug",
-            &[
-                "none",
-                "answer-before-durable",
-                "accept-below-promise",
-                "ignore-votes",
-                "read-without-quorum",
-                "change-at-once",
-            ],
-            "A known bug to be put back.",
-        ),
-    ],
-    properties: &[
-        log_clients::AGREEMENT,
-        log_clients::PREFIX,
-        Property::new(
-            "durability",
-            "A value that a node takes for chosen is on the disks of a majority of those who choose its slot.",
-            "Lamport 2001, sections 2.2 and 2.5, for each slot",
-        ),
-        Property::new(
-            "P1a",
-            "What an acceptor promised, and its disk confirmed, it never goes back on.",
-            "Lamport 2001, sections 2.2 and 2.5",
-        ),
-        Property::new(
-            "votes kept",
-            "A durable vote is neither forgotten nor replaced by one of a lower ballot.",
-            "Lamport 2001, section 2.5",
-        ),
-        Property::new(
-            "one value a ballot",
-            "Under one ballot at most one value is proposed in a slot.",
-            "Lamport 2001, section 2.2",
-        ),
-        Property::new(
-            "linearizable reads",
-            "A read includes all that was chosen anywhere when it was asked.",
-            "Herlihy and Wing 1990",
-        ),
-        Property::new(
-            "liveness",
-            "Once faults are over, every survivor learns what is chosen since.",
-            "Lamport 2001, section 3: if one leader is elected",
-        ),
+    properties: properties![
+        shared::AGREEMENT,
+        shared::PREFIX,
+        /// A value that a node reports as chosen is on the disks of a majority of its slot's members.
+        new("durability", "Lamport 2001, sections 2.2 and 2.5, for each slot"),
+        shared::P1A,
+        /// A durable vote is neither forgotten nor replaced by one of a lower ballot.
+        new("votes kept", "Lamport 2001, section 2.5"),
+        /// A ballot proposes at most one value in a slot.
+        new("one value a ballot", "Lamport 2001, section 2.2"),
+        /// A read includes every slot that was chosen anywhere when the read arrived.
+        new("linearizable reads", "Herlihy and Wing 1990"),
+        /// Once the faults are over, every survivor learns a newly chosen value.
+        new("liveness", "Lamport 2001, section 3: if one leader is elected"),
     ],
     costs: &[
-        Cost {
-            name: "messages a command, steady state",
-            formula: "2 (n - 1)",
-            value: |settings| cost::messages_per_command(settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
-        Cost {
-            name: "delays until the leader knows",
-            formula: "2",
-            value: |_| cost::DELAYS_PER_COMMAND as f64,
-            unit: "delays",
-        },
-        Cost {
-            name: "messages of phase 1, for all slots",
-            formula: "2 (n - 1)",
-            value: |settings| cost::messages_per_election(settings.integer("nodes")) as f64,
-            unit: "messages",
-        },
+        Cost::new("messages a command, steady state", "2 (n - 1)", "messages", |settings| {
+            cost::messages_per_command(settings.integer("nodes")) as f64
+        }),
+        Cost::new("delays until the leader knows", "2", "delays", |_| cost::DELAYS_PER_COMMAND as f64),
+        Cost::new("messages of phase 1, for all slots", "2 (n - 1)", "messages", |settings| {
+            cost::messages_per_election(settings.integer("nodes")) as f64
+        }),
     ],
     papers: &[
         "Lamport: Paxos Made Simple. ACM SIGACT News 32(4), 2001",
         "Chandra, Griesemer, Redstone: Paxos Made Live: An Engineering Perspective. PODC 2007",
         "van Renesse, Altinbuken: Paxos Made Moderately Complex. ACM Computing Surveys 47(3), 2015",
     ],
-    figures: &[Figure {
-        name: "4.2 Many slots, and a leader that fails",
-        script: include_str!("../../../../scripts/multi_paxos/scripts/paper_section_3"),
-    }],
+    figures: &[figure!("4.2 Many slots, and a leader that fails", "multi_paxos/scripts/paper_section_3")],
     weaknesses: &[
-        Weakness {
-            name: "forgetful-acceptor",
-            sentence: "An acceptor's disk is lost, it votes again, and two majorities no longer share a memory.",
-            origin: Origin::Need("stable_storage"),
-            violates: SAFETY,
-            settings: &[("changes", "no")],
-            space: |space| {
-                space.needs.stable_storage = false;
-                space.tolerance = Tolerance { wipes_max: 1_000, lost_max: 0 };
-            },
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "answer-before-durable",
-            sentence: "An acceptor answers before its disk has the answer, and a crash takes it back.",
-            settings: &[("bug", "answer-before-durable")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "accept-below-promise",
-            sentence: "An acceptor accepts what a deposed leader proposes.",
-            settings: &[("bug", "accept-below-promise")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "ignore-votes",
-            sentence: "A new leader does not propose again what promises report.",
-            settings: &[("bug", "ignore-votes")],
-            ..PLANTED
-        },
-        Weakness {
-            name: "read-without-quorum",
-            sentence: "A leader answers reads without asking whether it still leads.",
-            settings: &[("bug", "read-without-quorum")],
-            violates: &["linearizable reads"],
-            ..PLANTED
-        },
-        Weakness {
-            name: "change-at-once",
-            sentence: "New members choose from the next slot on, although the leader is already ahead of it.",
-            settings: &[("bug", "change-at-once"), ("changes", "yes"), ("nodes", "5")],
-            ..PLANTED
-        },
+        shared::lost_disk("forgetful-acceptor", SAFETY).settings(&[("changes", "no")]),
+        planted!(Flaws, "answer-before-durable", SAFETY),
+        planted!(Flaws, "accept-below-promise", SAFETY),
+        planted!(Flaws, "ignore-votes", SAFETY),
+        planted!(Flaws, "read-without-quorum", &["linearizable reads"]),
+        planted!(Flaws, "change-at-once", SAFETY, changes = "yes", nodes = "5"),
     ],
     explorations: &explore::EXPLORATIONS,
     experiments: &[log_measure::STEADY, log_measure::FAILOVER],

@@ -6,87 +6,63 @@ use synod_machine::NodeId;
 use synod_protocols::consensus::paxos::{Command, Config, Paxos};
 use synod_sim::explore::{Budgets, SmallWorld};
 
-use crate::entry::{Exploration, Parameter, Settings};
+use crate::entry::*;
+use crate::mechanism::consensus::shared::budgets;
+use crate::mechanism::shorthand::explorer;
 
 /// The worlds.
 pub static EXPLORATIONS: [Exploration; 4] = [
-    Exploration {
-        name: "duel",
-        sentence: "Each node plays every role; n1 wants X, n2 wants Y. Which comes out depends on the order of events, and never both.",
-        parameters: &PARAMETERS,
-        run: |settings, explore, progress| explore.run_with(&dueling_proposers(settings, |_| ()), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "acceptors",
-        sentence: "n1 proposes X, n2 proposes Y, and acceptors that are interchangeable: it matters how many promise and accept what, not who.",
-        parameters: &ROLES,
-        run: |settings, explore, progress| explore.run_with(&roles(settings), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "forgetful-acceptor",
-        sentence: "The same, and one node may lose its disk: two values are chosen.",
-        parameters: &PARAMETERS,
-        violates: Some("agreement"),
-        run: |settings, explore, progress| {
-            let wiped = Budgets { wipes: 1, restarts: 1, ..Budgets::NONE };
-            explore.run_with(&dueling_proposers(settings, |_| ()).budgets(wiped), progress)
-        },
-    },
-    Exploration {
-        name: "ignore-accepted",
-        sentence: "The same, and proposers do not care for what promises report: two values are chosen.",
-        parameters: &PARAMETERS,
-        violates: Some("agreement"),
-        run: |settings, explore, progress| {
-            let careless = |config: &mut Config| config.flaws.ignore_accepted = true;
-            explore.run_with(&dueling_proposers(settings, careless), progress)
-        },
-    },
-];
-
-static PARAMETERS: [Parameter; 3] = [
-    Parameter::integer("nodes", 3, 2..=4, "Nodes, each in every role."),
-    Parameter::integer(
-        "crashes",
-        0,
-        0..=2,
-        "Crashes, each with a restart; the disks keep what they confirmed.",
+    Exploration::new("duel", DUEL, explorer!(|settings| duel(settings, "none"))).sentence(
+        "Each node plays every role; n1 proposes X, and n2 proposes Y. The order of events picks one.",
     ),
-    Parameter::integer("timeouts", 0, 0..=3, "Timers that fire: proposers that were refused try again."),
+    Exploration::new("acceptors", &ROLES, explorer!(|settings| roles(settings))).sentence(
+        "n1 proposes X and n2 proposes Y to separate acceptors, which the search treats as interchangeable.",
+    ),
+    Exploration::new("forgetful-acceptor", DUEL, explorer!(|settings| duel(settings, "none").budgets(WIPE)))
+        .sentence("In the duel, one node may lose its disk: two values are chosen.")
+        .violates("agreement"),
+    Exploration::new("ignore-accepted", DUEL, explorer!(|settings| duel(settings, "ignore-accepted")))
+        .sentence("In the duel, proposers ignore the proposals that promises report: two values are chosen.")
+        .violates("agreement"),
 ];
 
-/// The parameters of [`roles`].
-pub static ROLES: [Parameter; 3] = [
-    Parameter::integer("acceptors", 2, 1..=5, "Acceptors beside the two proposers, who learn as well."),
-    Parameter::integer("crashes", 0, 0..=2, "Crashes, each with a restart."),
-    Parameter::integer("timeouts", 0, 0..=3, "Timers that fire."),
-];
+const WIPE: Budgets = Budgets { wipes: 1, restarts: 1, ..Budgets::NONE };
 
-/// A world with two proposers and separate acceptors.
-pub fn roles(settings: &Settings) -> SmallWorld<Paxos<char>> {
-    let acceptors = || (3..3 + settings.integer("acceptors")).map(NodeId);
-    let proposers = || [NodeId(1), NodeId(2)];
-    let config = Arc::new(Config::separate(proposers(), acceptors(), proposers()));
-    world(settings, 2 + acceptors().count(), config).interchangeable(acceptors())
+parameters! {
+    /// Crashes, each with a restart from the disk.
+    const CRASHES = integer("crashes", 0, 0..=2);
+    /// Timers that fire, so that refused proposers try again.
+    const TIMEOUTS = integer("timeouts", 0, 0..=3);
 }
 
-fn dueling_proposers(settings: &Settings, change: impl Fn(&mut Config)) -> SmallWorld<Paxos<char>> {
+const DUEL: &[Parameter] =
+    &[Parameter::integer("nodes", 3, 2..=4, "Nodes, each in every role."), CRASHES, TIMEOUTS];
+
+/// The parameters of [`roles`].
+pub static ROLES: [Parameter; 3] =
+    [Parameter::integer("acceptors", 2, 1..=5, "Acceptors beside the two proposers."), CRASHES, TIMEOUTS];
+
+/// A world with two proposers, which also learn, and separate acceptors.
+pub fn roles(settings: &Settings) -> SmallWorld<Paxos<char>> {
+    let (proposers, nodes) = ([NodeId(1), NodeId(2)], 2 + settings.integer("acceptors"));
+    let acceptors = (3..=nodes).map(NodeId);
+    world(settings, nodes, Config::separate(proposers, acceptors.clone(), proposers))
+        .interchangeable(acceptors)
+}
+
+fn duel(settings: &Settings, bug: &str) -> SmallWorld<Paxos<char>> {
     let nodes = settings.integer("nodes");
     let mut config = Config::colocated((1..=nodes).map(NodeId));
-    change(&mut config);
-    world(settings, nodes as usize, Arc::new(config))
+    config.flaws.set(bug).expect("the catalogue names a known bug");
+    world(settings, nodes, config)
 }
 
 /// A world in which n1 and n2 propose different values.
-fn world(settings: &Settings, nodes: usize, config: Arc<Config>) -> SmallWorld<Paxos<char>> {
-    let few = |name: &str| u32::try_from(settings.integer(name)).unwrap_or(u32::MAX);
-    let crashes = few("crashes");
-    SmallWorld::<Paxos<char>>::described(nodes, config)
+fn world(settings: &Settings, nodes: u64, config: Config) -> SmallWorld<Paxos<char>> {
+    SmallWorld::<Paxos<char>>::described(nodes as usize, Arc::new(config))
         .command(NodeId(1), Command::Propose('X'))
         .command(NodeId(2), Command::Propose('Y'))
-        .budgets(Budgets { crashes, restarts: crashes, timeouts: few("timeouts"), ..Budgets::NONE })
+        .budgets(budgets(settings))
         // All messages wait for the writes before them, so a crash between a step and its sync adds
         // no behaviour.
         .synchronous_disk()

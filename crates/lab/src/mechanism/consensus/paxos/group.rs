@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_check::format::{Datum, Object};
-use synod_machine::{Effect, NodeId, RequestId, Ticket};
+use synod_machine::{Effect, NodeId, RequestId};
 use synod_protocols::consensus::paxos::{Command, Config, Event, Paxos, Reply, Write};
 use synod_sim::{ALL_STARTED, Clients, Step, Violation};
 
@@ -14,28 +14,31 @@ use crate::entry::{Ensemble, Nodes};
 
 /// A proposed value: the number of the request, so that no two clients propose the same.
 pub type Value = u64;
+/// The machine of a node.
+pub type Node = Paxos<Value>;
 
 /// The longest time after which a client sends another request.
-const ASKS_AGAIN: Duration = Duration::from_millis(300);
+const PAUSE_MAX: Duration = Duration::from_millis(300);
 
 /// All nodes of a run, with a client at each.
 #[derive(Debug)]
 pub struct Group {
-    group: synod_machine::Group<Paxos<Value>>,
+    group: synod_machine::Group<Node>,
     /// Clients send their first request within this time.
     within: Duration,
     /// Whether clients keep sending requests, so that the decision is read after crashes too.
     goes_on: bool,
-    asked: u64,
+    sent: u64,
     answered: u64,
     /// The nodes that answered since the faults ended.
-    told: BTreeSet<NodeId>,
+    recovered: BTreeSet<NodeId>,
     healed: bool,
     /// When the first client was answered.
     pub decided: Option<Duration>,
     /// When the last learner learned the value.
     pub all_learned: Option<Duration>,
-    forced: BTreeSet<(NodeId, Ticket)>,
+    /// The number of writes. Paxos waits for each of them.
+    writes: u64,
     /// See [`Group::client_history`].
     client_history: ClientHistory,
     /// The value proposed in each request; none if the client only wants to learn.
@@ -49,13 +52,13 @@ impl Group {
             group: synod_machine::Group::new(Arc::new(config)),
             within,
             goes_on: true,
-            asked: 0,
+            sent: 0,
             answered: 0,
-            told: BTreeSet::new(),
+            recovered: BTreeSet::new(),
             healed: false,
             decided: None,
             all_learned: None,
-            forced: BTreeSet::new(),
+            writes: 0,
             client_history: ClientHistory::new(Object::CasRegister, None),
             requests: BTreeMap::new(),
         }
@@ -72,17 +75,6 @@ impl Group {
     #[doc(hidden)]
     pub fn chronicle(&mut self) -> &mut ClientHistory {
         self.client_history()
-    }
-
-    fn note_question(&mut self, node: NodeId, id: RequestId, proposed: Option<Value>, at: Duration) {
-        if !self.client_history.is_kept() {
-            return;
-        }
-        self.requests.insert(id, (node, proposed));
-        self.client_history.asks(at, node.0, id.0, || match proposed {
-            Some(value) => Asked::new("cas", Datum::list([Datum::Nil, Datum::Integer(value as i64)])),
-            None => Asked::new("read", Datum::Nil),
-        });
     }
 
     fn note_answer(&mut self, id: RequestId, reply: &Reply<Value>, at: Duration) {
@@ -107,40 +99,27 @@ impl Group {
         Group { goes_on: false, ..Group::new(config, Duration::ZERO) }
     }
 
-    fn ask(&mut self, node: NodeId, clients: &mut Clients<Paxos<Value>>) {
-        self.asked += 1;
-        let proposed = self.group.config.proposers.contains(&node).then_some(self.asked);
+    fn send(&mut self, node: NodeId, clients: &mut Clients<Node>) {
+        self.sent += 1;
+        let proposed = self.group.config.proposers.contains(&node).then_some(self.sent);
         let command = proposed.map_or(Command::Learn, Command::Propose);
         let id = clients.send(node.0, node, command);
-        self.note_question(node, id, proposed, clients.now().since_start());
-    }
-
-    fn note_times(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Paxos<Value>>) {
-        for effect in step.effects {
-            match effect {
-                Effect::Emit(Event::Chosen(_)) => {
-                    let now = nodes.now().since_start();
-                    self.decided.get_or_insert(now);
-                    self.all_learned = Some(now);
-                }
-                Effect::Send { after: Some(ticket), .. } => {
-                    self.forced.insert((step.node, *ticket));
-                }
-                Effect::Reply { id, reply, after: None } => {
-                    self.note_answer(*id, reply, step.time.since_start());
-                }
-                _ => {}
-            }
+        if self.client_history.is_kept() {
+            self.requests.insert(id, (node, proposed));
         }
+        self.client_history.asks(clients.now().since_start(), node.0, id.0, || match proposed {
+            Some(value) => Asked::new("cas", Datum::list([Datum::Nil, Datum::Integer(value as i64)])),
+            None => Asked::new("read", Datum::Nil),
+        });
     }
 }
 
 impl Ensemble for Group {
-    type Machine = Paxos<Value>;
+    type Machine = Node;
 
     synod_sim::described!(group);
 
-    fn begin(&mut self, clients: &mut Clients<Paxos<Value>>) {
+    fn begin(&mut self, clients: &mut Clients<Node>) {
         if !self.goes_on {
             clients.after(ALL_STARTED, self.group.config.proposers.first().map_or(1, |proposer| proposer.0));
             return;
@@ -151,10 +130,10 @@ impl Ensemble for Group {
         }
     }
 
-    fn on_timer(&mut self, token: u64, clients: &mut Clients<Paxos<Value>>) -> Result<(), Violation> {
-        self.ask(NodeId(token), clients);
+    fn on_timer(&mut self, token: u64, clients: &mut Clients<Node>) -> Result<(), Violation> {
+        self.send(NodeId(token), clients);
         if self.goes_on {
-            let pause = clients.draw.duration(ASKS_AGAIN / 10, ASKS_AGAIN);
+            let pause = clients.draw.duration(PAUSE_MAX / 10, PAUSE_MAX);
             clients.after(pause, token);
         }
         Ok(())
@@ -163,48 +142,54 @@ impl Ensemble for Group {
     fn on_reply(
         &mut self,
         from: NodeId,
-        id: RequestId,
+        _: RequestId,
         reply: Reply<Value>,
-        clients: &mut Clients<Paxos<Value>>,
+        _: &mut Clients<Node>,
     ) -> Result<(), Violation> {
-        self.note_answer(id, &reply, clients.now().since_start());
         if let Reply::Chosen(_) = reply {
             self.answered += 1;
             if self.healed {
-                self.told.insert(from);
+                self.recovered.insert(from);
             }
         }
         Ok(())
     }
 
-    fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Paxos<Value>>) -> Result<(), Violation> {
-        self.note_times(nodes, step);
+    fn observe(&mut self, _: &Nodes<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
+        let now = step.time.since_start();
+        for effect in step.effects {
+            match effect {
+                Effect::Emit(Event::Chosen(_)) => {
+                    self.decided.get_or_insert(now);
+                    self.all_learned = Some(now);
+                }
+                Effect::Write { .. } => self.writes += 1,
+                // The clients' history must have the answer even if this step ends the run.
+                Effect::Reply { id, reply, .. } => self.note_answer(*id, reply, now),
+                _ => {}
+            }
+        }
         Ok(())
     }
 
-    fn heal(
-        &mut self,
-        _: &Nodes<'_, Self>,
-        _: &[NodeId],
-        _: &mut Clients<Paxos<Value>>,
-    ) -> Result<(), Violation> {
+    fn heal(&mut self, _: &Nodes<'_, Self>, _: &[NodeId], _: &mut Clients<Node>) -> Result<(), Violation> {
         self.healed = true;
         Ok(())
     }
 
     fn progressed(&mut self, _: &Nodes<'_, Self>, survivors: &[NodeId]) -> bool {
-        survivors.iter().all(|node| self.told.contains(node))
+        survivors.iter().all(|node| self.recovered.contains(node))
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         let micros = |time: Option<Duration>| time.map_or(0, |time| (time - ALL_STARTED).as_micros() as u64);
         vec![
-            ("client.asked", self.asked),
+            ("client.asked", self.sent),
             ("client.answered", self.answered),
             ("paxos.chosen", u64::from(self.group.history.chosen().is_some())),
             ("paxos.decided after us", micros(self.decided)),
             ("paxos.learned after us", micros(self.all_learned)),
-            ("paxos.forced writes", self.forced.len() as u64),
+            ("paxos.forced writes", self.writes),
         ]
     }
 

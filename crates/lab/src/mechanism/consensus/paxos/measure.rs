@@ -2,64 +2,54 @@
 
 use std::time::Duration;
 
-use synod_sim::{Delay, Plan};
+use synod_protocols::consensus::paxos::Announce;
+use synod_sim::Plan;
 
 use super::group::Group;
-use super::{announce, settings_config};
-use crate::entry::{EnsembleSubject, Expected, Experiment, Measured, Parameter, Row, Tolerance, Trial};
+use super::{ANNOUNCE, separate};
+use crate::entry::*;
+use crate::mechanism::shorthand::{constant_delay, exact, row, simulate_clean};
 
 const SIMPLE: &str = "Lamport 2001, sections 2.2 and 2.3";
 
 /// The delay of a message, compared with which disks and clients are fast.
-const DELAY: Duration = Duration::from_secs(1);
+const DELAY: Duration = secs(1);
 
 pub(super) const COST: Experiment = Experiment {
     name: "paxos-cost",
-    sentence: "Messages, message delays and forced writes of one decision by one proposer without a rival, that is no acceptor.",
-    parameters: &[
-        Parameter::integer("acceptors", 3, 1..=63, "Acceptors (n), other nodes than the proposer."),
-        Parameter::integer("learners", 0, 0..=63, "Learners, other nodes than both."),
-        Parameter::word("announce", &["proposer", "acceptors"], "Who tells the learners."),
+    sentence: "The messages, message delays and forced writes of one decision. The only proposer is no acceptor.",
+    parameters: parameters![
+        /// Acceptors (n), on other nodes than the proposer.
+        integer("acceptors", 3, 1..=63),
+        /// Learners, on further nodes.
+        integer("learners", 0, 0..=63),
+        ANNOUNCE,
     ],
     runs: 1,
-    rows: &[Row {
-        settings: &[("acceptors", "*"), ("announce", "*")],
-        expected: &[
-            Expected::of(
-                "messages",
-                |settings| 4.0 * settings.integer("acceptors") as f64,
-                Tolerance::Exact,
-                SIMPLE,
-            ),
+    rows: &[row(
+        &[("acceptors", "*"), ("announce", "*")],
+        &[
+            exact("messages", SIMPLE, |settings| 4.0 * settings.integer("acceptors") as f64),
             Expected::is("delays until the proposer knows", 4.0, Tolerance::Relative(0.01), SIMPLE),
-            Expected::of(
-                "forced writes",
-                |settings| 1.0 + 2.0 * settings.integer("acceptors") as f64,
-                Tolerance::Exact,
-                "Lamport 2001, section 2.5",
-            ),
+            exact("forced writes", "Lamport 2001, section 2.5", |settings| {
+                1.0 + 2.0 * settings.integer("acceptors") as f64
+            }),
         ],
-    }],
+    )],
     run: measure_cost,
 };
 
 fn measure_cost(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let acceptors = trial.settings.integer("acceptors");
-    let learners = trial.settings.integer("learners");
-    let mut config = settings_config([1], 2..=1 + acceptors, 2 + acceptors..=1 + acceptors + learners);
-    config.announce = announce(trial.settings);
+    let last_acceptor = 1 + trial.settings.integer("acceptors");
+    let nodes = last_acceptor + trial.settings.integer("learners");
+    let mut config = separate(1, last_acceptor, nodes);
+    if trial.settings.word("announce") == "acceptors" {
+        config.announce = Announce::ByAcceptors;
+    }
     // No message is lost, so no retry is needed.
     config.retry = DELAY * 100;
-    let mut plan = Plan::calm(trial.seed_of(0), 1 + acceptors + learners);
-    plan.network.delay = Delay::Constant(DELAY);
-    plan.network.delay_bound = Some(DELAY);
-    plan.client = Delay::Constant(Duration::ZERO);
-    plan.safety = DELAY * 10;
-    let run = synod_sim::run(plan, |_| EnsembleSubject::new(Group::once(config)));
-    let run = run.map_err(|error| error.to_string())?;
-    if let Some(found) = run.found {
-        return Err(found.violation.to_string());
-    }
+    let plan = Plan { safety: DELAY * 10, ..constant_delay(trial.seed_of(0), nodes, DELAY) };
+    let run = simulate_clean(plan, Group::once(config))?;
     let count = |name: &str| run.exercised.count(name) as f64;
     let delays = |name: &str| count(name) / DELAY.as_micros() as f64;
     Ok(vec![

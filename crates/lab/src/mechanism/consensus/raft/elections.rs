@@ -1,98 +1,87 @@
-//! Measures how often votes are split in Raft's elections, and how long it takes to elect a leader.
+//! Measures Raft as its paper describes it: how often votes are split, how long an election takes,
+//! and the cost of a command.
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{Config, Entry, Index, Message, Payload, Term, Write};
-use synod_sim::Stream;
+use synod_machine::{Input, NodeId};
+use synod_protocols::consensus::raft::{Entry, Index, Payload, Raft, Role, Term, Write};
+use synod_sim::Delay;
 
-use super::lean_group::{LeanGroup, Times};
-use crate::entry::{Expected, Experiment, Measured, Parameter, Row, Sample, Tolerance, Trial};
+use crate::entry::*;
+use crate::lean_driver::LeanDriver;
+use crate::mechanism::consensus::log_measure::{
+    self, AsPublished, ELECTION_MOST, SteadyState, Timeouts, leader,
+};
+use crate::mechanism::shorthand::row;
 
 const THESIS: &str = "Ongaro 2014 (thesis), chapter 9";
 const PAPER: &str = "Ongaro and Ousterhout 2014, figure 16";
 
-/// Longer than any election takes.
-const ELECTION_MOST: Duration = Duration::from_secs(600);
-
-const fn ms(milliseconds: u64) -> Duration {
-    Duration::from_millis(milliseconds)
+/// A group whose first `dead` servers never start. Its heartbeat is half the shortest timeout.
+fn group(
+    seed: u64,
+    (servers, dead): (u64, u64),
+    delay: Delay,
+    [least, most]: [Duration; 2],
+) -> LeanDriver<Raft> {
+    let mut group = Raft::group(seed, servers, delay, Timeouts { least, most, heartbeat: least / 2 });
+    (1..=dead).for_each(|node| group.start_later(NodeId(node), Duration::MAX));
+    group
 }
 
-/// Raft as in the paper: no pre-votes, and no votes refused because of a current leader.
-fn config(least: Duration, most: Duration) -> Config {
-    Config {
-        election_least: least,
-        election_most: most,
-        heartbeat: least / 2,
-        suspicion: None,
-        pre_vote: false,
-        check_quorum: false,
-        ..Config::default()
-    }
+/// Whether an election after the one of `term` has begun.
+fn is_past(group: &LeanDriver<Raft>, term: u64) -> bool {
+    group.machines().any(|raft| raft.term() > Term(term))
 }
 
-const fn split(share: f64) -> [Expected; 1] {
-    [Expected::is("split votes", share, Tolerance::Absolute(0.005), THESIS)]
+/// The values of the parameters `<name>-least` and `<name>-most`.
+fn range(settings: &Settings, name: &str) -> Result<[Duration; 2], String> {
+    let [least, most] = ["least", "most"].map(|end| settings.duration(&format!("{name}-{end}")));
+    if least <= most { Ok([least, most]) } else { Err(format!("expected {name}-least up to {name}-most")) }
+}
+
+const fn split(share: f64) -> Expected {
+    Expected::is("split votes", share, Tolerance::Absolute(0.005), THESIS)
 }
 
 pub(super) const SPLIT_VOTE: Experiment = Experiment {
     name: "raft-split-vote",
-    sentence: "Share of first elections that nobody wins: timeouts uniform in [1, 2], every message takes the latency. \
-               Raft driven by events in time, not by the full simulator.",
-    parameters: &[
-        Parameter::integer("servers", 5, 1..=31, "Servers in the group (n)."),
-        Parameter::integer(
-            "available",
-            4,
-            1..=31,
-            "Of these, servers that are up (s); a majority of n is needed.",
-        ),
-        Parameter::number(
-            "latency",
-            0.1,
-            0.0001..=0.5,
-            "How long a message takes, in shortest timeouts (l).",
-        ),
+    sentence: "The share of first elections that no candidate wins. Timeouts are uniform in [1, 2], and every \
+               message takes the latency. The lean driver runs it.",
+    parameters: parameters![
+        /// The servers of the group (n).
+        integer("servers", 5, 1..=31),
+        /// The servers that are up (s); they must be a majority of n.
+        integer("available", 4, 1..=31),
+        /// The delay of a message, in shortest timeouts (l).
+        number("latency", 0.1, 0.0001..=0.5),
     ],
     runs: 100_000,
     rows: &[
-        Row { settings: &[("latency", "0.01")], expected: &split(0.0006) },
-        Row { settings: &[], expected: &split(0.0523) },
-        Row { settings: &[("latency", "0.2")], expected: &split(0.1808) },
-        Row { settings: &[("available", "3")], expected: &split(0.2710) },
-        Row { settings: &[("available", "3"), ("latency", "0.2")], expected: &split(0.4880) },
+        row(&[("latency", "0.01")], &[split(0.0006)]),
+        row(&[], &[split(0.0523)]),
+        row(&[("latency", "0.2")], &[split(0.1808)]),
+        row(&[("available", "3")], &[split(0.2710)]),
+        row(&[("available", "3"), ("latency", "0.2")], &[split(0.4880)]),
     ],
     run: measure_split_vote,
 };
 
 fn measure_split_vote(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let (servers, available) = (settings.integer("servers"), settings.integer("available"));
+    let (servers, available) = (trial.settings.integer("servers"), trial.settings.integer("available"));
     if available > servers || available * 2 <= servers {
         return Err(format!("expected a majority of {servers} servers to be available, found {available}"));
     }
-    let least = Duration::from_secs(1);
-    let latency = least.mul_f64(settings.number("latency"));
-    let config = config(least, least * 2);
-    let mut tries = 0;
-    let mut splits = 0;
-    trial.each(
-        |_, stream| {
-            let constant = |_: &Message, _: &mut Stream| latency;
-            let alive = (1..=available).map(NodeId);
-            let times = Times::of_messages(&constant);
-            let mut group = LeanGroup::new(servers, alive, &config, |_| Vec::new(), times, stream);
-            group.run(ELECTION_MOST, |group| group.won.is_some() || group.term() > Term(1));
-            group.won.is_none()
-        },
-        |_, split| {
-            tries += 1;
-            splits += u64::from(split);
-        },
-    );
-    Ok(vec![Measured::share("split votes", splits, tries)])
+    let latency = Delay::Constant(secs(1).mul_f64(trial.settings.number("latency")));
+    let are_split = trial.collect(|run, _| {
+        let mut group =
+            group(trial.seed_of(run), (servers, servers - available), latency.clone(), [secs(1), secs(2)]);
+        group.start(&mut ());
+        group.run_until(ELECTION_MOST, &mut (), &|group| leader(group).is_some() || is_past(group, 1));
+        leader(&group).is_none()
+    });
+    let splits = are_split.iter().filter(|is_split| **is_split).count();
+    Ok(vec![Measured::share("split votes", splits as u64, are_split.len() as u64)])
 }
 
 const fn wan(mean: f64, p50: f64, p90: f64, p99: f64) -> [Expected; 4] {
@@ -106,243 +95,172 @@ const fn wan(mean: f64, p50: f64, p90: f64, p99: f64) -> [Expected; 4] {
 
 pub(super) const WAN: Experiment = Experiment {
     name: "raft-election-wan",
-    sentence: "Time until a leader is elected, from fresh timers, where messages take tens of milliseconds. Raft driven by events in time, \
-               not by the full simulator.",
-    parameters: &[
-        Parameter::integer("servers", 5, 1..=31, "Servers in the group."),
-        Parameter::integer("dead", 0, 0..=15, "Of these, servers that are down (f)."),
-        Parameter::duration("delay-least", ms(30), ms(0)..=ms(10_000), "Shortest one-way delay."),
-        Parameter::duration("delay-most", ms(40), ms(0)..=ms(10_000), "Longest one-way delay."),
-        Parameter::duration("timeout-least", ms(300), ms(1)..=ms(60_000), "Shortest election timeout."),
-        Parameter::duration("timeout-most", ms(600), ms(1)..=ms(60_000), "Longest election timeout."),
+    sentence: "The time from fresh timers until a leader is elected, when messages take tens of milliseconds. \
+               The lean driver runs it.",
+    parameters: parameters![
+        /// The servers of the group.
+        integer("servers", 5, 1..=31),
+        /// The servers that are down (f).
+        integer("dead", 0, 0..=15),
+        /// The shortest one-way delay.
+        duration("delay-least", ms(30), ms(0)..=secs(10)),
+        /// The longest one-way delay.
+        duration("delay-most", ms(40), ms(0)..=secs(10)),
+        /// The shortest election timeout.
+        duration("timeout-least", ms(300), ms(1)..=secs(60)),
+        /// The longest election timeout.
+        duration("timeout-most", ms(600), ms(1)..=secs(60)),
     ],
     runs: 10_000,
     rows: &[
-        Row { settings: &[], expected: &wan(429.9, 409.6, 489.2, 833.0) },
-        Row { settings: &[("dead", "1")], expected: &wan(468.5, 423.3, 562.4, 1005.0) },
+        row(&[], &wan(429.9, 409.6, 489.2, 833.0)),
+        row(&[("dead", "1")], &wan(468.5, 423.3, 562.4, 1005.0)),
     ],
     run: measure_wan,
 };
 
 fn measure_wan(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let (servers, dead) = (settings.integer("servers"), settings.integer("dead"));
-    let (delay_least, delay_most) = (settings.duration("delay-least"), settings.duration("delay-most"));
-    let (least, most) = (settings.duration("timeout-least"), settings.duration("timeout-most"));
-    if dead * 2 >= servers || least > most || delay_least > delay_most {
-        return Err("expected a majority to be up, and each range to be one".to_owned());
+    let (servers, dead) = (trial.settings.integer("servers"), trial.settings.integer("dead"));
+    let ([least, most], timeouts) = (range(trial.settings, "delay")?, range(trial.settings, "timeout")?);
+    if dead * 2 >= servers {
+        return Err(format!("expected a majority of {servers} servers to be up, found {dead} that are down"));
     }
-    let config = config(least, most);
-    let times = trial.collect(|_, stream| {
-        let delay = |_: &Message, stream: &mut Stream| stream.duration(delay_least, delay_most);
-        let alive = (1 + dead..=servers).map(NodeId);
-        let times = Times::of_messages(&delay);
-        let mut group = LeanGroup::new(servers, alive, &config, |_| Vec::new(), times, stream);
-        group.run(ELECTION_MOST, |group| group.won.is_some());
-        (group.won.map_or(ELECTION_MOST, |won| won.at), group.term() > Term(1))
-    });
-    Ok(figures(&times))
+    Ok(figures(&trial.collect(|run, _| {
+        let mut group = group(trial.seed_of(run), (servers, dead), Delay::Uniform { least, most }, timeouts);
+        group.start(&mut ());
+        group.run_until(ELECTION_MOST, &mut (), &|group| leader(group).is_some());
+        (group.now(), is_past(&group, 1))
+    })))
 }
 
 /// Election times in milliseconds, and how often the first election failed.
 fn figures(times: &[(Duration, bool)]) -> Vec<Measured> {
     let mut sample: Sample = times.iter().map(|(time, _)| time.as_secs_f64() * 1e3).collect();
     let splits = times.iter().filter(|(_, split)| *split).count() as u64;
-    vec![
-        sample.mean_as("mean, ms"),
-        sample.quantile_as("p5, ms", 0.05),
-        sample.quantile_as("p50, ms", 0.5),
-        sample.quantile_as("p75, ms", 0.75),
-        sample.quantile_as("p90, ms", 0.9),
-        sample.quantile_as("p95, ms", 0.95),
-        sample.quantile_as("p99, ms", 0.99),
-        Measured::share("more than one election", splits, times.len() as u64),
-    ]
+    let mut figures = vec![sample.mean_as("mean, ms")];
+    figures.extend(
+        [5, 50, 75, 90, 95, 99].map(|p| sample.quantile_as(&format!("p{p}, ms"), f64::from(p) / 100.0)),
+    );
+    figures.push(Measured::share("more than one election", splits, times.len() as u64));
+    figures
 }
 
-/// A curve of the paper's figure: its timeouts, median and mean. The vector graphics of the thesis
-/// have every point.
-macro_rules! lan {
-    ([$($timeout:expr),*], $median:literal, $mean:literal $(, $also:expr)?) => {
-        Row {
-            settings: &[$($timeout),*],
-            expected: &[
-                Expected::is("p50, ms", $median, Tolerance::Relative(0.1), PAPER),
-                Expected::is("mean, ms", $mean, Tolerance::Relative(0.1), PAPER),
-                $($also)?
-            ],
-        }
-    };
+/// A point of a curve in the paper's figure. The vector graphics of the thesis have every point.
+const fn point(figure: &'static str, value: f64, tolerance: f64) -> Expected {
+    Expected::is(figure, value, Tolerance::Relative(tolerance), PAPER)
+}
+
+const fn lan(median: f64, mean: f64) -> [Expected; 2] {
+    [point("p50, ms", median, 0.1), point("mean, ms", mean, 0.1)]
 }
 
 pub(super) const LAN: Experiment = Experiment {
     name: "raft-election-lan",
-    sentence: "Time from a leader's crash, uniform within its heartbeat interval of half the shortest timeout, until another server hears the next leader; the \
-               last heartbeat reaches all at once. Raft driven by events in time, not by the full simulator.",
-    parameters: &[
-        Parameter::integer("servers", 5, 3..=31, "Servers, the leader that crashes included."),
-        Parameter::word(
-            "logs",
-            &["different", "equal"],
-            "Lengths of the survivors' logs; if they differ, the servers with short ones cannot win.",
-        ),
-        Parameter::duration("timeout-least", ms(150), ms(2)..=ms(60_000), "Shortest election timeout."),
-        Parameter::duration("timeout-most", ms(300), ms(2)..=ms(60_000), "Longest election timeout."),
-        Parameter::duration(
-            "tick",
-            ms(1),
-            ms(0)..=ms(1_000),
-            "Timeouts are whole multiples of this; 0s for any. The measured implementation draws whole milliseconds.",
-        ),
-        Parameter::duration(
-            "write",
-            Duration::from_micros(2_600),
-            ms(0)..=ms(1_000),
-            "A disk write, during which a server does nothing else. An election takes five in a row and three messages: the paper's broadcast time of \
-             roughly 15 ms, but at most 12 ms in the quickest elections of its figure.",
-        ),
-        Parameter::duration(
-            "delay",
-            Duration::from_micros(200),
-            ms(0)..=ms(10_000),
-            "How long a message takes.",
-        ),
+    sentence: "The time from a leader's crash until another server receives a message of the next leader. The \
+               crash is uniform within the heartbeat interval, which is half the shortest timeout. The last \
+               heartbeat reaches all servers at once. The lean driver runs it.",
+    parameters: parameters![
+        log_measure::SERVERS_WITH_LEADER,
+        /// The lengths of the survivors' logs; if they differ, servers with short logs cannot win.
+        word("logs", &["different", "equal"]),
+        log_measure::TIMEOUT_LEAST,
+        log_measure::TIMEOUT_MOST,
+        /// Timeouts are whole multiples of this, unless it is 0s. The paper's implementation draws
+        /// whole milliseconds.
+        duration("tick", ms(1), ms(0)..=secs(1)),
+        /// The time of a disk write, during which a server does nothing else. An election takes five
+        /// in a row and three messages: the paper's broadcast time is roughly 15 ms, and at most
+        /// 12 ms in the quickest elections of its figure.
+        duration("write", micros(2_600), ms(0)..=secs(1)),
+        /// The delay of a message.
+        duration("delay", micros(200), ms(0)..=secs(10)),
     ],
     runs: 2_000,
     rows: &[
-        lan!([], 171.3, 180.8, Expected::is("p95, ms", 265.0, Tolerance::Relative(0.1), PAPER)),
-        lan!([("timeout-most", "200ms")], 146.5, 156.0),
-        lan!([("timeout-most", "175ms")], 141.1, 163.8),
-        lan!([("timeout-most", "155ms")], 287.0, 345.0),
+        row(
+            &[],
+            &[point("p50, ms", 171.3, 0.1), point("mean, ms", 180.8, 0.1), point("p95, ms", 265.0, 0.1)],
+        ),
+        row(&[("timeout-most", "200ms")], &lan(146.5, 156.0)),
+        row(&[("timeout-most", "175ms")], &lan(141.1, 163.8)),
+        row(&[("timeout-most", "155ms")], &lan(287.0, 345.0)),
         // Fractions of a millisecond decide here, and the servers of the model are all equally fast.
-        Row {
-            settings: &[("timeout-most", "151ms")],
-            expected: &[
-                Expected::is("p50, ms", 1199.0, Tolerance::Relative(0.3), PAPER),
-                Expected::is("mean, ms", 1538.0, Tolerance::Relative(0.3), PAPER),
-            ],
-        },
-        Row {
-            settings: &[("timeout-most", "150ms")],
-            expected: &[Expected::is("p5, ms", 10_000.0, Tolerance::AtLeast, PAPER)],
-        },
-        lan!([("timeout-least", "100ms"), ("timeout-most", "200ms")], 120.2, 125.5),
-        lan!([("timeout-least", "50ms"), ("timeout-most", "100ms")], 66.7, 71.4),
-        lan!([("timeout-least", "25ms"), ("timeout-most", "50ms")], 43.0, 47.9),
-        lan!([("timeout-least", "12ms"), ("timeout-most", "24ms")], 30.1, 34.7),
+        row(&[("timeout-most", "151ms")], &[point("p50, ms", 1199.0, 0.3), point("mean, ms", 1538.0, 0.3)]),
+        row(&[("timeout-most", "150ms")], &[Expected::is("p5, ms", 10_000.0, Tolerance::AtLeast, PAPER)]),
+        row(&[("timeout-least", "100ms"), ("timeout-most", "200ms")], &lan(120.2, 125.5)),
+        row(&[("timeout-least", "50ms"), ("timeout-most", "100ms")], &lan(66.7, 71.4)),
+        row(&[("timeout-least", "25ms"), ("timeout-most", "50ms")], &lan(43.0, 47.9)),
+        row(&[("timeout-least", "12ms"), ("timeout-most", "24ms")], &lan(30.1, 34.7)),
     ],
     run: measure_lan,
 };
 
 /// Elections that take longer are given up. The paper's longest, with a range of timeouts, took 8 s.
-const LAN_MOST: Duration = Duration::from_secs(12);
+const LAN_MOST: Duration = secs(12);
 
 fn measure_lan(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let servers = settings.integer("servers");
-    let (least, most) = (settings.duration("timeout-least"), settings.duration("timeout-most"));
-    if least > most {
-        return Err("expected a range of timeouts".to_owned());
+    let (servers, timeouts) = (trial.settings.integer("servers"), range(trial.settings, "timeout")?);
+    let [write, delay, tick] = ["write", "delay", "tick"].map(|name| trial.settings.duration(name));
+    let are_equal = trial.settings.word("logs") == "equal";
+    Ok(figures(&trial.collect(|run, stream| {
+        // n1 was the leader of term 1. All nodes received its last heartbeat at time zero.
+        let crash = stream.duration(Duration::ZERO, timeouts[0] / 2);
+        let group = group(trial.seed_of(run), (servers, 1), Delay::Constant(delay), timeouts);
+        let mut group = group.tick(tick).slow_disk(write, disk_writes, |raft, input| {
+            u32::from(matches!(input, Input::Receive { message, .. } if message.term() > raft.term()))
+        });
+        group.start_from(&|node| log(if are_equal { 1 } else { servers + 1 - node.0 }), &mut ());
+        let follows = |raft: &Raft| raft.role() == Role::Follower && raft.leader().is_some();
+        group.run_until(LAN_MOST, &mut (), &|group| group.machines().any(follows));
+        (group.now().saturating_sub(crash), is_past(&group, 2))
+    })))
+}
+
+/// The writes of LogCabin, which the paper measured. It writes a newer term before it handles the
+/// message, then its vote, and after an entry the end of its log.
+fn disk_writes(write: &Write) -> u32 {
+    match write {
+        Write::Vote { vote: None, .. } => 0,
+        Write::Append(_) => 2,
+        _ => 1,
     }
-    let config = config(least, most);
-    let (write, delay) = (settings.duration("write"), settings.duration("delay"));
-    let are_equal = settings.word("logs") == "equal";
-    let tick = settings.duration("tick");
-    let heartbeat = config.heartbeat;
-    let times = trial.collect(|_, stream| {
-        let crash = stream.duration(Duration::ZERO, heartbeat);
-        // n1 was the leader of term 1 and has crashed. All nodes received its last heartbeat at
-        // time zero.
-        let saved = |node: NodeId| log(if are_equal { 1 } else { servers + 1 - node.0 });
-        let alive = (2..=servers).map(NodeId);
-        let times = Times { message: &|_, _| delay, write, tick };
-        let mut group = LeanGroup::new(servers, alive, &config, saved, times, stream);
-        group.run(LAN_MOST, |group| group.heard.is_some());
-        (group.heard.unwrap_or(LAN_MOST).saturating_sub(crash), group.term() > Term(2))
-    });
-    Ok(figures(&times))
 }
 
 /// The log of a follower of term 1 with this number of entries.
 fn log(entries: u64) -> Vec<Write> {
-    let entry = |index| Entry {
-        term: Term(1),
-        index: Index(index),
-        payload: Payload::Command(Bytes::from_static(b"x=5")),
-    };
-    vec![
-        Write::Vote { term: Term(1), vote: Some(NodeId(1)) },
-        Write::Append((1..=entries).map(entry).collect()),
-    ]
+    let entry = |index| Entry { term: Term(1), index: Index(index), payload: Payload::Noop };
+    let vote = Write::Vote { term: Term(1), vote: Some(NodeId(1)) };
+    vec![vote, Write::Append((1..=entries).map(entry).collect())]
 }
+
+const REPLICATION: &str = "Ongaro and Ousterhout 2014, section 5.3";
+const CLOSE: Tolerance = Tolerance::Relative(0.01);
 
 pub(super) const STEADY: Experiment = Experiment {
     name: "raft-steady-state",
-    sentence: "Messages and delays of commands that one leader of n takes without a pause. Raft driven by events in time, not by the full simulator.",
-    parameters: &[
-        Parameter::integer("servers", 3, 2..=31, "Servers (n)."),
-        Parameter::integer("commands", 1_000, 10..=1_000_000, "Commands."),
-        Parameter::number("spacing", 0.5, 0.001..=10.0, "Time between commands, in message delays."),
+    sentence: "The messages and delays of a stream of commands at a stable leader. The lean driver runs it.",
+    parameters: parameters![
+        log_measure::SERVERS,
+        log_measure::COMMANDS,
+        /// The time between commands, in message delays.
+        number("spacing", 0.5, 0.001..=10.0),
     ],
     runs: 1,
-    rows: &[Row {
-        settings: &[("servers", "*"), ("commands", "*")],
-        expected: &[
-            Expected::of(
-                "appends and answers a command",
-                |settings| 2.0 * (settings.integer("servers") - 1) as f64,
-                Tolerance::Relative(0.01),
-                "Ongaro and Ousterhout 2014, section 5.3",
-            ),
-            Expected::is(
-                "delays until the leader commits",
-                2.0,
-                Tolerance::Relative(0.01),
-                "Ongaro and Ousterhout 2014, section 5.3",
-            ),
+    rows: &[row(
+        &[("servers", "*"), ("commands", "*")],
+        &[
+            Expected::of("appends and answers a command", log_measure::round_trip, CLOSE, REPLICATION),
+            Expected::is("delays until the leader commits", 2.0, CLOSE, REPLICATION),
         ],
-    }],
-    run: measure_steady_state,
+    )],
+    run: |trial| {
+        let cost = SteadyState::measure::<Raft>(trial)?;
+        Ok(vec![
+            cost.messages("appends and answers a command", log_measure::carries_command),
+            cost.messages("notices of a commit a command", |kind| kind == "committed"),
+            cost.messages("heartbeats and answers a command", |kind| matches!(kind, "heartbeat" | "alive")),
+            cost.delays.mean_as("delays until the leader commits"),
+            Measured::exact("commands committed", cost.delays.len() as f64),
+        ])
+    },
 };
-
-fn measure_steady_state(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
-    let settings = trial.settings;
-    let (servers, commands) = (settings.integer("servers"), settings.integer("commands"));
-    let delay = ms(10);
-    let spacing = delay.mul_f64(settings.number("spacing"));
-    let config = Config { inflight_messages_max: 1 << 20, ..config(ms(1_000), ms(2_000)) };
-    let mut stream = trial.stream(0);
-    let constant = |_: &Message, _: &mut Stream| delay;
-    let alive = (1..=servers).map(NodeId);
-    let times = Times::of_messages(&constant);
-    let mut group = LeanGroup::new(servers, alive, &config, |_| Vec::new(), times, &mut stream);
-    if !group.run(ELECTION_MOST, |group| group.won.is_some()) {
-        return Err("nobody was elected".to_owned());
-    }
-    // By then, the leader's own first entry is committed.
-    let begin = group.now() + delay * 10;
-    group.run(begin, |_| false);
-    group.sent.clear();
-    for number in 0..commands {
-        group.run(begin + spacing.saturating_mul(u32::try_from(number).unwrap_or(u32::MAX)), |_| false);
-        group.propose();
-    }
-    let end = group.now() + delay * 5;
-    group.run(end, |_| false);
-    let sent = |kind: &str| group.sent.get(kind).copied().unwrap_or(0) as f64 / commands as f64;
-    let delays: Sample = group
-        .proposed
-        .iter()
-        .filter_map(|(index, asked)| {
-            let took = *group.committed.get(index)? - *asked;
-            Some(took.as_secs_f64() / delay.as_secs_f64())
-        })
-        .collect();
-    Ok(vec![
-        Measured::exact("appends and answers a command", sent("append") + sent("appended")),
-        Measured::exact("notices of a commit a command", sent("committed")),
-        Measured::exact("heartbeats and answers a command", sent("heartbeat") + sent("alive")),
-        delays.mean_as("delays until the leader commits"),
-        Measured::exact("commands committed", delays.len() as f64),
-    ])
-}

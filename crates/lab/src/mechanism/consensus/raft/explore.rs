@@ -1,76 +1,41 @@
 //! Raft in small worlds, for the model checker: a few elections and one command.
 //!
 //! A node's clock only advances when its own timers fire, and clocks are independent. So everything
-//! that refuses votes by the clock is off: pre-votes and the leader's check of its quorum. What
-//! remains is the paper's protocol, in every order of messages and timers. A follower becomes a
-//! candidate when its timer fires for the second time: the first time, it notices that the leader
-//! is silent, and draws the rest of its timeout.
+//! that refuses votes by the clock is off: pre-votes and the leader's check of its quorum. The
+//! paper's protocol remains, and is explored in every order of messages and timers. A follower
+//! becomes a candidate when its timer fires for the second time: the first time, it notices that
+//! the leader is silent, and draws the rest of its timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
-use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{
-    Command, Config, Configuration, Entry, Event, Flaws, Index, Raft, Role, SnapshotMeta, Term,
-};
+use synod_machine::{Describe, NodeId};
+use synod_protocols::consensus::raft::{Command, Config, Entry, Event, Flaws, Index, Raft, Role, Term};
+use synod_protocols::consensus::replicated_log::GroupConfig;
 use synod_sim::explore::{Budgets, Observation, SmallWorld, StateView};
 
-use super::group::ROLES;
-use crate::entry::{Exploration, Parameter, Settings};
+use crate::entry::*;
+use crate::mechanism::consensus::shared::budgets;
+use crate::mechanism::shorthand::explorer;
 
 /// The worlds.
 pub static EXPLORATIONS: [Exploration; 4] = [
-    Exploration {
-        name: "pair",
-        sentence: "Two nodes: time for two elections, so that the second leader finds what the first has left, and n1 is asked to append a command.",
-        parameters: &PAIR,
-        run: |settings, explore, progress| explore.run_with(&world(settings, Flaws::default()), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "majority",
-        sentence: "Three nodes, of which two decide: an election, a command, and a timer that fires when nobody expects it.",
-        parameters: &MAJORITY,
-        run: |settings, explore, progress| explore.run_with(&world(settings, Flaws::default()), progress),
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "forget-vote",
-        sentence: "Three nodes and a crash, and a restarted node does not remember for whom it voted: a term has two leaders.",
-        parameters: &FLAWED,
-        violates: Some("election safety"),
-        run: |settings, explore, progress| {
-            let forgetful = Flaws { forget_vote: true, ..Flaws::default() };
-            let crash = Budgets { crashes: 1, restarts: 1, ..budgets(settings) };
-            explore.run_with(&world(settings, forgetful).budgets(crash), progress)
-        },
-    },
-    Exploration {
-        name: "vote-for-stale-log",
-        sentence: "Three nodes, and votes are given to candidates whose logs are behind: a leader lacks what was committed.",
-        parameters: &FLAWED,
-        violates: Some("leader completeness"),
-        run: |settings, explore, progress| {
-            let careless = Flaws { vote_for_stale_log: true, ..Flaws::default() };
-            explore.run_with(&world(settings, careless), progress)
-        },
-    },
+    Exploration::new("pair", &parameters(2, 4), explorer!(|settings| world(settings, "none")))
+        .sentence("Two nodes have time for two elections and one command, so the second leader finds the log of the first."),
+    Exploration::new("majority", &parameters(3, 3), explorer!(|settings| world(settings, "none")))
+        .sentence("Three nodes have one election, one command, and a timer that fires at any moment."),
+    Exploration::new("forget-vote", &parameters(3, 4), explorer!(|settings| with_forgotten_vote(settings)))
+        .sentence("One of three nodes crashes and forgets its vote: a term has two leaders.")
+        .violates("election safety"),
+    Exploration::new("vote-for-stale-log", &parameters(3, 4), explorer!(|settings| world(settings, "vote-for-stale-log")))
+        .sentence("Three nodes vote for candidates whose logs are behind: a leader lacks a committed entry.")
+        .violates("leader completeness"),
 ];
-
-static PAIR: [Parameter; 3] = parameters(2, 4);
-static MAJORITY: [Parameter; 3] = parameters(3, 3);
-static FLAWED: [Parameter; 3] = parameters(3, 4);
 
 const fn parameters(nodes: u64, timeouts: u64) -> [Parameter; 3] {
     [
         Parameter::integer("nodes", nodes, 2..=3, "Nodes, all of them voters."),
-        Parameter::integer(
-            "timeouts",
-            timeouts,
-            2..=6,
-            "Timers that fire; an election takes two of one node.",
-        ),
+        Parameter::integer("timeouts", timeouts, 2..=6, "Timers that fire; an election takes two."),
         Parameter::integer("crashes", 0, 0..=1, "Crashes, each with a restart from the disk."),
     ]
 }
@@ -111,10 +76,7 @@ impl Past {
         let (first, since) = self.committed.entry(entry.index).or_insert_with(|| (entry.clone(), by));
         *since = by.min(*since);
         if first != entry {
-            self.two_entries = Some(format!(
-                "{node} commits an entry of {} at {}, others one of {}",
-                entry.term, entry.index, first.term
-            ));
+            self.two_entries = Some(format!("{node} commits {entry:?}, and others {first:?}"));
         }
     }
 }
@@ -124,39 +86,25 @@ const ELECTION_MOST: Duration = Duration::from_secs(2);
 
 type Seen<'a> = StateView<'a, Raft, Past>;
 
-fn budgets(settings: &Settings) -> Budgets {
-    let few = |name: &str| u32::try_from(settings.integer(name)).unwrap_or(u32::MAX);
-    let crashes = few("crashes");
-    Budgets { timeouts: few("timeouts"), crashes, restarts: crashes, ..Budgets::NONE }
+fn with_forgotten_vote(settings: &Settings) -> SmallWorld<Raft, Past> {
+    world(settings, "forget-vote").budgets(Budgets { crashes: 1, restarts: 1, ..budgets(settings) })
 }
 
-fn world(settings: &Settings, flaws: Flaws) -> SmallWorld<Raft, Past> {
+fn world(settings: &Settings, bug: &str) -> SmallWorld<Raft, Past> {
+    let mut flaws = Flaws::default();
+    flaws.set(bug).expect("the catalogue names a known bug");
+    let plain = Config { pre_vote: false, check_quorum: false, suspicion: None, flaws, ..Config::default() };
     let nodes = settings.integer("nodes");
-    let config = Config {
-        election_most: ELECTION_MOST,
-        pre_vote: false,
-        check_quorum: false,
-        suspicion: None,
-        flaws,
-        ..Config::default()
-    };
-    let configuration = Configuration::of((1..=nodes).map(NodeId));
-    let point = SnapshotMeta { configuration, ..SnapshotMeta::default() };
-    let boot = move |me| Raft::new(me, config.clone(), point.clone());
+    let group = GroupConfig::new(Config { election_most: ELECTION_MOST, ..plain }, (1..=nodes).map(NodeId));
+    let boot = move |me| Raft::boot(&group, me);
     let world = SmallWorld::with_history(nodes as usize, boot, Past::default(), Past::see)
-        .command(NodeId(1), Command::Propose(Bytes::from_static(b"X")))
+        .with_description()
+        .command(NodeId(1), Command::Propose("X".into()))
         .budgets(budgets(settings))
         .clock_step(ELECTION_MOST)
         // All messages wait for the writes before them, so a crash between a step and its sync adds
         // no behaviour.
         .synchronous_disk()
-        .role(|raft| match raft.role() {
-            Role::Leader => 'L',
-            Role::Candidate => 'C',
-            Role::PreCandidate => 'c',
-            Role::Follower => '·',
-        })
-        .role_names(ROLES)
         .always("election safety", |view| view.history().two_leaders.clone().map_or(Ok(()), Err))
         .always("state machine safety", |view| view.history().two_entries.clone().map_or(Ok(()), Err))
         .always("leader completeness", leader_completeness)
@@ -175,10 +123,8 @@ fn leader_completeness(view: &Seen<'_>) -> Result<(), String> {
     for (index, (entry, by)) in &view.history().committed {
         let lacks = |raft: &Raft| *by < raft.term() && raft.log().term(*index) != Some(entry.term);
         if let Some((node, raft)) = leaders().find(|(_, raft)| lacks(raft)) {
-            let (term, of) = (raft.term(), entry.term);
-            return Err(format!(
-                "{node} leads in {term} without the entry of {of} at {index}, which was committed in {by}"
-            ));
+            let (term, id) = (raft.term(), entry.id());
+            return Err(format!("{node} leads in {term} without {id:?}, which was committed in {by}"));
         }
     }
     Ok(())
@@ -193,9 +139,8 @@ fn log_matching(view: &Seen<'_>) -> Result<(), String> {
             let last = a.last_index().min(b.last_index()).0;
             let same = |index: &u64| a.log().term(Index(*index)) == b.log().term(Index(*index));
             let Some(common) = (1..=last).rev().find(same) else { continue };
-            if let Some(index) =
-                (1..common).find(|index| a.log().entry(Index(*index)) != b.log().entry(Index(*index)))
-            {
+            let differs = |index: &u64| a.log().entry(Index(*index)) != b.log().entry(Index(*index));
+            if let Some(index) = (1..common).find(differs) {
                 return Err(format!("{one} and {other} agree at {common} and differ at {index}"));
             }
         }

@@ -2,17 +2,15 @@
 //! membership changes and a store are part of the database's entry.
 
 use bytes::Bytes;
-use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
-use synod_protocols::consensus::raft::invariants::History;
-use synod_protocols::consensus::raft::{
-    Config, Configuration, Done, Job, Message, Raft, Reply, Role, SnapshotMeta, Write, wire,
-};
-use synod_sim::{Boot, BootKind, Clients, ClusterView, Crash, RoleNames, Step, Stream, Subject, Violation};
+use synod_machine::{Describe, Kinds, Mono, NodeId, Output, RequestId, Worker};
+use synod_protocols::consensus::raft::{Config, Done, Job, Message, Raft, Reply, Write, wire};
+use synod_protocols::consensus::replicated_log::GroupConfig;
+use synod_sim::{Boot, Clients, ClusterView, Crash, RoleNames, Step, Stream, Subject, Violation, described};
 
 use crate::client_history::ClientHistory;
 use crate::mechanism::consensus::log_clients::{LogClients, PAUSE};
 
-/// Takes the place of the state machine, which is not needed because only the log is checked.
+/// A worker without a state machine, which is not needed because only the log is checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoSnapshots;
 
@@ -33,21 +31,20 @@ impl Worker<Raft> for NoSnapshots {
 /// All nodes of a run, with a client at each.
 #[derive(Debug)]
 pub struct Group {
-    nodes: u64,
-    config: Config,
-    history: History,
-    clients: LogClients<Raft>,
+    group: synod_machine::Group<Raft>,
+    clients: LogClients,
 }
 
 impl Group {
     /// `nodes` nodes with this configuration.
     pub fn new(nodes: u64, config: Config) -> Self {
-        Group { nodes, config, history: History::default(), clients: LogClients::new(PAUSE) }
+        let group = synod_machine::Group::new(GroupConfig::new(config, (1..=nodes).map(NodeId)));
+        Group { group, clients: LogClients::new(PAUSE) }
     }
 
     /// The clients' history: a register, to which each command of the log writes.
     pub fn client_history(&mut self) -> &mut ClientHistory {
-        self.clients.client_history()
+        &mut self.clients.register.client_history
     }
 
     #[deprecated(note = "renamed to client_history")]
@@ -57,27 +54,16 @@ impl Group {
     }
 }
 
-/// The names of the letters of its roles.
-pub(super) const ROLES: RoleNames =
-    &[('L', "leader"), ('C', "candidate"), ('c', "pre-candidate"), ('·', "follower")];
-
 impl Subject for Group {
     type Machine = Raft;
     type Worker = NoSnapshots;
     type Persisted = ();
 
-    const ROLES: RoleNames = ROLES;
+    const ROLES: RoleNames = <Raft as Describe>::ROLES;
+    const MESSAGE_KINDS: &'static [&'static str] = Message::KINDS;
 
     fn boot(&mut self, boot: Boot<()>) -> (Raft, NoSnapshots) {
-        match boot.kind {
-            BootKind::First => {}
-            BootKind::Restart => self.history.restarted(boot.node),
-            BootKind::Wiped => self.history.wiped(boot.node),
-        }
-        self.clients.started(boot.node);
-        let configuration = Configuration::of((1..=self.nodes).map(NodeId));
-        let point = SnapshotMeta { configuration, ..SnapshotMeta::default() };
-        (Raft::new(boot.node, self.config.clone(), point), NoSnapshots)
+        (described::boot(&mut self.group, &boot), NoSnapshots)
     }
 
     fn crash_worker(&mut self, _: NodeId, _: NoSnapshots, _: Crash, _: &mut Stream) {}
@@ -101,26 +87,17 @@ impl Subject for Group {
 
     fn on_reply(
         &mut self,
-        _: NodeId,
+        from: NodeId,
         id: RequestId,
         reply: Reply,
         clients: &mut Clients<Raft>,
     ) -> Result<(), Violation> {
-        self.clients.on_reply(id, &reply, clients);
-        Ok(())
+        self.clients.on_reply(&self.group.history.log, (from, id), &reply, clients)
     }
 
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Raft>) -> Result<(), Violation> {
-        self.clients.check_reads(step)?;
-        if let Some(raft) = view.machine(step.node) {
-            self.history.observe(raft).map_err(|sentence| {
-                // The sentence starts with the name of the property.
-                let (property, rest) =
-                    sentence.split_once(": ").unwrap_or(("state machine safety", &sentence));
-                Violation::new(property, [step.node], format!("{rest} (e{})", step.number))
-            })?;
-        }
-        self.clients.check_reports(step)
+        self.clients.check_reads(&mut self.group.history.log, step)?;
+        described::check_step(&mut self.group, view, step)
     }
 
     fn heal(
@@ -129,17 +106,16 @@ impl Subject for Group {
         _: &[NodeId],
         _: &mut Clients<Raft>,
     ) -> Result<(), Violation> {
-        self.clients.heal();
+        self.clients.heal(&self.group.history.log);
         Ok(())
     }
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, survivors: &[NodeId]) -> bool {
-        self.clients.progressed(survivors.iter().map(|node| view.machine(*node)))
+        survivors.iter().all(|node| self.clients.has_progressed(view.machine(*node)))
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        let names = ["client.asked", "client.proposed", "raft.reads served", "raft.committed"];
-        names.into_iter().zip(self.clients.exercised()).collect()
+        self.clients.exercised(&self.group.history.log, ["raft.reads served", "raft.committed"])
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {
@@ -147,11 +123,6 @@ impl Subject for Group {
     }
 
     fn role(&self, raft: &Raft) -> char {
-        match raft.role() {
-            Role::Leader => 'L',
-            Role::Candidate => 'C',
-            Role::PreCandidate => 'c',
-            Role::Follower => '·',
-        }
+        raft.role_letter()
     }
 }

@@ -1,47 +1,26 @@
 //! The last-message argument, carried out by the model checker.
 
-use synod_protocols::consensus::two_generals::invariants::coordination;
 use synod_protocols::consensus::two_generals::{Command, Event, FIRST, General, Protocol};
 use synod_sim::explore::{Budgets, Counts, Explore, Report, SmallWorld, Verdict};
 
+use super::PROTOCOL;
 use crate::entry::{Exploration, Parameter, Settings};
+use crate::mechanism::shorthand::explorer;
 
-static OF_ONE: [Parameter; 4] = [super::MESSAGES, super::FIRST_NEEDS, super::SECOND_NEEDS, super::MESSENGERS];
-
-static OF_ALL: [Parameter; 1] =
-    [Parameter::integer("messages", 6, 1..=12, "The most messages of a protocol (k).")];
+const MESSAGES: Parameter = Parameter::integer("messages", 6, 1..=12, "The most messages of a protocol (k).");
 
 pub static EXPLORATIONS: [Exploration; 3] = [
-    Exploration {
-        name: "every-protocol",
-        sentence: "Every protocol of up to k messages: both attack if none is lost, and there is a run in which one attacks alone if some \
-                   are.",
-        parameters: &OF_ALL,
-        run: every_protocol,
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "nothing-lost",
-        sentence: "One protocol, and no messenger is caught.",
-        parameters: &OF_ONE,
-        run: |settings, explore, progress| {
-            explore.run_with(&world(super::protocol_of(settings), 0), progress)
-        },
-        ..Exploration::EMPTY
-    },
-    Exploration {
-        name: "last-message",
-        sentence: "One protocol, and messengers may be caught: a shortest run in which one attacks alone.",
-        parameters: &OF_ONE,
-        violates: Some("coordination"),
-        run: |settings, explore, progress| {
-            explore.run_with(&world(super::protocol_of(settings), Budgets::UNLIMITED), progress)
-        },
-    },
+    Exploration::new("every-protocol", &[MESSAGES], every_protocol)
+        .sentence("In every protocol of up to k messages, both attack if no message is lost, and one can attack alone otherwise."),
+    Exploration::new("nothing-lost", PROTOCOL, explorer!(|of| world(of.config::<General>(2), 0)))
+        .sentence("One protocol runs, and no messenger is caught."),
+    Exploration::new("last-message", PROTOCOL, explorer!(|of| world(of.config::<General>(2), Budgets::UNLIMITED)))
+        .sentence("One protocol runs, and messengers may be caught: the shortest run in which one attacks alone.")
+        .violates("coordination"),
 ];
 
 fn world(protocol: Protocol, losses: u32) -> SmallWorld<General> {
-    SmallWorld::new(2, move |me| General::new(me, protocol))
+    SmallWorld::<General>::described(2, protocol)
         .command(FIRST, Command::Attack)
         .budgets(Budgets { losses, timeouts: 2, ..Budgets::NONE })
         // It does not dawn before there is a plan.
@@ -49,14 +28,6 @@ fn world(protocol: Protocol, losses: u32) -> SmallWorld<General> {
             let has_dawned = view.machines().any(|(_, general)| general.done().is_some());
             !has_dawned || view.machine(FIRST).is_some_and(General::has_decided)
         })
-        .role(|general| match (general.done(), general.is_resolved()) {
-            (Some(Event::Attacks), _) => 'A',
-            (Some(Event::Stays), _) => 's',
-            (None, true) => 'a',
-            (None, false) => '·',
-        })
-        .role_names(super::ROLES)
-        .always("coordination", |view| coordination(view.machines()).map_err(|broken| broken.sentence))
         .sometimes("both attack", |view| {
             view.machines().all(|(_, general)| general.done() == Some(Event::Attacks))
         })

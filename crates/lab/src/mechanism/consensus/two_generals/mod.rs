@@ -2,17 +2,11 @@
 
 use std::time::Duration;
 
-use synod_machine::{Machine, NodeId};
-use synod_protocols::consensus::two_generals::invariants::coordination;
-use synod_protocols::consensus::two_generals::{
-    Command, Event, FIRST, General, Message, Protocol, SECOND, SOURCE, cost,
-};
-use synod_sim::{ALL_STARTED, Boot, Clients, Delay, Odds, Plan, RoleNames, Swarm, Violation};
+use synod_machine::{Group, Machine, NodeId};
+use synod_protocols::consensus::two_generals::{Command, FIRST, General, Protocol, SECOND, SOURCE, cost};
+use synod_sim::{ALL_STARTED, Clients, Delay, Odds, Plan, Swarm, Violation};
 
-use crate::entry::{
-    About, Cost, Ensemble, EnsembleSubject, Family, Invariant, Mechanism, Nodes, Origin, Parameter, Property,
-    Settings, Weakness,
-};
+use crate::entry::*;
 
 mod explore;
 mod measure;
@@ -20,37 +14,16 @@ mod measure;
 /// The catalogue entry.
 pub struct TwoGenerals;
 
-/// Both generals, with one who orders the attack.
+/// Both generals, with a client that orders the attack.
 #[derive(Debug)]
 pub struct Generals {
-    protocol: Protocol,
+    group: Group<General>,
 }
-
-impl Generals {
-    fn did(nodes: &Nodes<'_, Self>, event: Event) -> bool {
-        [FIRST, SECOND].into_iter().all(|node| nodes.machine(node).and_then(General::done) == Some(event))
-    }
-}
-
-/// The names of the letters of their roles.
-const ROLES: RoleNames = &[('a', "will attack"), ('A', "attacks"), ('s', "stays")];
 
 impl Ensemble for Generals {
     type Machine = General;
 
-    const ROLES: RoleNames = ROLES;
-
-    const INVARIANTS: &'static [Invariant<Self>] = &[Invariant {
-        property: "coordination",
-        holds: |_, nodes| {
-            coordination(nodes.machines())
-                .map_err(|broken| Violation::new(broken.property, [FIRST, SECOND], broken.sentence))
-        },
-    }];
-
-    fn boot(&mut self, boot: &Boot<()>) -> General {
-        General::new(boot.node, self.protocol)
-    }
+    synod_sim::described!(group);
 
     fn begin(&mut self, clients: &mut Clients<General>) {
         clients.after(ALL_STARTED, 0);
@@ -62,87 +35,48 @@ impl Ensemble for Generals {
     }
 
     fn progressed(&mut self, nodes: &Nodes<'_, Self>, _: &[NodeId]) -> bool {
-        Self::did(nodes, Event::Attacks) || Self::did(nodes, Event::Stays)
-    }
-
-    fn message_kind(&self, message: &Message) -> &'static str {
-        message.name()
-    }
-
-    fn role(&self, general: &General) -> char {
-        match (general.done(), general.is_resolved()) {
-            (Some(Event::Attacks), _) => 'A',
-            (Some(Event::Stays), _) => 's',
-            (None, true) => 'a',
-            (None, false) => '·',
-        }
+        [FIRST, SECOND].into_iter().all(|node| nodes.machine(node).and_then(General::done).is_some())
     }
 }
 
 /// The longest time until the first general has its order.
-const ORDERED: Duration = Duration::from_millis(31);
+const ORDERED: Duration = ms(31);
 /// Nodes start within this time, so their dawns differ by as much.
-const MARGIN: Duration = Duration::from_millis(15);
-
-/// The protocol of the settings, with a dawn before which all messages arrive.
-fn protocol(plan: &Plan, settings: &Settings) -> Protocol {
-    let protocol = protocol_of(settings);
-    let delay = plan.network.delay_bound.unwrap_or_default();
-    Protocol { dawn: ORDERED + MARGIN + delay * protocol.messages, ..protocol }
-}
-
-fn protocol_of(settings: &Settings) -> Protocol {
-    let small = |name: &str| settings.integer(name) as u32;
-    let mut protocol = Protocol { messengers: small("messengers"), ..Protocol::of(small("messages")) };
-    if settings.is_given("first-needs") {
-        protocol.first_needs = small("first-needs").min(protocol.first_needs);
-    }
-    if settings.is_given("second-needs") {
-        protocol.second_needs = small("second-needs").min(protocol.second_needs);
-    }
-    protocol
-}
+const MARGIN: Duration = ms(15);
 
 impl Mechanism for TwoGenerals {
     type Subject = EnsembleSubject<Generals>;
 
     const ABOUT: &'static About = &ABOUT;
-    const MESSAGE_KINDS: &'static [&'static str] = &["attack", "received"];
 
+    /// All messages arrive before dawn.
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Generals { protocol: protocol(plan, settings) })
+        let protocol = settings.config::<General>(2);
+        let dawn = ORDERED + MARGIN + plan.network.delay_bound.unwrap_or_default() * protocol.messages;
+        EnsembleSubject::new(Generals { group: Group::new(Protocol { dawn, ..protocol }) })
     }
 
     fn space(&self, _: &Settings) -> Swarm {
-        Swarm {
-            needs: General::NEEDS,
-            nodes: vec![2],
-            // There is only one dawn.
-            safety: (Duration::from_millis(200), Duration::from_millis(400)),
-            without: Swarm::CRASHES.to_vec(),
-            ..Swarm::default()
-        }
+        // There is only one dawn, so runs are short.
+        let (safety, without) = ((ms(200), ms(400)), Swarm::CRASHES.to_vec());
+        Swarm { needs: General::NEEDS, nodes: vec![2], safety, without, ..Swarm::default() }
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        plan.safety = Duration::from_millis(70);
+        plan.safety = ms(70);
     }
 }
 
-const MESSAGES: Parameter = Parameter::integer("messages", 3, 1..=12, "Messages of the protocol (k).");
-const FIRST_NEEDS: Parameter = Parameter::integer(
-    "first-needs",
-    1,
-    0..=6,
-    "Messages without which the first general stays; all that it can get if it is not set.",
-);
-const SECOND_NEEDS: Parameter = Parameter::integer(
-    "second-needs",
-    2,
-    1..=6,
-    "Messages without which the second general stays; all that it can get if it is not set.",
-);
-const MESSENGERS: Parameter = Parameter::integer("messengers", 1, 1..=16, "Messengers for each message (m).");
+const PROTOCOL: &[Parameter] = parameters![
+    /// The messages of the protocol (k).
+    integer("messages", 3, 1..=12),
+    /// The messages that the first general needs to attack; all of its messages if it is not set.
+    integer("first-needs", 1, 0..=6),
+    /// The messages that the second general needs to attack; all of its messages if it is not set.
+    integer("second-needs", 2, 1..=6),
+    /// The messengers for each message (m).
+    integer("messengers", 1, 1..=16),
+];
 
 static ABOUT: About = About {
     name: "two-generals",
@@ -151,39 +85,26 @@ static ABOUT: About = About {
     question: "How many messengers make a joint attack certain, if each may be caught?",
     source: SOURCE,
     survives: &["any delay up to a known bound, and nothing else"],
-    parameters: &[MESSAGES, FIRST_NEEDS, SECOND_NEEDS, MESSENGERS],
+    parameters: PROTOCOL,
     properties: &[
-        Property::new("coordination", "Both attack, or neither does.", "Gray 1978"),
-        Property::new("liveness", "At dawn, each either attacks or stays.", "Gray 1978"),
+        Property::new("coordination", "Both generals attack, or neither does.", "Gray 1978"),
+        Property::new("liveness", "At dawn, each general either attacks or stays.", "Gray 1978"),
     ],
-    costs: &[Cost {
-        name: "messengers",
-        formula: "m k",
-        value: |settings| cost::messengers(&protocol_of(settings)) as f64,
-        unit: "messengers",
-    }],
+    costs: &[Cost::new("messengers", "m k", "messengers", |settings| {
+        cost::messengers(&settings.config::<General>(2)) as f64
+    })],
     papers: &[
         "Akkoyunlu, Ekanadham, Huber: Some Constraints and Tradeoffs in the Design of Network Communications. SOSP 1975",
         "Gray: Notes on Data Base Operating Systems. 1978",
         "Varghese, Lynch: A Tradeoff Between Safety and Liveness for Randomized Coordinated Attack Protocols. PODC 1992",
     ],
     weaknesses: &[
-        Weakness {
-            name: "caught-messenger",
-            sentence: "The last message is lost: its sender cannot tell, and attacks alone.",
-            origin: Origin::Need("reliable"),
-            violates: &["coordination"],
-            plan: |plan| plan.network.loss = Odds::percent(30),
-            ..Weakness::EMPTY
-        },
-        Weakness {
-            name: "late-messenger",
-            sentence: "A message arrives after dawn, which is as good as never.",
-            origin: Origin::Need("bounded_delay"),
-            violates: &["coordination"],
-            plan: |plan| plan.network.delay = Delay::micros(1_000, 50_000),
-            ..Weakness::EMPTY
-        },
+        Weakness::need("caught-messenger", "reliable", &["coordination"])
+            .sentence("The last message is lost. Its sender cannot know that, and attacks alone.")
+            .plan(|plan| plan.network.loss = Odds::percent(30)),
+        Weakness::need("late-messenger", "bounded_delay", &["coordination"])
+            .sentence("A message arrives after dawn, which has the same effect as its loss.")
+            .plan(|plan| plan.network.delay = Delay::micros(1_000, 50_000)),
     ],
     explorations: &explore::EXPLORATIONS,
     experiments: &[measure::CERTAINTY],

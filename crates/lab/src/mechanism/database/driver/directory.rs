@@ -9,9 +9,7 @@ use synod_database::peers::Roster;
 use synod_database::raft::{Configuration, EntryId, Index};
 use synod_machine::{Fingerprint, NodeId};
 use synod_sim::Intervention;
-use synod_storage::kv::{
-    Batch, Direction, Entry, Kv, KvError, MemoryKv, MemorySnapshot, Reader, Space, Span,
-};
+use synod_storage::kv::{Batch, Direction, Kv, MemoryKv, MemorySnapshot, Reader, Space, Span};
 use synod_storage::mvcc::{SnapshotCursor, Store, View};
 
 use super::Driver;
@@ -116,16 +114,16 @@ impl Backup {
 
     /// The engine of a member of a new cluster with this configuration.
     pub(super) fn restore(&self, configuration: Configuration, keeps_logins: bool) -> MemoryKv {
-        let mut engine = MemoryKv::new();
-        let mut restoring = Restoring::begin(Borrowed(&mut engine)).expect(IN_MEMORY);
+        let mut restoring = Restoring::begin(MemoryKv::new()).expect(IN_MEMORY);
         if keeps_logins {
             restoring.keep_logins();
         }
         for chunk in self.chunks() {
             restoring.accept(&chunk).expect("the chunks are in order");
         }
-        restoring.finish(configuration).expect("the backup is of a replica that has applied entries");
-        engine
+        restoring
+            .finish_into_engine(configuration)
+            .expect("the backup is of a replica that has applied entries")
     }
 }
 
@@ -148,59 +146,4 @@ pub(super) fn checksum(engine: &MemoryKv) -> u64 {
         }
     }
     hasher.finish()
-}
-
-/// An engine that outlives the [`Restoring`] that writes it, as one on a disk does.
-struct Borrowed<'e>(&'e mut MemoryKv);
-
-impl Reader for Borrowed<'_> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.0.get(space, key)
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        span: Span,
-        direction: Direction,
-    ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        self.0.scan(space, span, direction)
-    }
-}
-
-impl Kv for Borrowed<'_> {
-    type Snapshot = MemorySnapshot;
-    type Staging = MemorySnapshot;
-
-    fn write(&mut self, batch: Batch) -> Result<(), KvError> {
-        self.0.write(batch)
-    }
-
-    fn snapshot(&self) -> MemorySnapshot {
-        self.0.snapshot()
-    }
-
-    fn persist(&mut self) -> Result<(), KvError> {
-        self.0.persist()
-    }
-
-    fn begin_persist(&mut self) -> Result<u64, KvError> {
-        self.0.begin_persist()
-    }
-
-    fn persisted(&mut self) -> Result<u64, KvError> {
-        self.0.persisted()
-    }
-
-    fn stage(&mut self) -> Result<MemorySnapshot, KvError> {
-        self.0.stage()
-    }
-
-    fn switch(&mut self, staged: MemorySnapshot) -> Result<(), KvError> {
-        self.0.switch(staged)
-    }
-
-    fn size_bytes(&self) -> u64 {
-        self.0.size_bytes()
-    }
 }
