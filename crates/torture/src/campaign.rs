@@ -6,7 +6,7 @@ mod replicas;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, ensure};
 use synod_api::etcdserverpb as wire;
 use synod_check::specification::key_value::Span;
 use synod_harness::{Program, ServerKind};
@@ -213,9 +213,7 @@ impl Campaign {
         self.carried = carried;
         self.shared.journal().base_revision = until;
         self.say(before, began.elapsed(), checked, events);
-        if !violations.is_empty() {
-            bail!("{}", violations.join("\n\n"));
-        }
+        ensure!(violations.is_empty(), "{}", violations.join("\n\n"));
         Ok(gap)
     }
 

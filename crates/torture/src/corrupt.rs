@@ -15,7 +15,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use synod_api::etcdserverpb as wire;
 use synod_check::etcd::Change;
 use synod_check::specification::key_value::Request;
@@ -64,22 +64,29 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
 
     let data = cluster.members[VICTIM].data.clone();
     let whole = data.with_extension("whole");
-    let mut tally = Tally::default();
+    let (mut refused, mut recovered) = (0, 0);
     for number in 0..CASES {
         cluster.members[VICTIM].kill();
         copy_directory(&data, &whole)?;
         // The files change while the member runs.
         let Cases { log, store } = cases(&whole, &mut rng)?;
         let list = if store.is_empty() || (number % 2 == 0 && !log.is_empty()) { log } else { store };
-        if list.is_empty() {
-            bail!("there is nothing to damage in {}", whole.display());
-        }
+        ensure!(!list.is_empty(), "there is nothing to damage in {}", whole.display());
         let case = &list[rng.index(list.len())];
         until = write(&mut writer, "between").await?;
         let expected = agreed_history(&cluster, &[0, 1], until).await?;
         let end = try_case(&mut cluster, case, &expected).await;
         let end = end.with_context(|| format!("{case}; {}", cluster.members[VICTIM].log_tail()))?;
-        tally.count(case, &end);
+        match &end {
+            End::Refused(message) => println!("{case}: refused\n    {message}"),
+            End::RefusedReads(message) => println!("{case}: refuses to read: {message}"),
+            End::Behind(revision) => {
+                println!("{case}: right up to revision {revision}, but does not catch up")
+            }
+            End::Recovered => println!("{case}: recovered"),
+        }
+        refused += usize::from(matches!(end, End::Refused(_)));
+        recovered += usize::from(matches!(end, End::Recovered));
         if kind == ServerKind::Synod
             && let End::Refused(message) = &end
         {
@@ -94,45 +101,11 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
     }
     until = write(&mut writer, "end").await?;
     agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
-    tally.check_coverage()
-}
-
-/// How many cases ended in which way.
-#[derive(Clone, Copy, Debug, Default)]
-struct Tally {
-    refused: u64,
-    refused_reads: u64,
-    behind: u64,
-    recovered: u64,
-}
-
-impl Tally {
-    fn count(&mut self, case: &Damage, end: &End) {
-        let (count, words) = match end {
-            End::Refused(message) => (&mut self.refused, format!("refused\n    {message}")),
-            End::RefusedReads(message) => (&mut self.refused_reads, format!("refuses to read: {message}")),
-            End::Behind(revision) => (
-                &mut self.behind,
-                format!("serves what is right up to revision {revision}, but does not catch up"),
-            ),
-            End::Recovered => (&mut self.recovered, "recovered".to_owned()),
-        };
-        *count += 1;
-        println!("{case}: {words}");
-    }
-
-    fn check_coverage(self) -> anyhow::Result<()> {
-        let Self { refused, refused_reads, behind, recovered } = self;
-        let all = refused + refused_reads + behind + recovered;
-        println!(
-            "\n{all} damages: {refused} refused at the start, {refused_reads} refused when read, {recovered} recovered, \
-             {behind} behind; nothing wrong was served, and the cluster went on"
-        );
-        if refused == 0 || recovered == 0 {
-            bail!("expected some damages to be refused and some to be recovered from");
-        }
-        Ok(())
-    }
+    println!(
+        "\n{CASES} cases: {refused} refused at the start, {recovered} recovered; no wrong data was served"
+    );
+    ensure!(refused > 0 && recovered > 0, "expected both refusals and recoveries");
+    Ok(())
 }
 
 /// Writes and deletes keys. Returns the last revision.
@@ -142,10 +115,7 @@ async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
         let request =
             if rng.percent(20) { Request::delete(key) } else { Request::put(key, number.to_string()) };
         let outcome = writer.perform(request).await;
-        anyhow::ensure!(
-            matches!(outcome, Outcome::Answered(_)),
-            "a healthy cluster refused a write: {outcome:?}"
-        );
+        ensure!(matches!(outcome, Outcome::Answered(_)), "a healthy cluster refused a write: {outcome:?}");
     }
     write(writer, "filled").await
 }
@@ -215,9 +185,7 @@ async fn try_case(cluster: &mut Cluster, case: &Damage, expected: &[Change]) -> 
             return prefix(&endpoint, expected, &error).await;
         }
     };
-    if found != expected {
-        bail!("the member SERVED WRONG DATA: its history is not that of the others");
-    }
+    ensure!(found == expected, "the member SERVED WRONG DATA: its history is not that of the others");
     same_keys_and_hash(cluster, until).await?;
     Ok(End::Recovered)
 }
@@ -244,9 +212,7 @@ fn refusal(member: &mut synod_harness::Member) -> anyhow::Result<Option<End>> {
     if member.output().contains("panicked at") {
         bail!("the member panicked");
     }
-    if status.success() {
-        bail!("the member ended as if nothing were wrong");
-    }
+    ensure!(!status.success(), "the member ended as if nothing were wrong");
     Ok(Some(End::Refused(member.last_line())))
 }
 

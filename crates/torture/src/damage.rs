@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -14,7 +15,7 @@ const STORE_FILES_MAX: usize = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
     /// Flips a bit.
-    Flip { offset: u64, bit: u8 },
+    Flip { offset: u64, bit: u64 },
     /// Truncates the file.
     Cut { offset: u64 },
 }
@@ -43,17 +44,21 @@ impl Damage {
     /// Damages the file in a data directory.
     pub fn apply(&self, data: &Path) -> anyhow::Result<()> {
         let path = data.join(&self.file);
-        let mut bytes = fs::read(&path).with_context(|| path.display().to_string())?;
         match self.harm {
-            Harm::Flip { offset, bit } => {
-                let byte =
-                    bytes.get_mut(usize::try_from(offset)?).context("the file is shorter than that")?;
-                *byte ^= 1 << bit;
-            }
-            Harm::Cut { offset } => bytes.truncate(usize::try_from(offset)?),
+            Harm::Flip { offset, bit } => flip(&path, offset, bit),
+            Harm::Cut { offset } => fs::File::options().write(true).open(&path)?.set_len(offset),
         }
-        fs::write(&path, bytes).with_context(|| path.display().to_string())
+        .with_context(|| path.display().to_string())
     }
+}
+
+pub fn flip(path: &Path, offset: u64, bit: u64) -> std::io::Result<()> {
+    let file = fs::File::options().read(true).write(true).open(path)?;
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, offset)?;
+    file.write_all_at(&[byte[0] ^ (1 << bit)], offset)?;
+    // A disk that fails later must not bring the damage back.
+    file.sync_all()
 }
 
 /// The possible damage to a data directory.
@@ -83,17 +88,15 @@ pub fn cases(data: &Path, rng: &mut Rng) -> anyhow::Result<Cases> {
     let mut cases = Cases::default();
     for (used, file) in log {
         let mut add = |harm| cases.log.push(Damage { file: file.clone(), harm, in_log: true });
-        let bit = |rng: &mut Rng| u8::try_from(rng.below(8)).unwrap_or(0);
         for offset in [0, 9, used / 10, used / 2, used * 9 / 10, used - 1] {
-            add(Harm::Flip { offset, bit: bit(rng) });
+            add(Harm::Flip { offset, bit: rng.below(8) });
         }
         for offset in [0, used / 2, used - 1, used - used.min(1 + rng.below(64))] {
             add(Harm::Cut { offset });
         }
     }
     for (used, file) in store {
-        let bit = u8::try_from(rng.below(8)).unwrap_or(0);
-        for harm in [Harm::Flip { offset: used / 2, bit }, Harm::Cut { offset: used / 2 }] {
+        for harm in [Harm::Flip { offset: used / 2, bit: rng.below(8) }, Harm::Cut { offset: used / 2 }] {
             cases.store.push(Damage { file: file.clone(), harm, in_log: false });
         }
     }
@@ -106,14 +109,13 @@ pub fn copy_directory(from: &Path, to: &Path) -> anyhow::Result<()> {
         fs::remove_dir_all(to)?;
     }
     fs::create_dir_all(to)?;
-    for file in files_below(from)? {
-        let target = to.join(&file);
-        fs::create_dir_all(target.parent().context("a file stands in a directory")?)?;
-        fs::copy(from.join(&file), target)?;
-    }
-    // The store may need empty directories.
-    for directory in directories_below(from)? {
-        fs::create_dir_all(to.join(directory))?;
+    // The paths are sorted, so a directory comes before its files.
+    for path in walk(from)? {
+        if from.join(&path).is_dir() {
+            fs::create_dir(to.join(path))?;
+        } else {
+            fs::copy(from.join(&path), to.join(&path))?;
+        }
     }
     Ok(())
 }

@@ -32,7 +32,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum as _};
 use synod_harness::{Cluster, Place, Program, ServerKind};
 use tokio::signal::unix::{SignalKind, signal};
@@ -153,9 +153,7 @@ impl Torture {
             _ = terminate.recv() => bail!("terminated"),
         };
         drop(network);
-        if !status.success() {
-            bail!("the run inside the network ended with {status}");
-        }
+        ensure!(status.success(), "the run inside the network ended with {status}");
         Ok(())
     }
 

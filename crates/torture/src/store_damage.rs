@@ -4,14 +4,13 @@
 //! small files only: they say which tables count, and they are read at the start.
 
 use std::fmt;
-use std::fs::{self, File};
-use std::os::unix::fs::FileExt as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use synod_load::Rng;
 
-use crate::damage::{directories_below, files_below};
+use crate::damage::{directories_below, files_below, flip};
 
 /// The store's directory, relative to the data directory.
 const STORE: &str = "member/store";
@@ -155,15 +154,6 @@ fn pick_by_role(mut files: Vec<PathBuf>, rng: &mut Rng) -> anyhow::Result<PathBu
     let role = rng.pick(&roles);
     files.retain(|file| Role::of(file) == role);
     Ok(files.swap_remove(rng.index(files.len())))
-}
-
-fn flip(path: &Path, offset: u64, bit: u64) -> std::io::Result<()> {
-    let file = File::options().read(true).write(true).open(path)?;
-    let mut byte = [0];
-    file.read_exact_at(&mut byte, offset)?;
-    file.write_all_at(&[byte[0] ^ (1 << bit)], offset)?;
-    // A disk that fails later must not bring the damage back.
-    file.sync_all()
 }
 
 #[cfg(test)]

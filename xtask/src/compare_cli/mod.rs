@@ -12,7 +12,7 @@ mod steps;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use synod_harness::{Cluster, Place, Program, ServerKind, debian};
 
 use crate::etcdctl::{Etcdctl, Output, Stop};
@@ -38,9 +38,7 @@ impl CompareCli {
             Some(path) => path,
             None => std::env::current_exe()?.with_file_name("synod"),
         };
-        if !synod.exists() {
-            bail!("{} does not exist: build it with `cargo build -p synod`", synod.display());
-        }
+        ensure!(synod.exists(), "{} does not exist: build it with `cargo build -p synod`", synod.display());
         let theirs = match &self.etcd {
             Some(etcd) => etcd.canonicalize().context("--etcd")?.with_file_name(""),
             None => debian::folder()?,

@@ -18,10 +18,8 @@ impl RunStats {
         let mut stats = Self::default();
         for line in log.lines() {
             let number_after = |word: &str| number(line.split_once(word)?.1);
-            if let Some(counters) =
-                line.contains("inline 8-bit counters").then(|| number_after("modules   ("))
-            {
-                stats.counters += counters.unwrap_or(0);
+            if line.contains("inline 8-bit counters") {
+                stats.counters += number_after("modules   (").unwrap_or(0);
             }
             if let Some(coverage) = number_after("cov: ") {
                 if line.contains("INITED") {
@@ -29,9 +27,7 @@ impl RunStats {
                 }
                 stats.coverage_after = stats.coverage_after.max(coverage);
             }
-            if let Some(runs) = line.starts_with("Done ").then(|| number_after("Done ")).flatten() {
-                stats.runs = runs;
-            }
+            stats.runs = line.strip_prefix("Done ").and_then(number).unwrap_or(stats.runs);
         }
         stats
     }
@@ -51,9 +47,7 @@ pub fn failure_excerpt(log: &str) -> String {
             || line.contains("memory allocation")
     };
     let lines: Vec<&str> = log.lines().collect();
-    let Some(at) = lines.iter().position(begins) else {
-        return lines[lines.len().saturating_sub(12)..].join("\n");
-    };
+    let at = lines.iter().position(begins).unwrap_or(lines.len().saturating_sub(12));
     lines[at..].iter().take(12).copied().collect::<Vec<_>>().join("\n")
 }
 

@@ -216,9 +216,9 @@ mod tests {
             loop {
                 let (mut stream, _) = listener.accept().await.expect("a connection");
                 tokio::spawn(async move {
-                    stream.write_all(&[name]).await.expect("it is there");
+                    stream.write_all(&[name]).await.expect("an open connection");
                     let (mut heard, mut said) = stream.split();
-                    tokio::io::copy(&mut heard, &mut said).await.expect("it is there");
+                    tokio::io::copy(&mut heard, &mut said).await.expect("an open connection");
                 });
             }
         });
@@ -227,8 +227,8 @@ mod tests {
     /// Connects, says `hi`, and returns what comes back until the end.
     async fn talk(gateway: SocketAddr) -> String {
         let mut stream = TcpStream::connect(gateway).await.expect("it listens");
-        stream.write_all(b"hi").await.expect("it is there");
-        stream.shutdown().await.expect("it is there");
+        stream.write_all(b"hi").await.expect("an open connection");
+        stream.shutdown().await.expect("an open connection");
         let mut heard = String::new();
         // A gateway that has nobody to talk to may reset the connection.
         let _ = stream.read_to_string(&mut heard).await;
@@ -255,7 +255,7 @@ mod tests {
         for _ in 0..4 {
             heard.push(talk(address).await);
         }
-        assert_eq!(heard, ["ahi", "chi", "chi", "ahi"], "the second was the turn of who is down");
+        assert_eq!(heard, ["ahi", "chi", "chi", "ahi"], "the second member is down");
         let is_avoided = |member: &Arc<Member>| member.has_failed_within(gateway.retry_delay);
         assert_eq!(gateway.members().iter().map(is_avoided).collect::<Vec<_>>(), [false, true, false]);
     }
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_was_down_is_tried_when_nobody_else_is_left() {
+    async fn a_member_that_was_down_is_tried_if_there_is_no_other() {
         let ports = free_ports(1).expect("a port");
         let (gateway, address) = gateway(&ports).await;
         assert_eq!(talk(address).await, "", "nobody is there");

@@ -25,6 +25,14 @@ fn from_all(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Loaded, St
     load_flags(&arguments, variables).map_err(|error| error.to_string())
 }
 
+/// Checks that each command line is refused with an error that contains the given text.
+fn assert_refused(table: &[(&str, &str)]) {
+    for (line, part) in table {
+        let error = from_flags(&line.split(' ').collect::<Vec<_>>()).expect_err(part);
+        assert!(error.contains(part), "{line}: {error}");
+    }
+}
+
 fn from_toml(text: &str) -> Result<ServeConfig, String> {
     let settings = file::parse(Path::new("synod.toml"), text).map_err(|error| error.to_string())?;
     ServeConfig::from_settings(&settings).map(|loaded| loaded.config).map_err(|error| error.to_string())
@@ -176,65 +184,54 @@ fn forms_of_go_flags() {
     let config =
         from_flags(&["-name", "n1", "--data-dir", "d", "--name=n2", "-client-cert-auth=F"]).expect("valid");
     assert_eq!((config.name.as_str(), config.data_dir.as_path()), ("n2", Path::new("d")));
-    let table = [
-        (vec!["--client-cert-auth", "true"], "'true' is not a valid flag; a switch takes its value after ="),
-        (vec!["n1"], "'n1' is not a valid flag"),
-        (vec!["--", "x"], "'x' is not a valid flag"),
-        (vec!["--name"], "--name: expected a value after it"),
-        (vec!["-"], "not a flag"),
-        (vec!["---name=x"], "not a flag"),
-        (vec!["--client-cert-auth=maybe"], "--client-cert-auth \"maybe\": expected true or false"),
-        (vec!["--listen-client-url=x"], "did you mean --listen-client-urls?"),
-        (vec!["--frobnicate=x"], "`synod serve --help` lists all flags"),
-    ];
-    for (arguments, part) in table {
-        let error = from_flags(&arguments).expect_err(part);
-        assert!(error.contains(part), "{arguments:?}: {error}");
-    }
+    assert_refused(&[
+        ("--client-cert-auth true", "'true' is not a valid flag; a switch takes its value after ="),
+        ("n1", "'n1' is not a valid flag"),
+        ("-- x", "'x' is not a valid flag"),
+        ("--name", "--name: expected a value after it"),
+        ("-", "not a flag"),
+        ("---name=x", "not a flag"),
+        ("--client-cert-auth=maybe", "--client-cert-auth \"maybe\": expected true or false"),
+        ("--listen-client-url=x", "did you mean --listen-client-urls?"),
+        ("--frobnicate=x", "`synod serve --help` lists all flags"),
+    ]);
     assert!(from_flags(&["--name=n1", "--"]).is_ok());
 }
 
 #[test]
 fn wrong_values_are_named_with_what_was_expected() {
-    let table: [(&[&str], &str); 24] = [
+    assert_refused(&[
+        ("--heartbeat-interval=1s", "--heartbeat-interval \"1s\": expected a whole number of milliseconds"),
+        ("--heartbeat-interval=0", "above 0"),
+        ("--election-timeout=499", "at least 5 times --heartbeat-interval, which is 100 ms"),
+        ("--election-timeout=50001", "at most 50000 milliseconds"),
+        ("--max-request-bytes=16777217", "at most 16777216 (16 MiB)"),
+        ("--max-request-bytes=-1", "a number of bytes"),
+        ("--quota-backend-bytes=2GiB", "a number of bytes"),
+        ("--auto-compaction-mode=never", "periodic or revision"),
+        ("--auto-compaction-mode=revision --auto-compaction-retention=all", "a number of revisions"),
+        ("--auto-compaction-retention=soon", "hours as a number, or a duration"),
+        ("--listen-client-urls=http://n1:2379 --advertise-client-urls=http://a:1", "has a host name"),
+        ("--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls: required when"),
+        ("--advertise-client-urls=http://:1", "a host that others can reach"),
         (
-            &["--heartbeat-interval=1s"],
-            "--heartbeat-interval \"1s\": expected a whole number of milliseconds",
-        ),
-        (&["--heartbeat-interval=0"], "above 0"),
-        (&["--election-timeout=499"], "at least 5 times --heartbeat-interval, which is 100 ms"),
-        (&["--election-timeout=50001"], "at most 50000 milliseconds"),
-        (&["--max-request-bytes=16777217"], "at most 16777216 (16 MiB)"),
-        (&["--max-request-bytes=-1"], "a number of bytes"),
-        (&["--quota-backend-bytes=2GiB"], "a number of bytes"),
-        (&["--auto-compaction-mode=never"], "periodic or revision"),
-        (&["--auto-compaction-mode=revision", "--auto-compaction-retention=all"], "a number of revisions"),
-        (&["--auto-compaction-retention=soon"], "hours as a number, or a duration"),
-        (&["--listen-client-urls=http://n1:2379", "--advertise-client-urls=http://a:1"], "has a host name"),
-        (&["--listen-client-urls=http://0.0.0.0:2379"], "--advertise-client-urls: required when"),
-        (&["--advertise-client-urls=http://:1"], "a host that others can reach"),
-        (
-            &["--initial-cluster=b=http://b:1"],
+            "--initial-cluster=b=http://b:1",
             "this member's name \"default\" (--name) among the members; there are b",
         ),
-        (&["--name=n1", "--initial-cluster=n1=http://10.0.0.1:2380"], "make them equal"),
-        (&["--initial-cluster-state=old"], "new or existing"),
-        (&["--name=a,b"], "without commas"),
-        (&["--name=../x"], "plain file name"),
-        (&["--cert-file=c"], "--cert-file: needs --key-file too"),
-        (&["--peer-key-file=k"], "--peer-key-file: needs --peer-cert-file too"),
+        ("--name=n1 --initial-cluster=n1=http://10.0.0.1:2380", "make them equal"),
+        ("--initial-cluster-state=old", "new or existing"),
+        ("--name=a,b", "without commas"),
+        ("--name=../x", "plain file name"),
+        ("--cert-file=c", "--cert-file: needs --key-file too"),
+        ("--peer-key-file=k", "--peer-key-file: needs --peer-cert-file too"),
         (
-            &["--client-cert-auth", "--cert-file=c", "--key-file=k", "--listen-metrics-urls=https://[::1]:1"],
+            "--client-cert-auth --cert-file=c --key-file=k --listen-metrics-urls=https://[::1]:1",
             "needs --trusted-ca-file",
         ),
-        (&["--listen-peer-urls=https://0.0.0.0:1"], "https needs a certificate: give --peer-cert-file"),
-        (&["--log-level=loud"], "debug, info, warn, error, panic or fatal"),
-        (&["--experimental-watch-progress-notify-interval=5"], "a duration"),
-    ];
-    for (arguments, part) in table {
-        let error = from_flags(arguments).expect_err(part);
-        assert!(error.contains(part), "{arguments:?}: {error}");
-    }
+        ("--listen-peer-urls=https://0.0.0.0:1", "https needs a certificate: give --peer-cert-file"),
+        ("--log-level=loud", "debug, info, warn, error, panic or fatal"),
+        ("--experimental-watch-progress-notify-interval=5", "a duration"),
+    ]);
 }
 
 #[test]
@@ -286,7 +283,7 @@ fn a_flag_wins_over_its_variable_and_strange_variables_are_noted() {
 }
 
 #[test]
-fn with_a_file_the_file_alone_speaks() {
+fn a_file_overrides_all_flags_and_variables() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("synod.toml");
     std::fs::write(&path, "name = \"f\"\n").expect("written");

@@ -62,14 +62,6 @@ impl Verdict {
             Self::Unhealthy => Exit::Bad,
         }
     }
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Healthy => "healthy",
-            Self::Degraded => "degraded",
-            Self::Unhealthy => "unhealthy",
-        }
-    }
 }
 
 impl Report {
@@ -100,16 +92,9 @@ impl Report {
             }
             (Some(_), None) => format!("Unhealthy: {counted}, but none of them leads."),
             (Some(allowed), Some(leader)) => {
-                let state = match self.verdict() {
-                    Verdict::Healthy => "Healthy",
-                    Verdict::Degraded => "Degraded",
-                    Verdict::Unhealthy => "Unhealthy",
-                };
-                format!(
-                    "{state}: {counted}, {} leads; {}.",
-                    self.name_of(leader),
-                    may_fail(allowed, self.members.iter().filter(|member| !member.is_working()).count())
-                )
+                let missing = self.members.iter().filter(|member| !member.is_working()).count();
+                let (verdict, leader) = (self.verdict(), self.name_of(leader));
+                format!("{verdict:?}: {counted}, {leader} leads; {}.", may_fail(allowed, missing))
             }
         };
         standing + &stalled + &alarms
@@ -129,7 +114,7 @@ impl Report {
         let allowed = self.failures_allowed().map_or("null".into(), |count| count.to_string());
         Object::new()
             .text("schema", SCHEMA)
-            .text("health", self.verdict().name())
+            .text("health", &format!("{:?}", self.verdict()).to_lowercase())
             .text("sentence", &self.sentence())
             .text("cluster_id", &format!("{cluster:x}"))
             .raw("leader", &leader)
