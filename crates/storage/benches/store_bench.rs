@@ -1,12 +1,12 @@
 //! Measures the speed and the size of the store on disk: `cargo bench -p synod-storage
 //! --bench store_bench -- [keys] [directory]`.
 //!
-//! Puts in batches of 64, overwrites, random gets, pages and counts from a view, compaction, and
-//! the time to reopen the store. Prints one line for each.
+//! Puts in batches of 64, overwrites, random gets, pages and counts from a view, compaction, the
+//! time to reopen the store, and the deletion of all keys. Prints one line for each.
 
 use std::{
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use bytes::Bytes;
@@ -20,7 +20,8 @@ const VALUE_BYTES: usize = 64;
 const PAGE_KEYS: i64 = 500;
 
 fn main() -> Result<(), StoreError> {
-    let mut arguments = arguments();
+    // `cargo bench` adds an argument of its own.
+    let mut arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
     let keys: u64 = arguments.next().and_then(|text| text.parse().ok()).unwrap_or(1_000_000);
     let given = arguments.next().map(PathBuf::from);
     let temporary = tempfile::tempdir().map_err(|error| StoreError::Engine(error.to_string()))?;
@@ -50,14 +51,16 @@ fn main() -> Result<(), StoreError> {
         view.range(&RangeRequest { limit: PAGE_KEYS, ..all() })
     })?;
     let pages = 2_000;
-    timed("one key from anywhere, with the rest's count", pages, || {
-        for _ in 0..pages {
-            let range =
-                KeyRange { end: b"l".as_slice().into(), ..KeyRange::key(key(shuffled(random.below(keys)))) };
-            view.range(&RangeRequest { range, limit: 1, ..RangeRequest::default() })?;
-        }
-        Ok(())
-    })?;
+    for (what, limit) in
+        [("one key from anywhere, with the rest's count", 1), ("the same with 100 keys", 100)]
+    {
+        timed(what, pages, || {
+            (0..pages).try_for_each(|_| {
+                let range = KeyRange { key: key(shuffled(random.below(keys))), end: "l".into() };
+                view.range(&RangeRequest { range, limit, ..RangeRequest::default() }).map(drop)
+            })
+        })?;
+    }
     let narrow = KeyRange::prefix("key-0000000001");
     timed("read a narrow prefix", 1, || view.range(&RangeRequest { range: narrow.clone(), ..all() }))?;
     timed("hash everything", keys, || view.hash())?;
@@ -74,10 +77,14 @@ fn main() -> Result<(), StoreError> {
     println!("{:<44} {:>10} MiB", "on disk", store.size_bytes() >> 20);
     store.persist()?;
     drop(store);
-    let store = timed("open again", 1, || open(directory))?;
+    let mut store = timed("open again", 1, || open(directory))?;
     memory("after opening again");
     assert_eq!(store.revision(), revision);
-    Ok(())
+    let delete = Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false });
+    timed("delete all keys", 1, || {
+        store.apply(index + 1, &delete, Events::Skip)?.outcome?;
+        store.flush()
+    })
 }
 
 fn open(directory: &Path) -> Result<Store<FjallKv>, StoreError> {
@@ -109,20 +116,12 @@ fn shuffled(number: u64) -> u64 {
 fn timed<T>(what: &str, count: u64, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
     let start = Instant::now();
     let result = work()?;
-    let took = start.elapsed();
+    let seconds = start.elapsed().as_secs_f64();
     match count {
-        1 => println!("{what:<44} {:>10.2} ms", took.as_secs_f64() * 1e3),
-        _ => println!("{what:<44} {:>10.0} /s   {}", rate(count, took), seconds(took)),
+        1 => println!("{what:<44} {:>10.2} ms", seconds * 1e3),
+        _ => println!("{what:<44} {:>10.0} /s   ({seconds:.2} s)", count as f64 / seconds),
     }
     Ok(result)
-}
-
-fn rate(count: u64, took: Duration) -> f64 {
-    count as f64 / took.as_secs_f64()
-}
-
-fn seconds(took: Duration) -> String {
-    format!("({:.2} s)", took.as_secs_f64())
 }
 
 /// The resident memory, if the system reports it.
@@ -142,9 +141,4 @@ impl Random {
         self.0 ^= self.0 << 17;
         self.0 % bound
     }
-}
-
-/// The arguments without the one that `cargo bench` adds.
-fn arguments() -> impl Iterator<Item = String> {
-    std::env::args().skip(1).filter(|argument| argument != "--bench")
 }
