@@ -95,29 +95,19 @@
 //! Two members. The first probes the second, which answers.
 //!
 //! ```
-//! use std::sync::Arc;
-//! use synod_machine::*;
+//! use std::{sync::Arc, time::Duration};
+//! use synod_machine::NodeId;
 //! use synod_protocols::failure::swim::*;
 //!
-//! let (n1, n2) = (NodeId(1), NodeId(2));
-//! let everybody: Arc<[Member]> = [Member::new(n1), Member::new(n2)].into();
-//! let mut one = Swim::new(n1, Config::default(), Table::new(everybody.clone()), vec![]);
-//! let mut out = Buffer::new(First, Ticket(1));
-//! let at = |milliseconds| Context::at(n1, Mono::from_start(std::time::Duration::from_millis(milliseconds)));
-//!
-//! one.step(&at(0), Input::Start { saved: vec![] }, &mut out.effects());
-//! one.step(&at(1), Input::Durable(Ticket(1)), &mut out.effects());   // its incarnation is now durable
-//! out.effects.clear();
-//! one.step(&at(1000), Input::Fire(Timer::Period), &mut out.effects());
-//! let ping = out.effects.iter().find_map(|effect| match effect {
-//!     Effect::Send { to, message: Message::Ping { probe, .. }, .. } => Some((*to, *probe)),
-//!     _ => None,
-//! });
-//! let Some((to, probe)) = ping else { panic!("expected a ping") };
-//! assert_eq!(to, n2);
-//! let ack = Message::Ack { probe, rumours: vec![] };
-//! one.step(&at(1001), Input::Receive { from: n2, message: ack }, &mut out.effects());
-//! assert_eq!(one.table().get(n2).map(|member| member.state), Some(State::Alive));
+//! let nodes = [NodeId(1), NodeId(2)];
+//! let everybody: Arc<[Member]> = nodes.map(Member::new).into();
+//! let mut group = synod_sim::manual::Cluster::new();
+//! for node in nodes {
+//!     group.start(node, Swim::new(node, Config::default(), Table::new(everybody.clone()), vec![]));
+//! }
+//! group.run(Duration::from_secs(5), |_| {});
+//! let known = group.machine(nodes[0]).and_then(|one| one.table().get(nodes[1]));
+//! assert_eq!(known.map(|member| member.state), Some(State::Alive));
 //! ```
 
 mod config;

@@ -80,21 +80,15 @@
 //! waits.
 //!
 //! ```
-//! use synod_machine::*;
+//! use synod_machine::NodeId;
 //! use synod_protocols::replication::shared_memory::*;
 //!
 //! let (writer, reader, x) = (NodeId(1), NodeId(2), Key(0));
-//! let replies = |level, node: NodeId, command| {
-//!     let config = Config { level, ..Config::default() };
-//!     let mut replica = Replica::new(node, [writer, reader], config);
-//!     let mut buffer = Buffer::new(FirstChoice, Ticket(1));
-//!     let input = Input::Command { id: RequestId(1), command };
-//!     replica.step(&Context::at(node, Mono::ZERO), input, &mut buffer.effects());
-//!     let reply = buffer.effects.into_iter().find_map(|effect| match effect {
-//!         Effect::Reply { reply, .. } => Some(reply),
-//!         _ => None,
-//!     });
-//!     reply
+//! let replies = |level, node, command| {
+//!     let mut alone = synod_sim::manual::Cluster::new();
+//!     alone.start(node, Replica::new(node, [writer, reader], Config { level, ..Config::default() }));
+//!     let request = alone.command(node, command);
+//!     alone.reply(request).copied()
 //! };
 //! // n1 is the sequencer, so its write is complete at once.
 //! assert_eq!(replies(Level::Sequential, writer, Command::Write(x, 1)), Some(Reply::Written));
