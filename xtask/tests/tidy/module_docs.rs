@@ -62,8 +62,6 @@ pub fn list_mechanisms(page: &str, sources: &[Source]) -> Result<String, String>
 fn is_mechanism(path: &str) -> bool {
     let Some(inner) = path.strip_prefix(MECHANISMS) else { return false };
     match inner.split('/').collect::<Vec<_>>()[..] {
-        // This folder is no family: it lists the fields of all messages.
-        ["fields", ..] => false,
         [_family, file] => file != "mod.rs",
         [_family, _mechanism, file] => file == "mod.rs",
         _ => false,

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 mod alteration;
-mod harness;
+mod trial;
 
-pub use harness::{Trial, World};
+pub use trial::{Trial, World};
 
 /// Declares the two tests of each [`Trial`] of the machine in a folder of `src`.
 #[macro_export]
