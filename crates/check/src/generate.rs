@@ -225,8 +225,8 @@ pub fn key_value(shape: Shape, keys: u64) -> KeyValueHistory {
 
 /// Makes one read of a register history stale: it is answered with a value that was certainly
 /// overwritten before the read was invoked. The values of the writes must be different (`values`
-/// 0). The read is the first that can be made so among the operations from `from` on; nothing if
-/// there is none.
+/// 0). It picks the first suitable read among the operations from `from` on, and returns `None` if
+/// no read is suitable.
 pub fn plant_stale_read(
     history: &History<RegisterInput<u64>, RegisterOutput<u64>>,
     from: usize,

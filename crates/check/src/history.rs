@@ -129,7 +129,7 @@ pub enum HistoryError {
         "operation {operation} of {client} returned at {returned:?}, before it was invoked at {invoked:?}"
     )]
     ReturnBeforeInvoke {
-        /// Which operation.
+        /// The operation concerned.
         operation: OperationId,
         /// Whose.
         client: Client,
@@ -161,7 +161,7 @@ pub enum HistoryError {
     /// An operation ends once.
     #[error("operation {operation} is not in flight: it was never invoked, or has ended already")]
     NotInFlight {
-        /// Which operation.
+        /// The operation concerned.
         operation: OperationId,
     },
 }

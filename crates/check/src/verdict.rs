@@ -59,7 +59,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Which limit ended a check without an answer.
+/// The limit that ended a check without an answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
     /// Too much work.

@@ -19,7 +19,7 @@ pub enum ServerKind {
 /// A server program.
 #[derive(Clone, Debug)]
 pub struct Program {
-    /// Which server it is.
+    /// The kind of server.
     pub kind: ServerKind,
     /// The path is absolute, because members run in other directories and namespaces.
     pub path: PathBuf,

@@ -50,7 +50,7 @@ pub static ENTRIES: &[&dyn Entry] = &[
 /// The entry of that name.
 ///
 /// # Errors
-/// When there is none. The error suggests a similar name.
+/// Fails if the name is unknown. The error suggests a similar name.
 pub fn entry(name: &str) -> Result<&'static dyn Entry, String> {
     let found = ENTRIES.iter().copied().find(|entry| entry.about().name == name);
     found.ok_or_else(|| match TOPICS.iter().find(|topic| topic.name == name).and_then(Row::entry) {
@@ -70,7 +70,7 @@ pub fn experiments() -> impl Iterator<Item = (&'static dyn Entry, &'static Exper
 /// The experiment of that name.
 ///
 /// # Errors
-/// When there is none. The error suggests a similar name.
+/// Fails if the name is unknown. The error suggests a similar name.
 pub fn experiment(name: &str) -> Result<(&'static dyn Entry, &'static Experiment), String> {
     let found = experiments().find(|(_, experiment)| experiment.name == name);
     found.ok_or_else(|| {
@@ -91,7 +91,7 @@ pub fn figures() -> Vec<(&'static dyn Entry, &'static Figure)> {
 /// The figures of a mechanism or a family, or those under a number such as `4.3` or `4`.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if the name is unknown.
 pub fn figures_of(which: &str) -> Result<Vec<(&'static dyn Entry, &'static Figure)>, String> {
     let mut figures = figures();
     let is_within = |section: &str| {

@@ -2,9 +2,9 @@
 //! hold.
 //!
 //! An entry of the [`catalogue`] is a mechanism with its clients, the faults that it claims to
-//! survive, its properties, what breaks it, and what it costs. It runs in the worlds of
-//! `synod_sim`, and its histories are checked by `synod_check`. The code that runs here is the
-//! compiled code that runs on servers.
+//! survive, its properties, its weaknesses, and its costs. It runs in the worlds of `synod_sim`,
+//! and its histories are checked by `synod_check`. The code that runs here is the compiled code
+//! that runs on servers.
 //!
 //! - [`catalogue`]: all entries by name.
 //! - [`entry`]: what an entry is, and the traits and parts for writing one.

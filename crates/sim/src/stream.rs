@@ -91,7 +91,7 @@ impl Odds {
         Odds::per_million(parts.saturating_mul(10_000))
     }
 
-    /// In parts per million.
+    /// The probability in parts per million.
     pub const fn parts(self) -> u32 {
         self.0
     }

@@ -209,7 +209,7 @@ pub struct Boot<P> {
 pub enum BootKind {
     /// Empty: the first start of the node.
     First,
-    /// As the last process left it.
+    /// The disk is as the last process left it.
     Restart,
     /// Wiped: the node has lost its state, but others know it.
     Wiped,

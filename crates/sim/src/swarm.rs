@@ -181,7 +181,7 @@ impl Swarm {
         });
         for kind in kinds {
             let on = switches.happens(share);
-            // From several a second to one every several seconds.
+            // The rate ranges from several faults a second to one every several seconds.
             let mean = switches.duration(Duration::from_millis(150), Duration::from_secs(8));
             if !on || !self.allowed(kind) {
                 continue;

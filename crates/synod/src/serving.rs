@@ -176,7 +176,7 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
     }
 }
 
-/// Makes a member the only one of its cluster if its flag says so. Returns a note for the user.
+/// Makes a member the only one of its cluster if its flag is set. Returns a note for the user.
 pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, Failure> {
     use synod_server::engine::{can_be_forced, force_new_cluster, forget_forced, serving_member};
     let failed = |error: StartError| Failure::internal(format!("{}: {error}", config.name));

@@ -92,7 +92,7 @@ pub enum Fault {
     PauseOne,
     /// Pauses the leader's process.
     PauseLeader,
-    /// Cuts a member off from everybody.
+    /// Cuts a member off from all others.
     Isolate,
     /// Cuts a member off from the other members, but not from clients.
     IsolateFromMembers,

@@ -64,7 +64,7 @@ pub struct Nemesis {
     /// The newest revision in any answer, and since when it has been the newest, or since when
     /// there is a reason for that.
     progress: (u64, Instant),
-    /// For each machine its member's endpoints for clients.
+    /// The client endpoints of each machine's member.
     endpoints: Vec<Vec<String>>,
     /// Whether the members are being changed, so that there may be one more than clients know.
     is_changing: bool,

@@ -7,8 +7,8 @@
 //!
 //! # How the network is cut
 //! - *Alone*: the member's interface is down. Its connections are not reset; packets are lost.
-//! - *One way*: a route in the member's namespace drops what it sends to another member. In both
-//!   directions that is a cut between two members that the third does not share.
+//! - *One way*: a route in the member's namespace drops what it sends to another member. A route in
+//!   both directions cuts the link between two members, while the third still reaches both.
 //!
 //! Only in the second way can clients still reach a member that is cut off from the others. That
 //! reveals reads which an old leader should not answer.
@@ -103,7 +103,7 @@ pub struct Cuts {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// A member is cut off from everybody, clients included.
+    /// A member is cut off from all others, clients included.
     Alone(usize),
     /// What the first member sends to the second is lost.
     OneWay(usize, usize),

@@ -107,7 +107,7 @@ async fn join(from: TcpStream, to: SocketAddr, shaping: Shaping, shared: Shared,
         return;
     }
     let ((from_reads, from_writes), (to_reads, to_writes)) = (from.into_split(), to.into_split());
-    // An error on one side ends both directions. At the end of one direction the other one goes on.
+    // An error on one side ends both directions. When one direction ends, the other continues.
     let _ = tokio::try_join!(
         pass(from_reads, to_writes, shaping, &shared, rng.clone()),
         pass(to_reads, from_writes, shaping, &shared, rng)

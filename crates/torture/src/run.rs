@@ -48,7 +48,7 @@ use crate::{corrupt, users};
 
 /// Authentication is enabled in one of so many runs.
 const USERS_EVERY: u64 = 3;
-/// So many violations of a window that was not judged are shown.
+/// The maximum number of violations shown for a window that was not judged.
 const FINDINGS_MAX: usize = 10;
 /// How long faults are injected in the short form, which takes less than 90 seconds in all.
 const SHORT_TIME: Duration = Duration::from_secs(48);

@@ -83,7 +83,7 @@ impl Guest {
         Self { shared: shared.as_user(Some(GUEST)), machines, rng }
     }
 
-    /// Asks for what is allowed and for what is not until `stop` is set.
+    /// Sends permitted and forbidden requests until `stop` is set.
     pub async fn run(mut self, stop: StopFlag) {
         let mut writer = Worker::new(&self.shared, self.rng.clone());
         while !stop.is_set() {

@@ -89,8 +89,8 @@ fn complaint(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or_default().to_owned()
 }
 
-/// What the complaint about a flag and [`PROBES`] tells of the flag. `None` if it is refused
-/// itself.
+/// Infers whether a flag takes a value from the error message for the flag and [`PROBES`]. `None`
+/// if it is refused itself.
 fn takes_value(complaint: &str, long: &str) -> Option<bool> {
     match PROBES.map(|probe| complaint.contains(probe.trim_start_matches('-'))) {
         [_, true] => Some(true),

@@ -26,7 +26,7 @@ const OWN_FIELD_NAMES: [&str; 4] = ["ClusterID", "MemberID", "RaftTerm", "Lease"
 const ID_DIGITS_MIN: usize = 10;
 
 impl Names {
-    /// For a cluster with these endpoints.
+    /// Creates a normalizer for a cluster with these endpoints.
     pub fn new(endpoints: &str) -> Self {
         Self { endpoint: endpoints.split(',').next().unwrap_or_default().to_owned(), ..Self::default() }
     }

@@ -126,7 +126,7 @@ pub const STEPS: &[Step] = &[
     // Locks. The client waits in line by itself, with the keys of the service Lock.
     same("lock l echo held"),
     same("get --prefix l/"),
-    // What they hold is deleted, since they are killed.
+    // Their keys are deleted, since they are killed.
     until("lock --ttl=600 l", "l/"),
     same("del --prefix l/"),
     until("elect e first", "first"),

@@ -1,4 +1,4 @@
-//! Test suites of public clients: what passes with etcd must pass with the server.
+//! Test suites of public clients: a test that passes with etcd must pass with the server.
 //!
 //! The packages are installed by name and version in a temporary folder. The suites call members
 //! on etcd's own ports, and some pause members that they find by name, so each run has a network
@@ -86,7 +86,7 @@ const SUITES: &[Suite] = &[
         name: "etcd3",
         registry: "PyPI",
         version: "0.12.0",
-        // With packages of its time.
+        // The suite is installed with package versions of its own time.
         install: "pip download -q --no-deps --no-binary etcd3 etcd3==$VERSION
             tar xzf etcd3-$VERSION.tar.gz
             python3 -m venv old

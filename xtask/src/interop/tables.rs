@@ -65,7 +65,7 @@ pub fn three_defragmented(text: &str) -> Result<(), String> {
     if done == 3 { Ok(()) } else { Err(format!("expected three members, found {done}")) }
 }
 
-/// `member add`: what the fourth member is to be started with.
+/// Checks the settings that `member add` prints for the fourth member.
 pub fn four_members(text: &str) -> Result<(), String> {
     let value = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let names: Vec<&str> = value("ETCD_INITIAL_CLUSTER")

@@ -57,7 +57,7 @@ struct Options {
     is_markdown: bool,
     /// How long a checker may take for a history.
     seconds: Option<u64>,
-    /// Only rows whose name contains this.
+    /// Runs only the rows whose name contains this text.
     only: Option<String>,
     peers: Vec<Peer>,
 }

@@ -10,7 +10,7 @@ const PEAK_WIDTH: usize = 7;
 
 /// What one checker said of a history.
 pub struct Entry {
-    /// Who.
+    /// The checker's name.
     pub checker: String,
     /// The times on the correct history and on the other.
     pub times: String,

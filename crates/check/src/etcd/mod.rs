@@ -75,7 +75,7 @@ impl fmt::Display for Property {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("Broken: {property}. {sentence}")]
 pub struct PropertyViolation {
-    /// Which promise.
+    /// The violated property.
     pub property: Property,
     /// What was expected and what was found, in a full sentence.
     pub sentence: String,

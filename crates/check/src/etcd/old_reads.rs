@@ -11,7 +11,7 @@ use crate::specification::key_value::{Blob, Pair, Span};
 pub struct OldRead {
     /// The operation.
     pub id: OperationId,
-    /// Which keys.
+    /// The range of keys.
     pub span: Span,
     /// The requested revision.
     pub at_revision: u64,

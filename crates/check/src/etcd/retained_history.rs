@@ -5,9 +5,9 @@
 //! the store. A run of many hours cannot keep that history.
 //!
 //! # The rule
-//! What is retained is the store at a base revision and all changes since then. Reads are judged in
-//! batches, sorted by revision, in one walk over the changes. If there are more changes than the
-//! bound, the older half is merged into the base.
+//! The retained history consists of the store at a base revision and all changes since then. Reads
+//! are judged in batches, sorted by revision, in one walk over the changes. If there are more
+//! changes than the bound, the older half is merged into the base.
 //!
 //! # What it costs, and what is left out
 //! Memory holds the keys of the store and a bounded number of changes. A read of a revision below
@@ -65,7 +65,7 @@ impl RetainedHistory {
     /// Judges the waiting reads, and drops changes beyond the bound.
     ///
     /// # Errors
-    /// As [`old_reads`](super::old_reads).
+    /// Checks the reads, like [`old_reads`](super::old_reads).
     pub fn judge(&mut self) -> Result<(), PropertyViolation> {
         let waiting = self.reads.len();
         self.reads.retain(|read| read.at_revision >= self.base_revision);

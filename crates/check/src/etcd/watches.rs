@@ -18,8 +18,8 @@ pub struct WatchRun {
     /// What arrived, in order. A watch that was resumed on another connection is one watch, if it
     /// is resumed as clients do it: after the last event that arrived.
     pub responses: Vec<WatchResponse>,
-    /// The revision up to which all must have arrived: what the run waited for before it ended the
-    /// watch. 0 if it waited for nothing.
+    /// The revision up to which all events must have arrived: the run waited for it before it ended
+    /// the watch. 0 if the run did not wait.
     pub complete_until: u64,
 }
 
@@ -91,7 +91,7 @@ pub fn watch_misses_nothing(history: &StoreHistory, watch: &WatchRun) -> Result<
     }
 }
 
-/// What is wrong with an event that is not the expected one.
+/// Describes how an event differs from the expected one.
 fn wrong_event(
     history: &StoreHistory,
     watch: &WatchRun,

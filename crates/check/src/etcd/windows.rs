@@ -12,10 +12,10 @@
 //! lowest floor of all operations in flight. Every later response has a revision of at least F, or
 //! is wrong. So the completed operations are judged together, with those in flight as open ones.
 //! Afterwards those with revisions up to F can be dropped, and the next window starts from the
-//! store at F, which the history of the store provides. What is dropped constrains nothing that is
-//! kept, because it precedes it by revision. If real time contradicts that order (a kept operation
-//! returned before the invocation of a dropped one), both were present when the later one
-//! completed, and were judged together.
+//! store at F, which the history of the store provides. The dropped operations constrain none of
+//! the kept ones, because they precede them by revision. If real time contradicts that order (a
+//! kept operation returned before the invocation of a dropped one), both were present when the
+//! later one completed, and were judged together.
 //!
 //! An operation that its client *gave up* has no floor; otherwise a lost operation would stop
 //! everything from being dropped. It may be dropped too, on one condition: the observer of the
@@ -24,7 +24,7 @@
 //! the history of the store is complete.
 //!
 //! Two more things are judged. Reads at old revisions are compared with the retained history of the
-//! store, which is bounded. And the changes themselves must have consecutive revisions.
+//! store, which is bounded. The changes themselves must also have consecutive revisions.
 //!
 //! # Why a window can end at any time
 //! Usually a window may only end at a *quiescent point*, where no operation is open, since an open
@@ -81,7 +81,7 @@ pub struct Windows {
     counts: Counts,
 }
 
-/// What was judged, and what it took.
+/// The amount of history that was judged, and the cost of judging it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Windows that were judged.
@@ -126,7 +126,8 @@ impl Windows {
         }
     }
 
-    /// A client asks. Whoever goes on without an answer is another client from then on.
+    /// A client asks. A client that continues without a response counts as a new client from then
+    /// on.
     pub fn invoke(&mut self, client: Client, invoked: Duration, request: Request) -> OperationId {
         let id = OperationId(self.next);
         self.next += 1;
@@ -135,7 +136,7 @@ impl Windows {
         id
     }
 
-    /// The client gives up: the operation takes effect when [`complete`](Self::complete) says so,
+    /// The client gives up: the operation takes effect when [`complete`](Self::complete) is called,
     /// or never.
     pub fn give_up(&mut self, id: OperationId) {
         if let Some(open) = self.open.get_mut(&id) {
@@ -148,8 +149,8 @@ impl Windows {
         self.open.remove(&id);
     }
 
-    /// The store was changed. Of an operation that this decides, the answer is to be given after
-    /// it.
+    /// The store was changed. If this change decides an operation, pass that operation's response
+    /// afterwards.
     pub fn changed(&mut self, change: Change) {
         self.past.changed(change.clone());
         self.history.changes.push(change);
@@ -303,7 +304,7 @@ mod tests {
         has_given_up: bool,
     }
 
-    /// A store with clients that overlap, of whom some give up; what they ask takes effect later,
+    /// A store with overlapping clients, some of which give up; their requests take effect later,
     /// or never.
     fn run(operations: u64, bug: Bug) -> (Result<Counts, WindowError>, u64) {
         let mut random = Random::new(3);
@@ -369,7 +370,7 @@ mod tests {
             if let Err(error) = windows.complete(under.id, at, answer) {
                 return (Err(error), given_up);
             }
-            // What is lost for good is refused in the end, as a simulator does; a few are never.
+            // Most lost requests are refused in the end, as in a simulator; a few never are.
             if lost.len() > 20 {
                 windows.refuse(lost.remove(0));
             }

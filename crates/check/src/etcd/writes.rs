@@ -53,14 +53,14 @@ pub enum AcknowledgedEffect {
     Put {
         /// Where.
         key: Blob,
-        /// What.
+        /// The value.
         value: Blob,
     },
     /// Keys were deleted.
     Deleted {
-        /// Which could be.
+        /// The range of keys that the delete covered.
         span: Span,
-        /// How many were.
+        /// The number of deleted keys.
         count: u64,
     },
 }

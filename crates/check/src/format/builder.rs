@@ -6,8 +6,8 @@
 //! the response itself has to tell, by its id, function, key and value. If it fits several
 //! invocations that differ, the file is rejected. If it fits invocations that are identical, only
 //! their times are in doubt. Then there are two logs. In one all of them were invoked when the last
-//! one was, in the other when the first one was. What the first log keeps is kept, and what the
-//! second one breaks is broken, whichever is true.
+//! one was, in the other when the first one was. Whichever is true, a model that the first log
+//! keeps is kept, and a model that the second one breaks is broken.
 //!
 //! A process that repeats an invocation before it got a response has given up the first one, unless
 //! a response to that arrives too.
@@ -61,7 +61,7 @@ pub(super) struct Builder {
     has_no_times: bool,
     /// The latest invocation time of all completed operations, and its line.
     latest_invoked: Option<(Duration, u64)>,
-    /// For operations that cannot be told apart, by the index of the invocation in `order`: the
+    /// For operations that cannot be distinguished, by the index of the invocation in `order`: the
     /// earliest and the latest moment at which it may have been invoked.
     doubts: BTreeMap<usize, [(Position, Duration); 2]>,
     /// Why they are in doubt, in a sentence.
@@ -415,7 +415,7 @@ struct Fitting {
     caller: Client,
     /// Its index among those of its process.
     index: usize,
-    /// Whether the id or the value says so.
+    /// Whether the id or the value confirms the match.
     is_certain: bool,
 }
 

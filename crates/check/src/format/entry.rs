@@ -10,7 +10,7 @@ use super::timestamp::Timestamp;
 pub(super) struct Entry {
     /// Where it stands.
     pub place: Place,
-    /// When it happened, if the file says so.
+    /// The time of the event, if the file gives one.
     pub time: Option<Timestamp>,
     /// The number of the record, or of the operation.
     pub index: Option<i64>,

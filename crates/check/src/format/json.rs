@@ -1,7 +1,7 @@
 //! A reader and a writer of JSON values.
 //!
-//! Numbers that are not integers of 64 bits are kept as written. A trailing comma is accepted. Of
-//! two members with one name both are kept, and the first one is found.
+//! Numbers that are not integers of 64 bits are kept as written. A trailing comma is accepted. If
+//! two members have the same name, both are kept, and a lookup finds the first.
 
 use std::fmt::{self, Write as _};
 

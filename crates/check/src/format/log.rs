@@ -104,7 +104,7 @@ pub enum Ending {
 /// A disturbance of the system.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disturbance {
-    /// In words.
+    /// A description in words.
     pub what: String,
     /// When it began.
     pub from: Duration,
@@ -115,7 +115,7 @@ pub struct Disturbance {
 /// One end of an operation, in the order of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// Which operation.
+    /// The index of the operation.
     pub operation: usize,
     /// Whether it is the beginning.
     pub is_invocation: bool,
@@ -142,13 +142,13 @@ impl Log {
         self.ends().last().map_or(Duration::ZERO, |end| end.at)
     }
 
-    /// What the file says and was not used, or what contradicts the rest of it, in sentences.
+    /// Sentences about the parts of the file that were not used or that contradict the rest.
     pub fn remarks(&self) -> &[String] {
         &self.remarks
     }
 
-    /// What may have happened instead, where the file leaves that open. A verdict that is not the
-    /// same for all is none.
+    /// What may have happened instead, where the file leaves that open. A verdict counts only if it
+    /// is the same for all of them.
     pub fn others(&self) -> &[Other] {
         &self.others
     }

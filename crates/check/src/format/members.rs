@@ -17,7 +17,7 @@ use crate::hashing::FastMap;
 pub(super) enum Role {
     /// The process.
     Process,
-    /// Which end of an operation it is.
+    /// Whether the record is an invocation or a completion.
     Type,
     /// The function.
     Function,
@@ -118,7 +118,7 @@ pub(super) struct Members<'a> {
     pub has_unknown: bool,
 }
 
-/// By how much a name in a nested map is less clear.
+/// The penalty for a name in a nested map, which is less clear.
 const NESTED: usize = 100;
 
 impl<'a> Members<'a> {
@@ -191,7 +191,7 @@ pub(super) fn end_named(word: &str) -> Option<End> {
 /// What a word says about an end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// Which end it is.
+    /// The kind of the record is known.
     Known(Kind),
     /// That it is a response, and nothing else.
     Answered,

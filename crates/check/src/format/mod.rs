@@ -14,7 +14,7 @@
 //! The text is read once, byte by byte, and only the values are kept. Every notation yields the
 //! same records. Maps, which have many variants, are first examined together for the meaning of
 //! their members (`members`, `values`) and for the order of events (`event_order`). Then records
-//! are paired to the operations of a [`Log`] (`builder`). What the operations mean is decided
+//! are paired to the operations of a [`Log`] (`builder`). The meaning of the operations is decided
 //! later, when the kind of object is known ([`objects`]).
 //!
 //! # What is promised
@@ -223,8 +223,8 @@ fn after_quote(text: &[u8]) -> Option<&[u8]> {
 /// The first bytes of gzip files.
 const GZIP: &[u8] = b"\x1f\x8b";
 
-/// Which JSON notation a text has. Ours names its version on the first line. An object that is not
-/// an operation either is ours without its header.
+/// Detects the JSON notation of a text. Ours names its version on the first line. An object that is
+/// not an operation either is ours without its header.
 fn json(trimmed: &[u8]) -> Format {
     let first_line = trimmed.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let is_header = jepsen::find(first_line, b"\"synod_history\"").is_some();

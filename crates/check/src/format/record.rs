@@ -12,7 +12,7 @@ use crate::named::named_enum;
 pub struct Record {
     /// Where it stands in the file.
     pub place: Place,
-    /// When it happened, since the beginning of the run, if the file says so.
+    /// The time since the beginning of the run, if the file gives one.
     pub time: Option<Duration>,
     /// What happened.
     pub what: What,
@@ -25,7 +25,7 @@ pub enum What {
     Client {
         /// The process of the client.
         process: Datum,
-        /// Which end of the operation.
+        /// Whether the record is an invocation or a completion.
         kind: Kind,
         /// The function: `read`, `cas`, `txn`.
         function: Arc<str>,

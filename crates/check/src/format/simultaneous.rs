@@ -6,7 +6,7 @@
 //! response comes first. With one such process that is possible. With two, the response of one
 //! necessarily precedes the invocation of the other, though the file does not say so. Then there
 //! are two courses of events: this one, and one in which all operations that touch are concurrent.
-//! What the first one keeps is kept, and what the second one breaks is broken.
+//! A model that the first one keeps is kept, and a model that the second one breaks is broken.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(super) fn arrange(order: &mut [usize], entries: &[Entry], times: &[i64]) -> 
     let is_invocation = |index: &&usize| entries[**index].is_invocation();
     for group in order.chunk_by_mut(|&one, &other| times[one] == times[other]) {
         if let [one, other] = group {
-            // Of two events, only a response before an invocation has to be swapped.
+            // Two events are swapped only if they are a response followed by an invocation.
             let is_one_process =
                 entries[*one].process().is_some_and(|own| entries[*other].process() == Some(own));
             if !is_invocation(&&*one) && is_invocation(&&*other) && !is_one_process {

@@ -154,7 +154,7 @@ fn is_any_given_in_both_forms(entries: &[Entry]) -> bool {
 fn number(value: &Datum) -> Option<i64> {
     let Datum::Text(text) = value else { return None };
     let is_short = text.starts_with(|first: char| first == '-' || first.is_ascii_digit());
-    // With a leading zero or plus it is another text.
+    // A leading zero or plus sign makes it a different text.
     text.parse().ok().filter(|number: &i64| is_short && number.to_string() == **text)
 }
 

@@ -20,15 +20,15 @@ pub type ReadWriteHistory = History<At<u64, RegisterInput<u64>>, RegisterOutput<
 /// In which order writes arrive at the other replicas, and what happens when they do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// All replicas apply one log of all writes; who writes has the log up to its write first (the
-    /// local reads of Attiya and Welch 1994). Keeps sequential consistency.
+    /// All replicas apply one log of all writes; a writer first applies the log up to its own write
+    /// (the local reads of Attiya and Welch 1994). Keeps sequential consistency.
     Total,
-    /// In causal order; of two writes of a key the one with the larger Lamport time wins. Keeps
-    /// causal convergence.
+    /// Writes are applied in causal order; the write with the larger Lamport time wins a conflict.
+    /// Keeps causal convergence.
     CausalLastWriter,
-    /// In causal order; what arrives later wins. Keeps causal memory.
+    /// Writes are applied in causal order; the last one to arrive wins. Keeps causal memory.
     CausalArrival,
-    /// Writes of one session in their order; what arrives later wins. Keeps PRAM.
+    /// The writes of each session are applied in order; the last one to arrive wins. Keeps PRAM.
     Fifo,
 }
 

@@ -34,9 +34,9 @@
 //! - Otherwise all operations are tried. An operation without a response stays open for ever, and
 //!   many open operations make each trial expensive. So all are tried first under a relaxed
 //!   condition that is cheap to refute: operations without a response may take effect any number of
-//!   times. What is impossible even then is impossible. The rest is tried again under the exact
-//!   condition. If too many are left, only the latest operations are weakened, and then the earlier
-//!   ones as long as there is time and trials are decided.
+//!   times. A history that is impossible even then is certainly impossible. The rest is tried again
+//!   under the exact condition. If too many are left, only the latest operations are weakened, and
+//!   then the earlier ones as long as there is time and trials are decided.
 
 use super::objects::Subject;
 use crate::hashing::FastMap;

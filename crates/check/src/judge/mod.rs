@@ -1,4 +1,4 @@
-//! From a log to a verdict for people.
+//! Turns a log into a readable verdict.
 //!
 //! [`judge`] takes a [`Log`], finds out which kind of object it is about, runs the checker of each
 //! requested model, and explains the result. If linearizability is broken, it also finds a small
@@ -26,7 +26,7 @@ pub use report::{describe, named, report, wrapped};
 /// What is to be found out.
 #[derive(Clone)]
 pub struct Question<'a> {
-    /// Which models.
+    /// The models to check.
     pub models: Models,
     /// What the log is about; nothing to find out.
     pub object: Option<Object>,
@@ -41,7 +41,7 @@ pub struct Question<'a> {
 pub enum Models {
     /// The strongest one: linearizability, of transactions strict serializability.
     Usual,
-    /// All that speak of such a history.
+    /// All models that apply to such a history.
     All,
     /// These.
     These(Vec<Model>),

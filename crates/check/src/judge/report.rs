@@ -308,7 +308,7 @@ fn transaction(text: &mut String, operation: &Operation) -> bool {
     for (index, part) in parts.iter().enumerate() {
         let before = if index == 0 { "" } else { ", " };
         let words = part.as_list().unwrap_or_default().iter().enumerate().map(|(index, word)| {
-            // The function and the key are names; values are told apart by how they are written.
+            // The function and the key are names; values are distinguished by how they are written.
             word.as_name().filter(|_| index < 2).map_or_else(|| word.to_string(), str::to_owned)
         });
         let _ = write!(text, "{before}{}", joined(words, " "));

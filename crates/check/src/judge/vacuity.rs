@@ -1,8 +1,8 @@
 //! Withdraws verdicts that say nothing.
 //!
-//! If a file leaves open what happened, a verdict has to hold for every possibility. And if next to
-//! no operation completed, nearly every history keeps every model, so that is no verdict about the
-//! store.
+//! If a file leaves open what happened, a verdict has to hold for every possibility. If almost no
+//! operation completed, nearly every history keeps every model, so the result says nothing about
+//! the store.
 
 use super::{Answer, Explained};
 use crate::format::objects::{has_failed, is_question, returned};
@@ -36,7 +36,7 @@ fn depends_on_time(model: Model) -> bool {
     )
 }
 
-/// At least one in so many operations has to complete.
+/// At least one in this many operations has to complete.
 const ANSWERED_ONE_IN: usize = 20;
 
 /// Withdraws that a model is kept if next to nothing completed. Remarks if no operation could have

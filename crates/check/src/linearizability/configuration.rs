@@ -138,7 +138,7 @@ fn reduce_few<M: Mask>(configurations: &mut Vec<Configuration<M>>, kinds: &Kinds
             if one.state != two.state {
                 second += 1;
             } else if one.dominates(two, kinds) {
-                // Of two that dominate each other the first stays.
+                // If two configurations dominate each other, the first stays.
                 configurations.remove(second);
             } else if two.dominates(one, kinds) {
                 configurations.remove(first);

@@ -2,11 +2,11 @@
 //!
 //! # The rule
 //! Suppose each element is added once, none is removed, and reads return all elements. Then the
-//! results alone determine the order. Of two reads the one with fewer elements comes first, and an
-//! element was added after the last read without it and before the first read with it. That gives
-//! every operation a *stage*: the additions that a read is the first to show are one stage, and the
-//! reads that show exactly these and all earlier elements are the next. Within a stage every order
-//! is correct, and between stages only this one. So a history is linearizable if and only if the
+//! results alone determine the order. The read with fewer elements comes first, and an element was
+//! added after the last read without it and before the first read with it. That gives every
+//! operation a *stage*: the additions that a read is the first to show are one stage, and the reads
+//! that show exactly these and all earlier elements are the next. Within a stage every order is
+//! correct, and between stages only this one. So a history is linearizable if and only if the
 //! results form a growing sequence, and no operation returned before the invocation of one with an
 //! earlier stage.
 //!

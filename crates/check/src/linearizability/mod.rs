@@ -40,8 +40,8 @@
 //! # What it costs
 //!
 //! A configuration is a few words: two bit sets and the number of its state. While there are few
-//! states and operations, each step of the specification is computed once. Which operations in
-//! flight are legal in a state is one bit set that is updated incrementally. So an operation takes
+//! states and operations, each step of the specification is computed once. The operations in flight
+//! that are legal in a state form one bit set that is updated incrementally. So an operation takes
 //! some hundred nanoseconds with five clients.
 //!
 //! Open operations stay in flight until they have taken effect in every configuration, and multiply

@@ -119,7 +119,7 @@ impl<S: Specification + Clone> Online<S> {
         self.ending.clone().unwrap_or(Verdict::Linearizable)
     }
 
-    /// Ends the run: what is still waiting for an answer is abandoned.
+    /// Ends the run: operations that still wait for a response are abandoned.
     pub fn finish(mut self) -> Verdict {
         self.waiting = Waiting::default();
         self.drain();

@@ -20,8 +20,8 @@ const STATES_MAX: usize = 256;
 /// The most distinct operations.
 const ACTIONS_MAX: usize = 256;
 
-/// The position of the first return that no reachable state explains. Nothing if there is none, or
-/// if a limit was reached.
+/// The position of the first return that no reachable state explains. `None` if all returns are
+/// explained, or if a limit was reached.
 pub(super) fn first_unreachable<S: Specification>(
     spec: &S,
     history: &HistoryOf<S>,

@@ -55,7 +55,7 @@ enum AtCut {
     Past,
 }
 
-/// At most so many operations in flight at the cut that depend on the state are tried both as
+/// At most this many operations in flight at the cut that depend on the state are tried both as
 /// having taken effect before it and as not. Each doubles the number of configurations.
 const EITHER_MAX: usize = 5;
 
@@ -152,7 +152,7 @@ mod tests {
     use crate::generate::{self, Random, Shape};
     use crate::specification::{CasOutput, CasRegister};
 
-    /// What is refuted is impossible by the definition, even with all permitted operations
+    /// A refuted history is impossible by the definition, even with all permitted operations
     /// weakened.
     #[test]
     fn what_is_refuted_at_its_end_is_impossible_as_a_whole() {

@@ -43,8 +43,8 @@ impl Default for WitnessLimits {
 /// An order of operations, by their indices in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
-    /// The operations in the order in which they take effect. Of those without a response it only
-    /// has the ones with an effect.
+    /// The operations in the order in which they take effect. Operations without a response appear
+    /// only if they had an effect.
     pub order: Vec<usize>,
     /// How many of the events are explained.
     pub events: usize,
@@ -211,8 +211,8 @@ impl<S: Specification> Pass<'_, S> {
                 if let Some(next) = self.placing(&candidate, other, now)
                     && seen.insert((next.placed.iter().copied().collect(), next.state.clone()))
                 {
-                    // Other operations are only linearized before this one; what can come later
-                    // does.
+                    // Other operations are only linearized before this one; those that can come
+                    // later are postponed.
                     queue.push_back(next);
                 }
             }

@@ -18,7 +18,7 @@
 //! The verdict, and the shortest impossible prefix, by bisection. A search would have to keep all
 //! orders of concurrent writes until a read distinguishes them.
 //!
-//! And the reason: at most four operations, at the ends of two conflicting zones
+//! The reason for a violation is at most four operations, at the ends of two conflicting zones
 //! ([`Accesses::culprits`]).
 
 use crate::hashing::FastMap;

@@ -10,7 +10,7 @@ use crate::verdict::{OperationSummary, Verdict};
 /// What a checker found about one model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
-    /// Which model.
+    /// The model that was judged.
     pub model: Model,
     /// What was found.
     pub finding: Finding,
@@ -87,7 +87,7 @@ impl fmt::Display for AnomalyName {
 /// A step of an argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// What follows, and from what, in one sentence.
+    /// The conclusion and its premises, in one sentence.
     pub text: String,
     /// The operations that prove it.
     pub operations: Vec<OperationId>,

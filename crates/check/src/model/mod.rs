@@ -2,9 +2,8 @@
 //!
 //! A model is a set of histories. One model *implies* another if every history that keeps the first
 //! keeps the second; [`Model::implies`] is that relation, as a table of its smallest steps and
-//! their closure. What a checker says about a history and a model is a [`Judgement`]; what several
-//! of them say together is a [`Summary`]: the strongest models that are kept, and the weakest that
-//! are broken.
+//! their closure. A checker's result for a history and a model is a [`Judgement`]; several of them
+//! combine into a [`Summary`]: the strongest models that are kept, and the weakest that are broken.
 //!
 //! Two families do not compare, for their histories are of different things: single operations
 //! (reads and writes of keys, or operations of any object), and transactions of several operations.
@@ -28,9 +27,9 @@
 //!
 //! Often drawn otherwise: causal consistency does not imply that replicas ever agree, and in a
 //! history that ends it could not; so `eventual` follows from real time alone. Serializability and
-//! snapshot isolation speak of no session (Adya 1999), so without one they do not imply causality.
-//! Serializability implies snapshot isolation as a set of histories, though no snapshot need have
-//! been taken.
+//! snapshot isolation do not mention sessions (Adya 1999), so without one they do not imply
+//! causality. Serializability implies snapshot isolation as a set of histories, though no snapshot
+//! need have been taken.
 
 mod judgement;
 mod names;
@@ -100,17 +99,18 @@ pub enum Model {
     /// Transactions: reads from one snapshot, no two concurrent writers of a key (Berenson and
     /// others 1995; PL-SI of Adya 1999).
     SnapshotIsolation,
-    /// Transactions: who sees a transaction sees all that happened before it, sessions included
-    /// (Lloyd and others 2011; Biswas and Enea 2019).
+    /// Transactions: a reader that sees a transaction sees all that happened before it, sessions
+    /// included (Lloyd and others 2011; Biswas and Enea 2019).
     TransactionalCausal,
-    /// Transactions: who sees a part of a transaction sees all of it (Bailis and others 2014).
+    /// Transactions: a reader that sees a part of a transaction sees all of it (Bailis and others
+    /// 2014).
     ReadAtomic,
     /// Transactions: nothing is seen that was aborted or not final, and writes are in one order
     /// (PL-2 of Adya 1999).
     ReadCommitted,
 }
 
-/// Which kind of histories a model is about.
+/// The kind of histories that a model applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
     /// Operations one by one.
@@ -146,7 +146,7 @@ impl Model {
         Self::ReadCommitted,
     ];
 
-    /// Which histories the model speaks of.
+    /// The kind of histories that the model applies to.
     pub fn family(self) -> Family {
         if Self::TRANSACTIONS.contains(&self) { Family::Transactions } else { Family::Operations }
     }

@@ -109,8 +109,8 @@ impl fmt::Display for Model {
 }
 
 /// Short names as they are printed, the terms of papers, and their usual abbreviations; case,
-/// spaces and underscores do not matter. What takes a parameter has it after `=`: `eventual=500ms`
-/// (1 s if it is left out), `staleness-versions=2`, `staleness-time=100ms`.
+/// spaces and underscores do not matter. A parameter follows `=`: `eventual=500ms` (1 s if it is
+/// left out), `staleness-versions=2`, `staleness-time=100ms`.
 impl FromStr for Model {
     type Err = UnknownModel;
 

@@ -18,8 +18,8 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Makes the summary. Of models that are equivalent (three names of linearizability) the first
-    /// is named.
+    /// Makes the summary. Among equivalent models (three names of linearizability) the first is
+    /// named.
     pub fn new(judgements: Vec<Judgement>) -> Self {
         let models = |wanted: fn(&Judgement) -> bool| -> Vec<Model> {
             judgements.iter().filter(|judgement| wanted(judgement)).map(|judgement| judgement.model).collect()
@@ -31,8 +31,8 @@ impl Summary {
         Self { judgements, strongest_kept, weakest_broken, unknown }
     }
 
-    /// Two models of which the first was found kept and the second broken although the first
-    /// implies the second: a checker that says so is wrong somewhere.
+    /// Finds two models where the first is kept and the second broken although the first implies
+    /// the second; this indicates a bug in a checker.
     pub fn contradiction(&self) -> Option<(Model, Model)> {
         let kept = self.judgements.iter().filter(|judgement| judgement.is_kept());
         kept.flat_map(|kept| {
@@ -43,8 +43,8 @@ impl Summary {
     }
 }
 
-/// What some judgements imply for another model: a model that a kept one implies is kept, and a
-/// model that implies a broken one is broken, for the same reason.
+/// Derives a finding for another model from some judgements: a model that a kept one implies is
+/// kept, and a model that implies a broken one is broken, for the same reason.
 pub(crate) fn implied(model: Model, judged: &[Judgement]) -> Option<Finding> {
     let settles = |judgement: &&Judgement| {
         (judgement.is_kept() && judgement.model.implies(model))

@@ -19,7 +19,7 @@ pub struct Picture {
     pub title: String,
     /// What was found, in lines.
     pub verdict: String,
-    /// From top to bottom.
+    /// The lanes, from top to bottom.
     pub lanes: Vec<Lane>,
     /// In the order of invocation, one for each operation of the log.
     pub bars: Vec<Bar>,
@@ -222,9 +222,9 @@ fn lanes(log: &Log) -> BTreeMap<Client, usize> {
 
 /// The positions of the ends of operations.
 struct Layout {
-    /// By rank.
+    /// The position of each rank.
     positions: Vec<f64>,
-    /// By operation.
+    /// The start of each operation's bar.
     from: Vec<f64>,
     to: Vec<f64>,
     /// By lane, where its last bar ends.

@@ -89,13 +89,14 @@ pub fn svg(picture: &Picture) -> String {
     text
 }
 
-/// Which bars are drawn.
+/// The range of bars that are drawn.
 fn part(picture: &Picture) -> (usize, usize) {
     let count = picture.bars.len();
     if count <= BARS_MAX {
         return (0, count);
     }
-    // The problem is in the last quarter, since what led to it matters more than what followed.
+    // The problem is in the last quarter, since the operations before it matter more than those
+    // after it.
     let problem = picture.problems.first().map_or(0, |problem| problem.bar);
     let from = problem.saturating_sub(BARS_MAX * 3 / 4).min(count - BARS_MAX);
     (from, from + BARS_MAX)

@@ -152,7 +152,7 @@ impl Argument<'_, '_, '_, '_> {
 
     /// Justifies an inferred order, once.
     fn justify(&mut self, number: u32) {
-        // A long argument is cut when it is shown; what is cut need not be made.
+        // A long argument is truncated when it is shown, so the rest need not be built.
         if self.said.len() >= STEPS_MAX || !self.said.insert(number) {
             return;
         }

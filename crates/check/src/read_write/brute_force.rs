@@ -1,9 +1,9 @@
 //! The definitions of the models, evaluated for every order.
 //!
 //! It shares only the trace with the fast checkers, which the tests compare with it. Sources of
-//! reads are tried in all combinations, and causality is a transitive closure. What is defined for
-//! any object is evaluated by [`crate::views::brute_force`]. The cost is exponential several times
-//! over: use it for histories of about eight operations.
+//! reads are tried in all combinations, and causality is a transitive closure. Models that are
+//! defined for any object are evaluated by [`crate::views::brute_force`]. The cost is exponential
+//! several times over: use it for histories of about eight operations.
 
 use std::time::Duration;
 

@@ -55,7 +55,7 @@ pub(super) fn decide(trace: &Trace<'_>, quiet: Duration) -> Finding {
 #[derive(Clone, Copy, Default)]
 struct End {
     at: Option<Duration>,
-    /// In the order of all events.
+    /// The position in the order of all events.
     rank: u32,
     /// The last operation to end: a write, or a read of a write without a response.
     last: u32,

@@ -47,7 +47,7 @@ pub(super) enum Rule {
     /// `before` writes the key of the read and precedes it; `after` is the write that the read
     /// returned.
     BeforeSource {
-        /// Which read.
+        /// The index of the read.
         read: u32,
     },
     /// `before` is a read, and `after` overwrites the value that it returned.
@@ -100,7 +100,7 @@ impl<'g, 't, 'h> KnownOrders<'g, 't, 'h> {
     /// invocations as it may be.
     ///
     /// # Errors
-    /// There is none, since some operation precedes itself.
+    /// Fails if some operation precedes itself.
     pub(super) fn topological(&self) -> Result<Vec<u32>, Breach> {
         let graph = self.graph;
         let count = graph.trace.len();

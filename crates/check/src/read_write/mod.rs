@@ -59,8 +59,8 @@ pub fn check(model: Model, trace: &Trace<'_>, effort: Effort<'_>) -> Judgement {
 }
 
 /// Judges a history by the given models (usually [`Model::OPERATIONS`], and some with parameters).
-/// What follows from earlier verdicts is not decided again: a model that a kept one implies is
-/// kept, and one that implies a broken one is broken, for the same reason.
+/// A verdict that follows from earlier ones is not decided again: a model that a kept one implies
+/// is kept, and one that implies a broken one is broken, for the same reason.
 pub fn check_all(models: &[Model], trace: &Trace<'_>, effort: Effort<'_>) -> Summary {
     let sources = Sources::new(trace);
     // Cheap models that are often broken come first, then the others by strength: a broken one

@@ -46,7 +46,7 @@ use crate::model::{Breach, Finding, Model};
 /// The most passes.
 const PASSES_MAX: usize = 1_000;
 
-/// Which reads have to be right in one order.
+/// The reads that one order must explain together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Together {
     /// Each for itself.

@@ -15,8 +15,8 @@
 //!   sources of those reads follow in turn. Writes do not follow each other in a cycle (then
 //!   causality is cyclic, and vice versa: a cycle of causality enters a session by a read and
 //!   leaves it by a later write). No read returns something older than, or followed by, what a read
-//!   of the key in its past returned. What earlier reads of the same session returned counts only
-//!   through what it follows; the rest is monotonic reads.
+//!   of the key in its past returned. The results of earlier reads of the same session count only
+//!   through the writes that they follow; the rest belongs to monotonic reads.
 //!
 //! A write without a response follows what its session wrote before, and nothing later follows it.
 //! All follow from causal consistency, the first two also from PRAM, and none from another.
@@ -169,7 +169,7 @@ impl<'g, 't, 'h> Reached<'g, 't, 'h> {
         Self { graph, slots: vec![Vec::new(); graph.slot_chain.len()] }
     }
 
-    /// By the writes that reads returned.
+    /// Builds the relation from the writes that reads returned.
     fn by_reads(graph: &'g Graph<'t, 'h>) -> Self {
         let mut reached = Self::new(graph);
         for &read in graph.chains.iter().flatten() {

@@ -59,7 +59,7 @@ pub enum TraceError {
     /// A read has the output of a write, or a write that of a read.
     #[error("operation {operation} has an answer of the wrong kind: a read returns a value, a write none")]
     WrongAnswer {
-        /// Which operation.
+        /// The operation in the history.
         operation: OperationId,
     },
     /// There are more operations than the checkers can number.

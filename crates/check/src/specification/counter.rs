@@ -28,7 +28,7 @@ pub enum CounterInput {
 /// The output of a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterOutput {
-    /// The value; for an addition, what it is afterwards.
+    /// The value; for an addition, the value afterwards.
     Value(i64),
     /// It was added.
     Added,

@@ -59,7 +59,7 @@ pub enum LockOutput {
 pub struct LockState {
     /// The current holder.
     pub holder: Option<u64>,
-    /// The largest token that was given out. Of an acquisition that was never answered it is not
+    /// The largest token that was given out. The token of an acquisition without a response is not
     /// known.
     pub token_max: u64,
     /// The largest token that was used.

@@ -41,7 +41,7 @@ pub use register::{CasInput, CasOutput, CasRegister, Register, RegisterInput, Re
 pub use set::{Set, SetInput, SetOutput};
 pub use texts::Texts;
 
-/// What an operation, with the output that it had, does to the state wherever it is legal.
+/// The effect of an operation, given its output, on any state in which it is legal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Leaves the state as it is, in every state in which it is legal: a read, a compare-and-swap
@@ -124,8 +124,8 @@ pub trait Specification {
         None
     }
 
-    /// What kind of effect the operation has; see [`Effect`]. Without an output: what it has
-    /// whenever it happens.
+    /// What kind of effect the operation has; see [`Effect`]. Without an output, it is the effect
+    /// that the operation has whenever it happens.
     fn effect(&self, input: &Self::Input, output: Option<&Self::Output>) -> Effect {
         let _ = (input, output);
         Effect::General
@@ -139,8 +139,8 @@ pub trait Specification {
         None
     }
 
-    /// Like [`effect`](Self::effect), where it is known that all operations of the history concern
-    /// one partition: what overwrites that part overwrites everything then.
+    /// Like [`effect`](Self::effect), for a history whose operations all concern one partition: an
+    /// operation that overwrites that part then overwrites everything.
     fn effect_within_partition(&self, input: &Self::Input, output: Option<&Self::Output>) -> Effect {
         self.effect(input, output)
     }

@@ -45,8 +45,7 @@ named_enum! {
         G0 = "G0",
         /// Information flowed in a cycle (Adya: G1c).
         G1c = "G1c",
-        /// A transaction disagrees with itself: with what it wrote, or with what it read before
-        /// (Cerone: INT).
+        /// A transaction disagrees with itself: with its own earlier writes or reads (Cerone: INT).
         Internal = "internal",
         /// A G-single in which a transaction saw a part of what another wrote (Bailis: fractured
         /// read).
@@ -173,7 +172,7 @@ impl Step {
 pub struct Witness {
     /// What they show.
     pub anomaly: Anomaly,
-    /// Which order it needs.
+    /// The order that the anomaly depends on.
     pub order: Order,
     /// The weakest model, of those that need no more than this order, that it breaks.
     pub breaks: Model,

@@ -27,8 +27,8 @@ use crate::groups::Groups;
 pub(super) struct Constraints {
     /// The first writer comes before the second, which wrote the same key.
     pub orders: Vec<Precedence>,
-    /// A read of an older version than one that is known to be later, or of none at all: who read,
-    /// whom it had seen, and the key.
+    /// A read of an older version than one that is known to be later, or of none at all: the
+    /// reader, the writer that it had seen, and the key.
     pub skips: Vec<(u32, u32, u32)>,
 }
 
@@ -68,7 +68,7 @@ fn writers(facts: &Facts, line_of: impl Fn(u32) -> (u32, u32)) -> Groups<Writer>
             let (line, number) = line_of(writer);
             (line, number, writer, position)
         }));
-        // Of several versions by one transaction the last counts.
+        // If one transaction wrote several versions, the last counts.
         all.push(writers.chunk_by(|one, other| one.2 == other.2).map(|own| own[own.len() - 1]));
     }
     all

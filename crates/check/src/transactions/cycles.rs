@@ -247,7 +247,7 @@ fn is_long_fork(history: &History, cycle: &Cycle) -> bool {
         };
         is([from_writer, other_writer], Dependency::WriteRead)
             && is([from_reader, other_reader], Dependency::ReadWrite)
-            // What the one saw is what the other missed.
+            // One reader saw the write that the other missed.
             && (from_writer.2, other_writer.2) == (other_reader.2, from_reader.2)
             && from_writer.2 != other_writer.2
             && only_reads(from_reader)

@@ -7,7 +7,7 @@ use super::operation::{Kind, Operation, Status, TransactionId, Value};
 
 use crate::model::Model;
 
-/// The longest list that is shown in full. Of a longer one the end is shown, where the versions
+/// The longest list that is shown in full. A longer list is shown by its end, where the versions
 /// differ.
 const ELEMENTS_SHOWN_MAX: usize = 6;
 /// Most operations of a transaction that are written.

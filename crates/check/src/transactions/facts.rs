@@ -1,5 +1,5 @@
-//! What follows directly from a history: who wrote each version, who read it, and the anomalies
-//! that need no cycle.
+//! The facts that follow directly from a history: the writer and the readers of each version, and
+//! the anomalies that need no cycle.
 //!
 //! Lists and registers have one form here. Each key has a *chain* of versions whose order is known,
 //! followed by *unordered* writers whose versions come after the chain in an unknown order. For a
@@ -45,7 +45,7 @@ pub(super) struct Read {
     pub source: Source,
 }
 
-/// Which version was read.
+/// The version that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
     /// The initial version.

@@ -84,7 +84,7 @@ pub struct Plant {
 /// A history that keeps `model` by construction.
 ///
 /// # Panics
-/// When the shape has no session, key or operation, or the model is none of transactions.
+/// When the shape has no session, key or operation, or the model is not a transactional one.
 pub fn history(shape: Shape, model: Model) -> History {
     build(shape, model).finish()
 }

@@ -6,7 +6,7 @@
 //! junction instead of a million. Real time needs junctions most. Wherever transactions complete
 //! and others are invoked afterwards, a junction follows all that completed and precedes all that
 //! are invoked, and the junctions form a chain. One transaction precedes another in real time if a
-//! path over junctions says so, and there are only as many edges as events.
+//! path over junctions connects them, and there are only as many edges as events.
 //!
 //! A [`View`] selects kinds of dependencies, and how a transaction is represented. For
 //! serializability it is one point. For snapshot isolation it is two, the snapshot before the
@@ -221,11 +221,11 @@ impl View<'_> {
             }
             let to = match edge.label.dependency() {
                 None => is_commit,
-                // From the reader's snapshot to the commit of the transaction that replaces what it
-                // read.
+                // The edge leads from the reader's snapshot to the commit of the transaction that
+                // overwrites the version it read.
                 Some(Dependency::ReadWrite) if is_commit == 0 => 1,
                 Some(Dependency::ReadWrite) => continue,
-                // From a commit to a snapshot.
+                // The edge leads from a commit to a snapshot.
                 Some(_) if is_commit == 1 => 0,
                 Some(_) => continue,
             };

@@ -138,8 +138,8 @@ impl Reader<'_> {
                     view.outer = ASTRAY;
                     let list = self.history.stray(start, length);
                     self.stray(transaction, key, list);
-                    // This is rare, so the cost does not matter: compare what it had read before
-                    // with what it reads now.
+                    // This is rare, so the cost does not matter: compare its earlier read with this
+                    // one.
                     let is_read = |other: &Stored| {
                         matches!(other, Stored::Prefix { .. } | Stored::Stray { .. }) && other.key() == key
                     };

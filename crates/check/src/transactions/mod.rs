@@ -24,8 +24,8 @@
 //!
 //! # The models
 //! Read committed is Adya's PL-2. Read atomic adds that a transaction agrees with itself and sees
-//! all or nothing of another one. Causal adds that this also holds for what was seen through other
-//! transactions and sessions, with one order of conflicting writes for everybody. Snapshot
+//! all or nothing of another one. Causal adds that this also holds for writes seen through other
+//! transactions and sessions, with one order of conflicting writes for all transactions. Snapshot
 //! isolation is the generalized one, without real time. The plain models ignore sessions, the
 //! strong session ones respect them, and strict serializability respects real time as well.
 //!

@@ -22,7 +22,7 @@ pub struct Session(pub u64);
 pub struct TransactionId(pub u32);
 
 impl TransactionId {
-    /// As an index.
+    /// The number as an index.
     pub fn index(self) -> usize {
         self.0 as usize
     }

@@ -1,5 +1,5 @@
-//! The facts of register histories: who read whose value. The version order has to be inferred
-//! later.
+//! The facts of register histories: the writer of each value that was read. The version order has
+//! to be inferred later.
 
 use super::anomaly::Anomaly;
 use super::facts::{Facts, NONE, Read, Source, Writes};

@@ -49,7 +49,7 @@ const PAIRS_MAX: usize = 4_000_000;
 /// The steps of the first search: so many per point, and at least so many.
 const STEPS_FIRST_PER_POINT: u64 = 4;
 const STEPS_FIRST_MIN: u64 = 50_000;
-/// By what factor the limit grows from search to search.
+/// The factor by which the limit grows from search to search.
 const STEPS_FACTOR: u64 = 16;
 /// Another round of inference follows at once if at least one in so many open pairs was decided.
 const PROGRESS: usize = 64;
@@ -58,10 +58,10 @@ const PROGRESS: usize = 64;
 pub(super) enum Answer {
     /// There is such an order.
     Explained,
-    /// There is none: even the certain orders form a cycle in this graph. With what was inferred
-    /// for it.
+    /// No order exists: even the certain orders form a cycle in this graph. The second field holds
+    /// the inferred orders.
     Impossible(Box<Graph>, Inferred),
-    /// There is none: the search refuted every order.
+    /// No order exists: the search refuted every one.
     NoOrder,
     /// A limit was met.
     Unknown(String),

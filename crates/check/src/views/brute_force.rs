@@ -202,7 +202,8 @@ impl<'a, S: Specification> Small<'a, S> {
     }
 
     /// Whether the set of an answer, and what is chosen of the others, keep the guarantee. Sets
-    /// that are not chosen yet are empty; once they are, what depends on them is checked again.
+    /// that are not chosen yet are empty; once they are, the guarantees that depend on them are
+    /// checked again.
     fn holds(&self, model: Model, index: usize, sets: &[Mask]) -> bool {
         let union =
             |of: Mask, each: &dyn Fn(usize) -> Mask| members(of).fold(0, |mask, one| mask | each(one));

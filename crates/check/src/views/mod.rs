@@ -26,8 +26,8 @@
 //! # How a verdict is found
 //! All models ask which updates, in which order, explain an output, and one search answers that
 //! (`order_search`). Sequential consistency, PRAM and read your writes need nothing else, and are
-//! decided within the limits. In the other models, what one output has seen constrains others, and
-//! a choice that explains one may prevent another. So a history is found to
+//! decided within the limits. In the other models, the updates that one output has seen constrain
+//! other outputs, and a choice that explains one may prevent another. So a history is found to
 //!
 //! - *keep* a model by a witness: sets of updates that agree with each other (`visibility`), or
 //!   replicas that receive updates only when an output needs them, together with everything these

@@ -51,7 +51,7 @@ use crate::specification::{Effect, HistoryOf, Specification};
 /// An operation that may be placed.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
-    /// Which operation of the history.
+    /// The index of the operation in the history.
     pub index: usize,
     /// Its output has to be correct.
     pub is_visible: bool,
@@ -78,7 +78,7 @@ pub(super) struct OrderProblem {
 pub(super) enum Found<T> {
     /// The placed operations in order, and the state after them.
     Order(Vec<usize>, T),
-    /// There is none. At the furthest node: how many required operations were placed, the next of
+    /// No order exists. At the furthest node: how many required operations were placed, the next of
     /// each session, and the state.
     Nothing { placed: usize, stuck: Vec<usize>, state: T },
     /// A limit was reached, described as a clause.

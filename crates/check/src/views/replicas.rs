@@ -20,8 +20,8 @@ const NODES_ORDERED_MAX: usize = 20_000;
 /// last.
 const NODES_BEHIND_MAX: usize = 2_000;
 
-/// Decides one of the three, by a run of replicas or by a proof that there is none. Of causal
-/// convergence there is no proof but that causal consistency is broken.
+/// Decides one of the three, by a run of replicas or by a proof that no such run exists. The only
+/// proof against causal convergence is that causal consistency is broken.
 pub(super) fn decide<S: Specification>(
     indexed: &IndexedHistory<'_, S>,
     model: Model,

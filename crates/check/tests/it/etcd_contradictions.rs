@@ -141,8 +141,7 @@ fn what_contradicts_itself_is_impossible_alone() {
                 "seed {seed}: {reason:?} of\n{}",
                 described(&history)
             );
-            // What came before was possible without it, so it is enough to try without what came
-            // before.
+            // The earlier operations were possible without it, so it is enough to try without them.
             let less = Contradiction { operations: vec![last], needs_answers: false };
             let could_be_less = reason.operations.len() > 1 && is_impossible(&alone(&history, &less));
             (reasons, larger) = (reasons + 1, larger + usize::from(could_be_less));

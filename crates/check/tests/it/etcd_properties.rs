@@ -318,7 +318,7 @@ fn the_history_of_the_store_is_evidence_about_operations_without_answer() {
     use synod_check::specification::KeyValue;
     use synod_check::specification::key_value::{Answer, Request};
 
-    // Of two puts without answer one made revision 2. The answers leave open which; the store
+    // One of two puts without a response made revision 2. The answers leave open which; the store
     // knows.
     let at = Duration::from_millis;
     let answer = Answer { revision: 3, reply: PUT };

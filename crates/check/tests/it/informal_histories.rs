@@ -140,7 +140,7 @@ fn questions_that_are_the_same_leave_open_when_they_were_asked() {
     is(&text("", 1, 3), Worst::Broken);
     let write = "type:invoke f:write value:2\ntype:ok f:write value:2";
     is(&text(write, 2, 2), Worst::Kept);
-    // Whoever asked first may have seen 1; both may not.
+    // The read that was invoked first may have seen 1, but not both reads.
     let answer = is(&text(write, 1, 2), Worst::Unknown);
     let reason = format!("{:?}", answer.findings[0].judgement);
     assert!(reason.contains("line 3") && reason.contains("line 6"), "{reason}");
@@ -211,7 +211,7 @@ fn values_may_be_texts_of_numbers_and_of_nothing() {
     ] {
         is(&text(first, read), expected);
     }
-    // Somebody wrote both.
+    // Both values were written.
     let both =
         text("null", "\"5\"") + &lines("client:1 type:invoke f:write value:\"5\"\nclient:1 type:ok f:write");
     is(&both, Worst::Broken);

@@ -332,8 +332,8 @@ fn with_stale_read(history: &CasHistory, values: impl Fn(usize) -> Vec<u64>) -> 
         .expect("some read is stale with some value")
 }
 
-/// The report names the impossible read, what it should have returned, and that the value it
-/// returned was overwritten, and nothing else of twenty thousand operations.
+/// The report names the impossible read, the expected value, and that the value it returned was
+/// overwritten, and none of the other twenty thousand operations.
 #[test]
 fn the_core_of_a_stale_read_in_a_long_history_is_a_handful() {
     let shape = Shape { seed: 1, clients: 10, operations: 20_000, lost_per_mille: 0 };

@@ -33,7 +33,7 @@ struct Chaos {
     keys: u64,
     /// Each write has a value of its own.
     unique: bool,
-    /// Of ten operations, how many are never answered.
+    /// The number of operations in ten that never get a response.
     lost: u64,
 }
 
@@ -113,7 +113,7 @@ fn compare(seed: u64, histories: u64, shape: impl Fn(&mut Random) -> Chaos) -> B
         let together = check_all(&models(), &trace, Effort::default());
         for (one, other) in apart.judgements.iter().zip(&together.judgements) {
             assert_eq!(one.model, other.model);
-            // Together more may be known: what follows from another verdict.
+            // Together the checkers may know more, since one verdict can imply another.
             let agree = one.is_kept() == other.is_kept() && one.is_broken() == other.is_broken();
             assert!(
                 agree || !(one.is_kept() || one.is_broken()),

@@ -44,8 +44,8 @@ fn judge(history: &ReadWriteHistory) -> Summary {
     check_all(&Model::OPERATIONS, &trace, Effort::default())
 }
 
-/// The edge between what a history keeps and what it breaks, and that every model alone says the
-/// same.
+/// Checks the boundary between the models that a history keeps and those that it breaks, and that
+/// each model alone gives the same verdict.
 #[track_caller]
 fn edge(sessions: &[&str], kept: &[Model], broken: &[Model]) -> Summary {
     let history = history(sessions);
@@ -194,7 +194,7 @@ fn a_write_that_was_never_answered_may_take_effect_late() {
     // The session does not see its own write at first, and does later.
     let history = in_turn([write(1), read(1, 0), read(1, 1), write(2), read(2, 1)]);
     assert_eq!(judge(&history).strongest_kept, [Linearizable]);
-    // But it cannot go away again.
+    // But the value cannot disappear again.
     let history = in_turn([write(1), read(1, 1), read(1, 0)]);
     assert!(judge(&history).weakest_broken.contains(&MonotonicReads));
 }

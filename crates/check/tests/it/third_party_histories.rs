@@ -294,7 +294,7 @@ fn transactions_may_be_all_that_an_example_says() {
     assert_eq!(Object::guess(&log(registers)), Ok(Object::ReadWrite));
     let (answer, _) = judged(registers, Models::Usual);
     assert_eq!(answer.anomalies[0].name.to_string(), "G-single (fractured read)");
-    // With processes there are sessions.
+    // Processes define sessions.
     let sessions = maps.replace("{:type", "{:process 7 :type");
     assert_eq!(worst(&sessions), Worst::Broken);
 }

@@ -148,7 +148,7 @@ fn what_replicas_read_in_two_orders_converges_where_one_order_has_both() {
 #[test]
 fn what_was_never_answered_may_have_happened() {
     breaks(&Queue::default(), vec![(0, QueueInput::Enqueue(1), None), dequeue(1, 1), dequeue(0, 0)], &[]);
-    // But only once.
+    // But it takes effect only once.
     let rows = vec![(0, QueueInput::Enqueue(1), None), dequeue(1, 1), dequeue(1, 1)];
     breaks(&Queue::default(), rows, &[Pram, CausalMemory, Causal]);
 }

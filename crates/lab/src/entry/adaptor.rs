@@ -48,7 +48,7 @@ pub trait Mechanism: Sync + 'static {
     /// The history of the subject's clients, for `synod check`.
     ///
     /// # Errors
-    /// When there is none. The reason is a clause without a full stop.
+    /// Fails if the mechanism has no client history. The reason is a clause without a full stop.
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
         #[expect(deprecated, reason = "older implementations have only this one")]
         Self::chronicle(subject)

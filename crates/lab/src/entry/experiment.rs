@@ -57,7 +57,7 @@ pub enum Value {
 pub enum Tolerance {
     /// No difference, except for rounding.
     Exact,
-    /// At most this difference.
+    /// The largest permitted absolute difference.
     Absolute(f64),
     /// At most this share of the expected value: 0.02 for 2 %.
     Relative(f64),

@@ -24,7 +24,7 @@ pub struct Settings {
 /// Why a parameter cannot be set.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum SettingError {
-    /// Not of the form `name=value`.
+    /// The text does not have the form `name=value`.
     #[error("expected name=value, found `{0}`")]
     Form(String),
     /// There is no such parameter.
@@ -62,7 +62,7 @@ impl Settings {
     /// Sets a parameter from text.
     ///
     /// # Errors
-    /// As [`Settings::set`].
+    /// Fails like [`Settings::set`].
     pub fn put(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
         let Some(parameter) = self.parameters.iter().find(|parameter| parameter.name == name) else {
             let known = self.parameters.iter().map(|parameter| parameter.name);

@@ -41,7 +41,7 @@ impl Form {
     /// The format of that name.
     ///
     /// # Errors
-    /// When there is none. The error suggests a similar name.
+    /// Fails if no form has this name. The error suggests a similar name.
     pub fn named(name: &str) -> Result<Form, String> {
         let found = Form::ALL.into_iter().find(|form| form.name() == name);
         found.ok_or_else(|| crate::suggest::unknown("export format", name, Form::ALL.map(Form::name)))

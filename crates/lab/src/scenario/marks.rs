@@ -22,7 +22,7 @@ impl Default for Marks {
 pub struct Parting {
     /// Up to this record both are equal.
     pub same_to: u64,
-    /// At this record they differ.
+    /// The record at which they differ.
     pub differs_by: u64,
 }
 

@@ -250,7 +250,8 @@ fn no_attack_of_one_kind_breaks_an_access() {
     }
 }
 
-/// Only one client of Maekawa's algorithm is left, and asks long after everything has come to rest.
+/// Only one client of Maekawa's algorithm is left, and sends its request long after everything has
+/// come to rest.
 #[test]
 fn a_request_that_has_just_left_is_no_deadlock() {
     let entry = entry("maekawa").expect("the catalogue has it");

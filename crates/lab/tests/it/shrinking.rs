@@ -64,7 +64,7 @@ fn every_weakness_is_found_and_shrinks_to_a_run_that_is_explained() {
     assert!(minimal * 2 > all, "expected most to come to their minimum, found {minimal} of {all}");
 }
 
-/// Whether the run of a weakness comes to its minimum, and what is wrong with it.
+/// Checks that the run of a weakness shrinks to its minimum, and describes the problem otherwise.
 fn shrinks(entry: &'static dyn Entry, weakness: &Weakness) -> (bool, Result<(), String>) {
     let (shrunk, small) = shrunk(&found(entry, weakness.name));
     println!("{} {}: {:?} -> {:?}", entry.name(), weakness.name, shrunk.before, shrunk.after);

@@ -12,7 +12,7 @@ const DERIVED: &[&str] = &[];
 /// Mechanisms whose roles have letters without names; see `Ensemble::ROLES`.
 const UNNAMED: &[&str] = &[];
 
-/// The most events that `synod lab run` shows unless it is told otherwise.
+/// The most events that `synod lab run` shows by default.
 const EVENTS_MAX: usize = 32;
 /// What is left of a screen for the diagram, with its head, folds and legend.
 const LINES_MAX: usize = 40;

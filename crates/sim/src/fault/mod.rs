@@ -50,7 +50,7 @@ pub enum FaultKind {
     Flap {
         /// The partition holds for the first half of each period.
         period: Duration,
-        /// As in `partition`.
+        /// The groups, as in `partition`.
         groups: Vec<Vec<NodeId>>,
     },
     /// `block n1 -> n2 n3`: messages are blocked in one direction.
@@ -192,7 +192,8 @@ impl FaultKind {
 /// A list of faults. As text, one line each; `#` starts a comment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Script {
-    /// In any order. The world sorts them by time, and keeps the order of those at the same time.
+    /// The faults, in any order. The world sorts them by time, and keeps the order of those at the
+    /// same time.
     pub faults: Vec<Fault>,
 }
 

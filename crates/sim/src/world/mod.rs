@@ -84,7 +84,7 @@ pub(crate) enum Event {
 pub struct World<S: Subject> {
     core: Core,
     subject: S,
-    /// By node.
+    /// The software of each node.
     software: Vec<Software<S>>,
     /// The contents of the packets in flight, by slot.
     messages: Vec<Option<<S::Machine as Machine>::Message>>,

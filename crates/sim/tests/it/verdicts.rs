@@ -1,4 +1,5 @@
-//! Runs are deterministic, their checks find planted bugs, and a run that proves nothing says so.
+//! Runs are deterministic, their checks find planted bugs, and a run that proves nothing is
+//! reported as such.
 
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ const OF_ETCDUTL: [&str; 5] = ["snapshot", "defrag", "completions", "version", H
 const API_2: &str =
     "it belongs to the etcd v2 API, which Synod does not have; use `get`, `put`, `del` and `watch`";
 
-/// Which program this process is.
+/// The program that this process acts as.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Program {
     #[default]

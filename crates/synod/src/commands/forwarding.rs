@@ -209,7 +209,7 @@ mod tests {
     use super::*;
     use crate::client::fake;
 
-    /// A member that says its name and then what it hears.
+    /// A member that sends its name and then echoes its input.
     async fn member(name: u8, port: u16) {
         let listener = TcpListener::bind(("127.0.0.1", port)).await.expect("a free port");
         tokio::spawn(async move {

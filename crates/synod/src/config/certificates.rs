@@ -15,8 +15,8 @@ pub struct TlsFiles {
     pub certificate: PathBuf,
     /// The private key (PEM).
     pub private_key: PathBuf,
-    /// For how many years both are valid if the member makes them itself. `None` if they were
-    /// given.
+    /// The validity of both certificates in years, if the member generates them. `None` if they
+    /// were given.
     pub self_signed_years: Option<u32>,
     /// The authorities of the other side's certificate (PEM).
     pub trusted_authorities: Option<PathBuf>,
@@ -78,7 +78,7 @@ const PEERS: Names = Names {
 };
 
 impl Reader<'_> {
-    /// The certificates for clients, who are served at these URLs.
+    /// The certificates for serving clients at these URLs.
     pub fn client_tls(
         &mut self,
         data_dir: &Path,
@@ -173,7 +173,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The files of certificate and key, and the validity of a pair that the member is to make.
+    /// The files of certificate and key, and the validity of a pair that the member generates.
     /// `secure` is a flag with an https URL.
     fn pair(
         &self,

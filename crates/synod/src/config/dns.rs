@@ -91,7 +91,7 @@ fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<Target>> {
     targets(&answer, id)
 }
 
-/// For answers that do not fit into a datagram.
+/// Queries over TCP, for answers that do not fit into a datagram.
 fn ask_by_tcp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&server, PATIENCE)?;
     stream.set_read_timeout(Some(PATIENCE))?;

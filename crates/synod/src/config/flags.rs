@@ -15,7 +15,7 @@ pub enum Question {
     Version,
 }
 
-/// The question among the arguments after `serve`. The value of a flag is none: `--name h`.
+/// The question among the arguments after `serve`. A flag's value does not count, as in `--name h`.
 pub fn question(arguments: &[String]) -> Option<Question> {
     let mut question = None;
     let mut rest = arguments.iter();

@@ -45,7 +45,7 @@ pub enum Origin {
         /// The line, from 1.
         line: usize,
     },
-    /// Not given.
+    /// The setting was not given.
     Default,
 }
 

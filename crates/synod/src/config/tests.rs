@@ -254,7 +254,7 @@ fn what_only_tunes_etcd_is_ignored_with_a_note() {
     }
 }
 
-/// As `etcd --help` of 3.5.16 names them.
+/// The defaults are those that `etcd --help` of 3.5.16 lists.
 #[test]
 fn every_flag_may_have_etcds_default() {
     let advertised = "--advertise-client-urls=http://localhost:2379";

@@ -57,7 +57,7 @@ const SECTIONS: [(&str, Keys); 3] = [
     ("socket-options", &[("reuse-port", "socket-reuse-port"), ("reuse-address", "socket-reuse-address")]),
 ];
 
-/// Whether a file is in YAML: its name says so, or else its first line with a setting.
+/// Whether a file is in YAML: its name decides, or else its first line with a setting.
 pub fn is_yaml(path: &Path, text: &str) -> bool {
     match path.extension().and_then(|extension| extension.to_str()) {
         Some("yml" | "yaml" | "json") => return true,

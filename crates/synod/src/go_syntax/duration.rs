@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-/// For error messages.
+/// The expected form, for error messages.
 pub const EXPECTED: &str = "a duration such as 300ms, 2s or 1h30m";
 
 const UNITS: [(&str, u64); 8] = [

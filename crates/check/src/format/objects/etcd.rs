@@ -1,9 +1,9 @@
 //! Requests to an etcd-like store and its answers, with revisions.
 //!
-//! A request is a map, and so is its answer; the members are those of etcd's
-//! own messages, under short names. A key or a value is a text, or `{"hex":"00ff"}` where its bytes
-//! are none. Both directions are here: what the laboratory and the load generator write is what
-//! [`etcd`] reads.
+//! A request is a map, and so is its answer; the members are those of etcd's own messages, under
+//! short names. A key or a value is a text, or `{"hex":"00ff"}` if its bytes are not text. This
+//! module has both directions: the laboratory and the load generator write the format that [`etcd`]
+//! reads.
 //!
 //! | `f` | request | answer, with the `revision` of the header |
 //! |---|---|---|
@@ -14,7 +14,7 @@
 //! | `revoke` | `lease` | |
 //!
 //! A pair has `key`, `value`, `create`, `mod`, `version` and `lease`. A condition has `key`, `end`,
-//! `is` (`=`, `!=`, `<` or `>`), and what is compared with what under its own name: `value`,
+//! `is` (`=`, `!=`, `<` or `>`), and the operand under the name of the compared field: `value`,
 //! `version`, `create`, `mod` or `lease`. A request in a transaction, and its answer, is a map with
 //! one member: `{"put":{…}}`. Numbers that are 0, switches that are off and empty lists may be left
 //! out.

@@ -14,9 +14,10 @@ use super::misfit;
 pub enum Keying {
     /// There is one object.
     Single,
-    /// By a key beside the value.
+    /// The object is named by a key beside the value.
     Field,
-    /// By tuples of key and value; and whether the value is one of version and value.
+    /// The object is named by tuples of key and value; the value may itself be a tuple of version
+    /// and value.
     Tuple {
         /// Whether versions stand before the values.
         is_versioned: bool,
@@ -83,7 +84,7 @@ impl Keying {
 /// An operation without its key.
 #[derive(Clone, Copy, Debug)]
 pub struct Parts<'a> {
-    /// Which object; nothing if there is only one.
+    /// The object's key; `None` if there is only one object.
     pub key: Option<&'a Datum>,
     /// The argument.
     pub argument: &'a Datum,

@@ -36,7 +36,7 @@ pub use register::{cas_register, tells_refusals};
 pub use store::{entries, entry};
 
 impl Object {
-    /// What a log is about: what its header says, or what its operations look like.
+    /// Determines the object of a log from its header, or else from its operations.
     ///
     /// # Errors
     /// The sentence that says what is not understood.
@@ -103,8 +103,8 @@ impl Object {
     }
 }
 
-/// The message for operations that fit no object: what is known of such tests, or the kinds of
-/// objects.
+/// The message for operations that fit no object: a hint about known tests of this kind, or the
+/// kinds of objects.
 fn unknown_object(log: &Log, functions: &BTreeSet<&str>) -> String {
     let first = |name: &&str| log.operations.iter().find(|operation| &*operation.function == *name);
     let names = functions.iter().take(FUNCTIONS_SHOWN_MAX).filter_map(first);

@@ -49,8 +49,8 @@ pub(super) fn judge(
     ))
 }
 
-/// If the initial value was also written to a register, the sentence that says so. A read of it
-/// then has two possible sources.
+/// A sentence that reports that the initial value was also written to a register, if it was. A read
+/// of it then has two possible sources.
 fn written_again(log: &Log, initial: &Datum) -> Option<String> {
     if initial.is_nil() {
         return None;
@@ -164,7 +164,7 @@ fn micro_operations(
     Ok(micro)
 }
 
-/// The error that a transaction, or a part of it, is none of the object.
+/// The error for a transaction, or a part of one, that does not fit the object.
 fn misfit(object: Object, operation: &Operation, found: &Datum) -> Fault {
     let place = match &operation.ending {
         Ending::Returned { value, place, .. } if !value.is_nil() => *place,

@@ -2,15 +2,15 @@
 //! search.
 //!
 //! # The problem
-//! That a history of an etcd-like store is impossible is found by a search over all operations.
-//! Which operations are to blame is then found by weakening operations and searching again, and of
-//! a hundred thousand operations only a few can be tried in time. But nearly every error of a store
+//! That a history of an etcd-like store is impossible is found by a search over all operations. The
+//! operations to blame are then found by weakening operations and searching again, and among a
+//! hundred thousand operations only a few can be tried in time. But nearly every error of a store
 //! with revisions is a contradiction between two responses, which needs no search.
 //!
 //! # The rules
-//! Let a response have revision *r*. What it *shows* of a key is a version of it at a revision *s*:
-//! for a range *s* is *r*, for the previous pair that a change returns it is *r* − 1. The following
-//! is impossible, whatever other operations did:
+//! Let a response have revision *r*. It *shows* a version of a key at a revision *s*: for a range
+//! *s* is *r*, for the previous pair that a change returns it is *r* − 1. The following is
+//! impossible, whatever other operations did:
 //!
 //! 1. one operation returned before another was invoked, and has a higher revision, or as high a
 //!    one as the change that the other made;
@@ -22,8 +22,9 @@
 //! 5. one version of a key has two values, or two creation revisions;
 //! 6. a key is missing at *s* in a range that would contain it, and was put at *s*, or is shown
 //!    later with a creation at or before *s*;
-//! 7. a response shows something newer than itself, or what no client tried to put, or what no
-//!    number of changes explains, or has a revision that so many requests cannot have produced.
+//! 7. a response shows something newer than itself, or a value that no client tried to put, or a
+//!    version that no number of changes explains, or has a revision that so many requests cannot
+//!    have produced.
 //!
 //! One more rule needs the responses of all other operations: a key is missing at *s* although it
 //! was there at *p* < *s*, and no operation that could have deleted it has a revision between these
@@ -165,7 +166,7 @@ impl<'a> Response<'a> {
                 let complete = Some(span).filter(|_| *deleted == previous.len() as u64);
                 let seen_at = if *deleted > 0 { before } else { now };
                 let pairs = previous.iter().collect();
-                // Within a transaction, what it deletes may be what it put.
+                // A transaction may delete a key that it put itself.
                 let complete = complete.filter(|_| std::ptr::eq(request, self.request));
                 self.sights.push(Sight { revision: seen_at, pairs, complete, ..Sight::default() });
             }
@@ -273,7 +274,7 @@ fn contradict(one: &Response<'_>, other: &Response<'_>) -> bool {
     both_changed || refutes(one, other) || refutes(other, one)
 }
 
-/// Whether what `one` did or shows makes impossible what `other` shows.
+/// Whether the effect or the result of `one` makes the result of `other` impossible.
 fn refutes(one: &Response<'_>, other: &Response<'_>) -> bool {
     let change_refutes = || {
         let Some(revision) = one.change else { return false };

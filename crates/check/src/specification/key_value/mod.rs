@@ -4,8 +4,8 @@
 //! Every response carries the store's revision. So the revision is part of the state, and keys
 //! cannot be checked separately: the model is stronger than a register for each key. But it is
 //! cheap to check. The revision in the response to a change *is* the position of that change in the
-//! total order, so completed requests leave nothing to search. What is left is which requests
-//! without a response fill the gaps.
+//! total order, so completed requests leave nothing to search. It remains to find the requests
+//! without a response that fill the gaps.
 //!
 //! [`Evidence`] closes most of these gaps. Responses reveal old changes (this key was last changed
 //! at revision 7 and has that value), and if the history of the store is known, it gives the change

@@ -16,7 +16,7 @@ pub type Blob = Arc<[u8]>;
 /// A number that names a lease; 0 is no lease.
 pub type LeaseId = i64;
 
-/// Which keys.
+/// The keys to compare.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Span {
     /// The first key.
@@ -86,7 +86,7 @@ impl fmt::Display for Span {
     }
 }
 
-/// Shows bytes as text, with escapes where they are none.
+/// Shows bytes as text, with escapes for bytes that are not text.
 #[derive(Clone, Copy)]
 pub(crate) struct Text<'a>(pub &'a [u8]);
 
@@ -102,9 +102,9 @@ pub enum Request {
     /// Return the pairs in a span, linearizably. (Serializable reads and reads at an old revision
     /// are not about the present state; [`crate::etcd::old_reads`] judges the latter.)
     Range {
-        /// Which keys.
+        /// The keys to compare.
         span: Span,
-        /// At most so many pairs; 0 means all.
+        /// The maximum number of pairs; 0 means all.
         limit: u64,
         /// Return only the number of keys.
         count_only: bool,
@@ -122,7 +122,7 @@ pub enum Request {
     },
     /// Delete the keys in a span.
     Delete {
-        /// Which keys.
+        /// The keys to compare.
         span: Span,
         /// Return what was there.
         return_previous: bool,
@@ -139,7 +139,7 @@ pub enum Request {
     /// Delete all keys that are attached to a lease. The expiry of a lease is a revocation without
     /// a client: record it as an open operation from the moment at which the lease was granted.
     Revoke {
-        /// Which lease.
+        /// The lease's id.
         lease: LeaseId,
     },
 }
@@ -193,9 +193,9 @@ impl Request {
 /// it must hold for a key whose numbers are all 0, and a comparison of values fails.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Compare {
-    /// Which keys.
+    /// The keys to compare.
     pub span: Span,
-    /// What of them is compared, and with what.
+    /// The field that is compared, and the value to compare it with.
     pub operand: Operand,
     /// How.
     pub relation: Relation,
@@ -258,7 +258,7 @@ pub struct Answer {
 /// The answer to one request, or to one within a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Reply {
-    /// To a range.
+    /// The response to a range.
     Range {
         /// The pairs in the order of their keys, up to the limit; none if only their number was
         /// asked for.
@@ -266,26 +266,26 @@ pub enum Reply {
         /// How many keys are in the span, whatever the limit.
         count: u64,
     },
-    /// To a put.
+    /// The response to a put.
     Put {
         /// What was there before, if requested.
         previous: Option<Pair>,
     },
-    /// To a delete.
+    /// The response to a delete.
     Delete {
         /// How many keys were deleted.
         deleted: u64,
         /// What was there, if requested.
         previous: Vec<Pair>,
     },
-    /// To a transaction.
+    /// The response to a transaction.
     Txn {
         /// Whether the compares held.
         succeeded: bool,
         /// The answers of the list that was executed.
         replies: Vec<Reply>,
     },
-    /// To a revocation.
+    /// The response to a revocation.
     Revoke,
 }
 

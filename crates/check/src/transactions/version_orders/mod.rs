@@ -2,8 +2,8 @@
 //!
 //! # How it works
 //! The search keeps a topological order of all points ([`topological_order`]). If the writers of
-//! each key, taken in that order, explain who read from whom, it is done. So of hundreds of
-//! thousands of pairs of writers nearly all are never looked at. If a version is still to be read
+//! each key, taken in that order, explain who read from whom, it is done. So nearly all of the
+//! hundreds of thousands of pairs of writers are never examined. If a version is still to be read
 //! when the next one is written, the order of these two writers becomes a variable. Deciding it
 //! adds the edges that follow, and the topological order is repaired where necessary. (This is lazy
 //! satisfiability modulo theories: Sebastiani 2007.)

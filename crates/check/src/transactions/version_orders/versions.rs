@@ -46,7 +46,8 @@ impl<'a> Versions<'a> {
     }
 
     /// Looks at all changed keys. Passes on every two consecutive writers of which the first is
-    /// still to be read when the second writes. If there are none, the order explains all keys.
+    /// still to be read when the second writes. If there are no such writers, the order explains
+    /// all keys.
     pub fn unexplained(&mut self, ranking: &TopologicalOrder, mut with: impl FnMut(Precedence)) -> u64 {
         let mut steps = 0;
         while let Some(key) = self.pending.pop() {

@@ -101,8 +101,8 @@ fn snapshots() {
 #[test]
 fn cases_of_a_class_without_a_name_of_their_own() {
     let snapshots = [Model::SnapshotIsolation];
-    // The cycle of a long fork, but a reader writes, or the two readers do not speak of the same
-    // two keys.
+    // The cycle of a long fork, but a reader writes, or the two readers do not read the same two
+    // keys.
     golden(Some("G-nonadjacent"), &snapshots, "0: a x 1\n 1: a y 1\n 2: r x 1, r y, a z 1\n 3: r x, r y 1");
     golden(Some("G-nonadjacent"), &snapshots, "0: a x 1, a z 1\n 1: a y 1\n 2: r x 1, r y\n 3: r z, r y 1");
     golden(

@@ -19,8 +19,8 @@ use crate::support::cases;
 const CLASSES: [Anomaly; 5] =
     [Anomaly::G0, Anomaly::G1c, Anomaly::GSingle, Anomaly::GNonadjacent, Anomaly::G2Item];
 
-/// What a cycle is called that has these edges: its class, by its place among [`CLASSES`], and the
-/// order that it needs.
+/// The name of a cycle with these edges: its class, as an index into [`CLASSES`], and the order
+/// that it needs.
 fn name(edges: &[Dependency]) -> (usize, Order) {
     let count = |kind| edges.iter().filter(|edge| **edge == kind).count();
     let is_anti = |place: usize| edges[place % edges.len()] == Dependency::ReadWrite;

@@ -178,7 +178,7 @@ impl Operator {
         Duration::from_millis(clients.draw.between(10, 200))
     }
 
-    /// Whether an answer is to the operator.
+    /// Whether the operator awaits the answer to this request.
     pub fn awaits(&self, id: RequestId) -> bool {
         self.waiting.is_some_and(|(waiting, _)| waiting == id)
     }

@@ -70,7 +70,7 @@ impl Administrator {
         Some(Duration::from_millis(clients.draw.between(5, pause_max)))
     }
 
-    /// Whether an answer is to the administrator.
+    /// Whether the administrator awaits the answer to this request.
     pub fn awaits(&self, id: RequestId) -> bool {
         self.waiting.is_some_and(|(waiting, _)| waiting == id)
     }

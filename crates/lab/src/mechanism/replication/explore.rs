@@ -71,7 +71,7 @@ fn observe(seen: &mut Seen, observation: Observation<'_, Node>) {
     }
 }
 
-/// The clock of a node goes on by the time after which a server is considered dead whenever its
+/// The clock of a node advances by the time after which a server is considered dead whenever its
 /// timer fires, and stands still otherwise.
 fn world(arrangement: Arrangement, budgets: Budgets) -> SmallWorld<Node, Seen> {
     let config = Config::new(arrangement, [FIRST, SECOND]);

@@ -151,7 +151,7 @@ type Within<M, H> = Box<dyn Fn(&StateView<'_, M, H>) -> bool + Send + Sync>;
 pub struct SmallWorld<M: Explorable, H: History = ()> {
     nodes: Vec<NodeId>,
     boot: Boot<M>,
-    /// By node.
+    /// The commands of each node.
     commands: Vec<Vec<ClientCommand<M>>>,
     budgets: Budgets,
     fifo: bool,
@@ -186,7 +186,7 @@ impl<M: Explorable + Describe> SmallWorld<M> {
     /// A world of the nodes `1..=count` of a described mechanism, with its roles and invariants.
     ///
     /// # Panics
-    /// As [`SmallWorld::new`].
+    /// Panics like [`SmallWorld::new`].
     pub fn described(count: usize, config: M::Config) -> Self {
         SmallWorld::new(count, move |node| M::boot(&config, node)).with_description()
     }
@@ -208,7 +208,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     /// decided first.
     ///
     /// # Panics
-    /// As [`SmallWorld::new`].
+    /// Panics like [`SmallWorld::new`].
     pub fn with_history(
         count: usize,
         boot: impl Fn(NodeId) -> M + Send + Sync + 'static,

@@ -1,4 +1,4 @@
-//! An exploration that reaches a bound says so, and gives no verdict.
+//! An exploration that reaches a bound reports that, and gives no verdict.
 
 use synod_sim::explore::{Explore, Model, Property, Verdict, fingerprint};
 

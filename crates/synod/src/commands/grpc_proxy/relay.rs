@@ -1,5 +1,5 @@
-//! One connection of the proxy. HTTP/2 is passed on to a member byte by byte. Of HTTP/1 only
-//! requests for metrics and health are passed on, written anew.
+//! One connection of the proxy. HTTP/2 is passed on to a member byte by byte. For HTTP/1, only
+//! requests for metrics and health are passed on, in rewritten form.
 
 use std::io;
 use std::sync::Arc;

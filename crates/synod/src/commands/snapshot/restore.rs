@@ -67,7 +67,8 @@ pub struct Arguments {
     flags: Vec<String>,
 }
 
-/// Restores the member. In the place of etcd's tools it reads no variables and prints no result.
+/// Restores the member. When it stands in for etcd's tools, it reads no variables and prints no
+/// result.
 pub fn run(arguments: &Arguments, is_etcds_tool: bool) -> Result<Exit, Failure> {
     let (mut plan, flags) = arguments.split()?;
     let environment = std::env::vars_os().filter(|_| !is_etcds_tool);

@@ -1,12 +1,12 @@
 //! The adversary of Fischer, Lynch and Paterson: a scheduler that keeps a group undecided.
 //!
-//! It must not lose messages or stop processes; it only orders events. Of all possible events it
-//! takes the oldest one after which both values can still be decided, so the configuration stays
-//! *bivalent*. Events that would settle the value are put off until others have made them harmless.
+//! It must not lose messages or stop processes; it only orders events. It takes the oldest possible
+//! event after which both values can still be decided, so the configuration stays *bivalent*.
+//! Events that would settle the value are put off until others have made them harmless.
 //!
 //! How does it know that a value can still be decided? A protocol that survives crashes decides
-//! without those that may crash. So the adversary looks at a copy in which a group of processes
-//! goes on alone. Two groups that come to different values prove that the configuration is
+//! without those that may crash. So the adversary examines a copy in which a group of processes
+//! continues alone. Two groups that decide different values prove that the configuration is
 //! bivalent. (Constable 2011 makes the theorem constructive in this way.)
 
 use synod_machine::NodeId;

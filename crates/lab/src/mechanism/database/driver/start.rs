@@ -22,9 +22,9 @@ pub enum Start {
     Wiped,
     /// On an older copy of the directory.
     Copied(DirectoryCopy),
-    /// With a store whose keys have gone back to their values in this copy.
+    /// The member starts with a store whose keys have gone back to their values in this copy.
     Damaged(DirectoryCopy),
-    /// As the only member of a new cluster.
+    /// The member starts as the only member of a new cluster.
     Forced,
     /// On a directory that is made from a backup, for a new cluster with these members.
     Restored(Backup, Configuration),

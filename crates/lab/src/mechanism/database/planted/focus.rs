@@ -61,7 +61,7 @@ pub fn contested(setting: &mut RunConfig) {
 pub fn busy_readers(setting: &mut RunConfig) {
     let load = &mut setting.load;
     (load.clients, load.keys, load.batch_max) = (8, 4, 1);
-    // So short that no client waits long at an isolated node.
+    // The timeout is so short that no client waits long at an isolated node.
     (load.think, load.patience) = (ms(10), ms(100));
     load.mix = Mix { put: 30, read: 50, delete: 0, local_read: 0, lease: 0, ..load.mix };
 }

@@ -119,7 +119,7 @@ fn to_sequencer(settings: &Settings) -> Duration {
     one.max(other)
 }
 
-/// By how much delays differ (u).
+/// The uncertainty of delays (u).
 fn uncertainty(settings: &Settings) -> Duration {
     longest(settings).mul_f64(settings.number("uncertainty"))
 }

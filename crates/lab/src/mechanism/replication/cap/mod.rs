@@ -1,4 +1,4 @@
-//! CAP and PACELC: what a replicated store gives up.
+//! CAP and PACELC: the trade-offs of a replicated store.
 //!
 //! # The problem
 //!

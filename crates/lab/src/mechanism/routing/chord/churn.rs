@@ -72,7 +72,7 @@ impl Churn {
     fn draw(settings: &Settings, draw: &mut Stream) -> Self {
         let (count, successors) = (settings.integer("nodes"), settings.integer("successors") as usize);
         let round = settings.duration("stabilize");
-        // As many as there are fingers beyond the first successor.
+        // The number of fingers beyond the first successor.
         let fingers = (count as f64).log2().ceil() as u32;
         let config = Config {
             ring: Ring::of_bits(64),

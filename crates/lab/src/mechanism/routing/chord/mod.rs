@@ -21,7 +21,7 @@ use ensemble::{BITS, ChordNodes, FOUNDERS, QUIET};
 /// The catalogue entry.
 pub struct Chord;
 
-/// By then all founders are up and know each other.
+/// The time by which all founders are up and know each other.
 const FOUNDED: Duration = ms(200);
 
 impl Mechanism for Chord {
