@@ -21,10 +21,10 @@ use crate::specification::{CasInput, CasOutput, RegisterInput, RegisterOutput};
 pub use objects::{counter, crashing_cas_register, entries, keyed_register, lock, queue, set};
 pub use replicated::{Anomaly, Delivery, ReadWriteHistory, replicated, with_anomaly};
 
-/// How a generated history looks.
+/// The shape of a generated history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// What all choices are drawn from.
+    /// The seed of all choices.
     pub seed: u64,
     /// Clients that are busy nearly all the time.
     pub clients: u64,
@@ -72,7 +72,7 @@ const REST_MAX: Duration = Duration::from_micros(50);
 /// Longest time after which an operation that is never answered takes effect.
 const STRAY_MAX: Duration = Duration::from_millis(20);
 
-/// What happens next in a generated run.
+/// The next step of a generated run.
 enum Step<I, O> {
     Invoke(Client),
     Effect { client: Client, id: OperationId, input: I, lost: bool },
@@ -104,7 +104,7 @@ fn run<T, I: Clone, O>(
     let mut random = Random::new(shape.seed);
     let mut recorder = Recorder::new();
 
-    // The steps by number, and when each happens. A number is no type parameter: a map of steps
+    // The steps by number, and when each happens. A number needs no type parameter: a map of steps
     // would be compiled for each kind of object.
     let mut steps: Vec<Option<Step<I, O>>> = Vec::new();
     let mut agenda: BTreeSet<(Duration, usize)> = BTreeSet::new();

@@ -15,7 +15,7 @@ impl<T> Default for Groups<T> {
 }
 
 impl<T: Copy> Groups<T> {
-    /// Sorts items into so many groups in linear time. The items of a group keep their order.
+    /// Sorts items into this many groups in linear time. The items of a group keep their order.
     pub fn new(count: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Self {
         let mut starts = vec![0_u32; count + 1];
         pairs.clone().for_each(|(group, _)| starts[group as usize + 1] += 1);

@@ -49,7 +49,7 @@ pub enum Outcome<O> {
     Returned {
         /// When it came, since the beginning of the run.
         at: Duration,
-        /// What it said.
+        /// The output.
         output: O,
     },
     /// No answer ever came: the operation may take effect at any time after its invocation, or
@@ -131,17 +131,17 @@ pub enum HistoryError {
     ReturnBeforeInvoke {
         /// The operation concerned.
         operation: OperationId,
-        /// Whose.
+        /// The client.
         client: Client,
         /// When it was invoked.
         invoked: Duration,
-        /// When it is said to have returned.
+        /// The claimed time of its return.
         returned: Duration,
     },
     /// A client has one operation at a time.
     #[error("{client} invoked operation {second} at {at:?} while its operation {first} had not ended")]
     Overlap {
-        /// Whose.
+        /// The client.
         client: Client,
         /// The operation that had not ended.
         first: OperationId,
@@ -397,7 +397,7 @@ impl<I, O> Recorder<I, O> {
         Ok(())
     }
 
-    /// The client gives up waiting: whether the operation takes effect is unknown for ever.
+    /// The client gives up waiting: whether the operation takes effect is unknown forever.
     ///
     /// # Errors
     /// The operation is not in flight.
@@ -405,7 +405,7 @@ impl<I, O> Recorder<I, O> {
         self.waiting.end(id, None)
     }
 
-    /// The answer is that the operation did *not* and will not take effect: it is no part of the
+    /// Records that the operation did *not* and will not take effect, so it is not part of the
     /// history.
     ///
     /// # Errors

@@ -85,7 +85,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> OrderedMap<K, V> {
         self.root = Node::insert(&self.root, key, value, priority);
     }
 
-    /// Takes away what is at `key`, if anything.
+    /// Removes the entry at `key`, if there is one.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q)
     where
         K: Borrow<Q>,

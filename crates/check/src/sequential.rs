@@ -1,7 +1,7 @@
 //! Sequential consistency of any object: one order of all operations that respects the order of
 //! each session and the specification (Lamport 1979).
 //!
-//! Real time does not count, so a session may lag behind all others for ever. The model is weaker
+//! Real time does not count, so a session may lag behind all others forever. The model is weaker
 //! than linearizability and, unlike it, not local: two objects that are each sequentially
 //! consistent need not be so together (Herlihy and Wing 1990, with two queues). So a history is
 //! never divided by keys here.

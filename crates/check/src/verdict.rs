@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::history::{Client, OperationId};
 
-/// What a checker found.
+/// A checker's verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The history keeps the model.
@@ -107,7 +107,7 @@ pub enum Unknown {
 ///
 /// The history up to and including the return of [`operation`](Self::operation) is the smallest
 /// prefix that is impossible: everything before that return has an explanation. (Unless
-/// [`even_if_repeated`](Self::even_if_repeated) is set: then what was found has an explanation only
+/// [`even_if_repeated`](Self::even_if_repeated) is set: then that part has an explanation only
 /// under a weaker condition.)
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
@@ -121,7 +121,7 @@ pub struct Violation {
     /// may take effect any number of times. It is impossible all the more if it takes effect once;
     /// a shorter prefix may be, too.
     pub even_if_repeated: bool,
-    /// The states that were possible when it returned, each with what the operation runs into
+    /// The states that were possible when it returned, each with the objection to the operation
     /// there. The list is cut at [`POSSIBILITIES_SHOWN_MAX`].
     pub possibilities: Vec<Possibility>,
     /// How many states were possible in all.
@@ -166,9 +166,9 @@ impl OperationSummary {
 pub struct Possibility {
     /// The state before.
     pub state: String,
-    /// Which operations in flight had already taken effect in it, by their ids.
+    /// The ids of the operations in flight that had already taken effect in it.
     pub taken_effect: Vec<OperationId>,
-    /// What the operation runs into there.
+    /// Why the operation is impossible in that state.
     pub objection: String,
 }
 

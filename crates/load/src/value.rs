@@ -11,7 +11,7 @@ use synod_check::specification::key_value::Blob;
 
 /// Separates the text from the size.
 const MARK: char = '~';
-/// The padding repeats after so many bytes.
+/// The padding repeats after this many bytes.
 const BLOCK_BYTES: usize = 4 << 10;
 /// How much of a corrupted value is shown.
 const SHOWN_BYTES_MAX: usize = 48;

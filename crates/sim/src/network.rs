@@ -56,7 +56,7 @@ struct Copies {
 
 /// The most by which `slow` faults delay a message, in nanoseconds; a real connection would time
 /// out. Without this bound, one message on a link that several faults slow down would hold back all
-/// later ones for ever where the link is FIFO.
+/// later ones forever where the link is FIFO.
 const SLOWEST_NANOS: u64 = 10_000_000_000;
 
 fn slowed(nanos: u64, factor: u64) -> u64 {

@@ -147,7 +147,7 @@ pub async fn start_all(configs: &[ServeConfig], threads: Threads) -> Result<Vec<
     Ok(members)
 }
 
-/// Waits until all members answer linearizable reads; for ever if one fails first.
+/// Waits until all members answer linearizable reads; forever if one fails first.
 pub async fn until_ready(members: &[(String, Running)]) {
     for (_, running) in members {
         running.backend().ready().await;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use synod_load::Rng;
 
-/// At most so many files of the store are damaged, the largest first.
+/// At most this many files of the store are damaged, the largest first.
 const STORE_FILES_MAX: usize = 6;
 
 /// The kind of damage.

@@ -75,7 +75,7 @@ impl LeaseHolder {
         Some(())
     }
 
-    /// Grants a lease for so many seconds, or renews it, and records the promised time to live.
+    /// Grants a lease for this many seconds, or renews it, and records the promised time to live.
     /// `None` on failure.
     async fn ask(&mut self, id: LeaseId, grant: Option<u64>) -> Option<()> {
         let mut client = self.renewer.connection().await?.lease;

@@ -13,14 +13,14 @@ use super::rows::{Generated, ROWS, StoreHistory};
 use super::wing_gong::Bounds;
 use super::{stateright, wing_gong};
 
-/// What no measurement may take.
+/// The memory limit of a measurement.
 pub const MEMORY_BYTES_MAX: u64 = 2 << 30;
 /// A check that is done before this is repeated, and the median is taken.
 const REPEATED_BELOW: Duration = Duration::from_millis(200);
 const REPETITIONS: usize = 7;
 /// Stack of the thread that checks: one of the peers goes as deep as the history is long.
 const STACK_BYTES: usize = 1 << 30;
-/// How often time and memory are looked at.
+/// The interval between checks of time and memory.
 const LOOK_EACH: Duration = Duration::from_millis(5);
 
 /// A checker in the comparison.
@@ -48,8 +48,8 @@ impl Checker {
         [Self::Ours, Self::WingGong, Self::Stateright].into_iter().find(|checker| checker.name() == name)
     }
 
-    /// Whether the history keeps its model; nothing if that is not known, or not a question for
-    /// this checker.
+    /// Whether the history keeps its model; `None` if that is not known, or not a question for this
+    /// checker.
     fn judge(self, history: &Generated, time_max: Duration) -> Option<bool> {
         let bounds = Bounds { time_max, memory_bytes_max: MEMORY_BYTES_MAX as usize };
         match (self, history) {
@@ -87,17 +87,17 @@ fn each_key(
     Some(true)
 }
 
-/// What was measured.
+/// The result of a measurement.
 pub struct Cell {
     /// The median.
     pub time: Duration,
     /// The most memory that the process had resident.
     pub peak_bytes: u64,
-    /// What the checker said.
+    /// The checker's verdict.
     pub answer: Answer,
 }
 
-/// What a checker said.
+/// A checker's verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     Right,
@@ -173,7 +173,7 @@ pub fn run_child(arguments: &[String]) {
     }
 }
 
-/// The most memory that this process had resident, as Linux says; 0 elsewhere.
+/// The most memory that this process had resident, as Linux reports it; 0 elsewhere.
 fn peak_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

@@ -89,7 +89,7 @@ impl Options {
     }
 }
 
-/// Prints the comparison, and returns what to exit with: 1 if a verdict of ours is wrong.
+/// Prints the comparison, and returns the exit code: 1 if a verdict of ours is wrong.
 fn compare(options: &Options) -> i32 {
     let usual = if options.is_quick { QUICK_TIME_MAX } else { TIME_MAX };
     let time_max = options.seconds.map_or(usual, Duration::from_secs);
@@ -170,7 +170,7 @@ impl Both {
         self.0.iter().any(|cell| cell.answer == Answer::Wrong)
     }
 
-    /// Whether what is to be reached is reached.
+    /// Whether the row's target is met.
     fn against(&self, row: &Row) -> &'static str {
         let [correct, broken] = &self.0;
         if self.0.iter().any(|cell| cell.answer != Answer::Right) {

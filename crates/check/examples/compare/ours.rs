@@ -19,7 +19,7 @@ pub fn store() -> Keyed<Entry, u64> {
     Keyed::new(Entry { initial: Some("".into()) })
 }
 
-/// Whether the history keeps its model, or nothing if that was not found out: with one thread, or
+/// Whether the history keeps its model, or `None` if that was not found out: with one thread, or
 /// with all cores where it has independent parts.
 pub fn judge(history: &Generated) -> Option<bool> {
     match history {

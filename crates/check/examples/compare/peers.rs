@@ -16,7 +16,7 @@ use synod_check::specification::{CasInput, CasOutput, EntryInput, EntryOutput};
 use super::rows::{Generated, RegisterHistory, StoreHistory, Workload};
 use super::table::millis;
 
-/// What `timeout` ends with when the command did not end by itself.
+/// The exit code of `timeout` when the command did not end by itself.
 const TIMED_OUT: i32 = 124;
 
 /// Another checker.
@@ -99,14 +99,14 @@ fn jepsen_log(history: &RegisterHistory) -> String {
             }
             _ => "ok",
         };
-        // An operation without a response blocks its process for ever, so each operation has a
+        // An operation without a response blocks its process forever, so each operation has a
         // process of its own.
         let _ = writeln!(text, "INFO  jepsen.util - {index}\t:{end}\t:{kind}\t{value}");
     }
     text
 }
 
-/// The history as those that Porcupine is tested with. All its operations are answered.
+/// The history in the format of Porcupine's test files. All its operations have a response.
 fn key_value_log(history: &StoreHistory) -> String {
     let mut text = String::new();
     for event in history.events() {

@@ -35,7 +35,7 @@ pub struct Row {
 /// The kind and size of a history.
 #[derive(Clone, Copy)]
 pub enum Workload {
-    /// One register of so many values; with none, each write has a value of its own.
+    /// One register with this many values; with 0, each write has a unique value.
     Register { operations: usize, clients: u64, lost_per_mille: u64, swaps: bool, values: u64 },
     /// Gets, puts and appends at ten keys.
     KeyValue { operations: usize, clients: u64 },
@@ -204,7 +204,7 @@ impl Workload {
                     without_swaps(&generate::register(shape, values))
                 };
                 let is_read = |output: &CasOutput<u64>| matches!(output, CasOutput::Value(_));
-                // Nobody wrote it, or it was overwritten long ago.
+                // The value was never written, or was overwritten long ago.
                 Generated::Register(planted(history, broken, is_read, CasOutput::Value(6)))
             }
             Self::KeyValue { operations, clients } => {
@@ -264,7 +264,8 @@ fn forbidden(model: Model) -> Anomaly {
     }
 }
 
-/// A history in which one read near the end, if it is to be broken, saw what nobody wrote.
+/// A history in which one read near the end, if it is to be broken, returns a value that was never
+/// written.
 fn planted<I: Clone, O: Clone>(
     history: History<I, O>,
     broken: bool,

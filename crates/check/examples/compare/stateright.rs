@@ -25,7 +25,7 @@ impl<S: Specification> Clone for Object<S> {
 
 impl<S: Specification> SequentialSpec for Object<S> {
     type Op = S::Input;
-    /// Nothing where no answer came.
+    /// `None` if no response arrived.
     type Ret = Option<S::Output>;
 
     fn invoke(&mut self, input: &S::Input) -> Self::Ret {
@@ -39,7 +39,7 @@ impl<S: Specification> SequentialSpec for Object<S> {
     }
 }
 
-/// Whether the history is linearizable. It may take for ever, and as much stack as the history is
+/// Whether the history is linearizable. It may take forever, and as much stack as the history is
 /// long.
 pub fn check<S: Specification + Clone>(spec: &S, history: &History<S::Input, S::Output>) -> Option<bool> {
     let object = Object { spec: Arc::new(spec.clone()), state: spec.initial() };

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-/// Widths of what stands on a line in a terminal: who, two times, memory.
+/// Column widths in a terminal: the checker, two times, memory.
 const WHO_WIDTH: usize = 47;
 const TIMES_WIDTH: usize = 26;
 const PEAK_WIDTH: usize = 7;
 
-/// What one checker said of a history.
+/// One checker's result for a history.
 pub struct Entry {
     /// The checker's name.
     pub checker: String,
@@ -18,22 +18,22 @@ pub struct Entry {
     pub peak: Option<String>,
 }
 
-/// What is known of a kind of history.
+/// The results for one kind of history.
 pub struct Line {
     /// The kind.
     pub name: String,
-    /// What is to be reached.
+    /// The target.
     pub to_reach: String,
-    /// Whether it was.
+    /// Whether the target was met.
     pub verdict: &'static str,
-    /// Ours first.
+    /// The results, ours first.
     pub entries: Vec<Entry>,
 }
 
-/// Where there is nothing to say.
+/// The text of an empty cell.
 pub const NOTHING: &str = "-";
 
-/// What stands above the rows, which are like `sample`.
+/// The heading for rows like `sample`.
 pub fn head(sample: &Line, is_markdown: bool) -> String {
     if !is_markdown {
         let rule = "-".repeat(WHO_WIDTH + TIMES_WIDTH + PEAK_WIDTH);

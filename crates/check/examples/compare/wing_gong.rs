@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use synod_check::history::{Event, History};
 use synod_check::specification::Specification;
 
-/// What a check may cost.
+/// The limits of a check.
 #[derive(Clone, Copy)]
 pub struct Bounds {
     pub time_max: Duration,
@@ -24,7 +24,7 @@ pub struct Bounds {
 /// Operations placed.
 type Placed = Box<[u64]>;
 
-/// Whether the history is linearizable; nothing when a bound was met.
+/// Whether the history is linearizable; `None` when a bound was met.
 pub fn check<S: Specification>(
     spec: &S,
     history: &History<S::Input, S::Output>,
@@ -97,7 +97,7 @@ impl<T: Clone + Eq + Hash> Memo<T> {
         true
     }
 
-    /// What the entries take at least.
+    /// A lower bound on the size of the entries.
     fn bytes(&self) -> usize {
         self.len * (self.placed_bytes + size_of::<(Placed, T)>() + size_of::<(u64, Vec<T>)>())
     }
@@ -113,7 +113,7 @@ struct Ends {
     is_return: Vec<bool>,
     next: Vec<usize>,
     previous: Vec<usize>,
-    /// By call: where its return is.
+    /// The position of each call's return.
     return_of: Vec<usize>,
 }
 

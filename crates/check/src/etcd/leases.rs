@@ -1,4 +1,4 @@
-//! Leases: how long they live, and what goes with them.
+//! Leases: their lifetime, and the keys that are deleted with them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,14 +33,14 @@ pub struct LeaseEnd {
     /// When it took effect, since the beginning of the run: the earliest time at which a client
     /// could see it.
     pub at: Duration,
-    /// The revision in which its keys went; nothing if no key was attached.
+    /// The revision in which its keys went; `None` if no key was attached.
     pub revision: Option<u64>,
     /// Whether a client requested it. Otherwise the lease expired.
     pub revoked: bool,
 }
 
-/// Judges [`Property::LeasesNeverExpireEarly`]. `tolerance` is by how much the servers' clocks may
-/// run fast over a time to live.
+/// Judges [`Property::LeasesNeverExpireEarly`]. `tolerance` is the amount by which the servers'
+/// clocks may run fast over a time to live.
 ///
 /// # Errors
 /// A lease expired within its time to live, or was renewed after its end.

@@ -32,7 +32,7 @@ pub use writes::{
 
 use crate::specification::key_value::{Blob, Evidence, LeaseId, Text};
 
-/// What a store promises about a run.
+/// A property that a store promises for a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
     /// A write that was acknowledged is in the history of the store, at the revision that its
@@ -50,10 +50,10 @@ pub enum Property {
     /// All keys attached to a lease are deleted in one revision when it ends, and none is attached
     /// to it afterwards.
     LeasedKeysGoAtOnce,
-    /// Replicas that have applied the same number of log entries hold the same.
+    /// Replicas that have applied the same number of log entries hold the same data.
     ReplicasAgree,
-    /// A read at an old revision returns what was there at that revision, whatever was compacted
-    /// below it.
+    /// A read at an old revision returns the data as of that revision, whatever was compacted below
+    /// it.
     OldReadsAreStable,
 }
 
@@ -94,7 +94,7 @@ pub struct Change {
     pub revision: u64,
     /// The key.
     pub key: Blob,
-    /// The value that was put; nothing if the key was deleted.
+    /// The value that was put; `None` if the key was deleted.
     pub value: Option<Blob>,
     /// The lease that a put attached the key to; 0 if none.
     pub lease: LeaseId,

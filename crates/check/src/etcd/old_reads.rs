@@ -34,7 +34,7 @@ pub enum OldReadAnswer {
 /// Judges [`Property::OldReadsAreStable`].
 ///
 /// # Errors
-/// A read returned something else than was there at its revision, or was refused as compacted at a
+/// A read returned something other than the data at its revision, or was refused as compacted at a
 /// revision at or above every compaction.
 pub fn old_reads(history: &StoreHistory, reads: &[OldRead]) -> Result<(), PropertyViolation> {
     first_objection(BTreeMap::new(), &history.changes, reads)

@@ -15,7 +15,7 @@ pub struct WatchRun {
     pub start_revision: u64,
     /// Whether the changes of one revision may be spread over answers.
     pub fragmented: bool,
-    /// What arrived, in order. A watch that was resumed on another connection is one watch, if it
+    /// The responses, in order. A watch that was resumed on another connection is one watch, if it
     /// is resumed as clients do it: after the last event that arrived.
     pub responses: Vec<WatchResponse>,
     /// The revision up to which all events must have arrived: the run waited for it before it ended
@@ -28,7 +28,7 @@ pub struct WatchRun {
 pub struct WatchResponse {
     /// The revision in its header.
     pub revision: u64,
-    /// The events; the leases in them are not looked at. None: a progress notification, which
+    /// The events; their leases are ignored. An empty list is a progress notification, which
     /// promises that everything up to its revision was sent.
     pub events: Vec<Change>,
 }
@@ -37,7 +37,7 @@ pub struct WatchResponse {
 ///
 /// # Errors
 /// An event is missing, comes twice, out of order, or without having happened; or changes of one
-/// revision come apart.
+/// revision arrive separately.
 pub fn watch_misses_nothing(history: &StoreHistory, watch: &WatchRun) -> Result<(), PropertyViolation> {
     let violation = |sentence: String| Err(PropertyViolation::new(Property::WatchesMissNothing, sentence));
     let title = format!("Watch {} on {} from revision {}", watch.name, watch.span, watch.start_revision);
@@ -47,7 +47,7 @@ pub fn watch_misses_nothing(history: &StoreHistory, watch: &WatchRun) -> Result<
         .filter(|change| change.revision >= watch.start_revision && watch.span.contains(&change.key))
         .collect();
     let mut seen = 0;
-    // The revision up to which everything must have been sent, and what promised it.
+    // The revision up to which everything must have been sent, and the source of that promise.
     let mut promised = (watch.complete_until, "the end of the watch");
     for response in &watch.responses {
         for event in &response.events {

@@ -1,4 +1,4 @@
-//! Judges a run while it goes on, window by window, with bounded memory.
+//! Judges a run while it is running, window by window, with bounded memory.
 //!
 //! # The problem
 //! Checking a whole run needs the whole run in memory. [`Online`](crate::linearizability::Online)
@@ -94,7 +94,7 @@ pub struct Counts {
     pub unexplained: u64,
     /// Reads of old revisions that were judged.
     pub old_reads: u64,
-    /// Reads of revisions so old that the store's past did not go back as far.
+    /// Reads of revisions older than the retained history.
     pub old_reads_unjudged: u64,
 }
 
@@ -103,13 +103,13 @@ struct Open {
     client: Client,
     invoked: Duration,
     request: Request,
-    /// Nothing once its client has given up.
+    /// `None` once its client has given up.
     floor: Option<u64>,
 }
 
 impl Windows {
-    /// A run that begins with an empty store. A window is judged when so many operations have ended
-    /// in it, at least.
+    /// A run that begins with an empty store. A window is judged when at least this many operations
+    /// have ended in it.
     pub fn new(size: usize, limits: Limits) -> Self {
         Self {
             base: Store::default(),
@@ -126,8 +126,8 @@ impl Windows {
         }
     }
 
-    /// A client asks. A client that continues without a response counts as a new client from then
-    /// on.
+    /// Records an invocation. A client that continues without a response counts as a new client
+    /// from then on.
     pub fn invoke(&mut self, client: Client, invoked: Duration, request: Request) -> OperationId {
         let id = OperationId(self.next);
         self.next += 1;
@@ -159,8 +159,8 @@ impl Windows {
     /// The operation was answered, or, if its client has given up, decided.
     ///
     /// # Errors
-    /// What was impossible in the window that ended with this answer, in a sentence; with the
-    /// promise that was broken.
+    /// A sentence that describes the violation in the window that this response ended, with the
+    /// broken promise.
     pub fn complete(&mut self, id: OperationId, at: Duration, answer: Answer) -> Result<(), WindowError> {
         let Some(Open { client, invoked, request, .. }) = self.open.remove(&id) else { return Ok(()) };
         self.newest = self.newest.max(answer.revision);
@@ -169,11 +169,11 @@ impl Windows {
         if new < self.size || new < self.judged { Ok(()) } else { self.judge() }
     }
 
-    /// A read that named a revision has returned, or one that took what a member had. It is no
-    /// operation of the present: nothing waits for it.
+    /// Records a read of a named revision, or of a member's local state. It does not concern the
+    /// present, so nothing waits for it.
     ///
     /// # Errors
-    /// It, or one before it, returned something else than was there at its revision.
+    /// This read, or an earlier one, returned something other than the data at its revision.
     pub fn read_old(&mut self, read: OldRead) -> Result<(), WindowError> {
         self.past.read(read);
         if self.past.waiting() < self.size { Ok(()) } else { self.judge_old_reads() }
@@ -182,13 +182,13 @@ impl Windows {
     /// The run is over.
     ///
     /// # Errors
-    /// As [`complete`](Self::complete), of the last window.
+    /// Fails like [`complete`](Self::complete), for the last window.
     pub fn finish(&mut self) -> Result<Counts, WindowError> {
         self.judge()?;
         Ok(self.counts())
     }
 
-    /// What was judged so far.
+    /// The counts so far.
     pub fn counts(&self) -> Counts {
         Counts { old_reads: self.past.judged, old_reads_unjudged: self.past.too_old, ..self.counts }
     }
@@ -244,13 +244,13 @@ impl Windows {
     }
 }
 
-/// What was impossible in a window.
+/// A violation in a window.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("Broken: {property}. {sentence}")]
 pub struct WindowError {
-    /// What was promised.
+    /// The violated property.
     pub property: String,
-    /// What was found.
+    /// A description of the violation.
     pub sentence: String,
 }
 
@@ -286,7 +286,7 @@ mod tests {
     const CLIENTS: u64 = 8;
     const OPERATIONS: u64 = 20_000;
 
-    /// What goes wrong in a run.
+    /// A bug that is planted in a run.
     #[derive(Clone, Copy, PartialEq, Eq)]
     enum Bug {
         None,
@@ -299,7 +299,7 @@ mod tests {
     struct Under {
         id: OperationId,
         request: Request,
-        /// Once it has taken effect.
+        /// The response, once the operation has taken effect.
         answer: Option<Answer>,
         has_given_up: bool,
     }
@@ -324,7 +324,7 @@ mod tests {
                     2 => Request::delete(key),
                     _ => Request::put(key, tick.to_string()),
                 };
-                // Those that gave up go on: each operation has a client of its own.
+                // Clients that gave up continue, so each operation gets its own client.
                 let id = windows.invoke(Client(tick), at, request.clone());
                 clients[who] = Some(Under { id, request, answer: None, has_given_up: false });
                 continue;
@@ -334,7 +334,7 @@ mod tests {
                     given_up += 1;
                     windows.give_up(under.id);
                     if random.below(2) == 0 {
-                        // Never decided.
+                        // The operation is never decided.
                         lost.push(under.id);
                         continue;
                     }

@@ -42,16 +42,16 @@ pub struct AcknowledgedWrite {
     pub id: OperationId,
     /// The revision that the answer named.
     pub revision: u64,
-    /// What was acknowledged; together all that the revision changed.
+    /// The acknowledged effects; together they are all changes of the revision.
     pub effects: Vec<AcknowledgedEffect>,
 }
 
-/// A part of what an acknowledged write did.
+/// One effect of an acknowledged write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AcknowledgedEffect {
     /// A value was put at a key.
     Put {
-        /// Where.
+        /// The key.
         key: Blob,
         /// The value.
         value: Blob,
@@ -129,7 +129,7 @@ pub fn acknowledged_writes_survive(
     Ok(())
 }
 
-/// Which part of a write is missing from the history, in a sentence.
+/// A sentence that names the part of a write that is missing from the history.
 fn missing_part(history: &StoreHistory, write: &AcknowledgedWrite) -> Option<String> {
     let AcknowledgedWrite { id, revision, .. } = write;
     let changes = history.at(*revision);

@@ -3,11 +3,11 @@
 //! # Which invocation a response completes
 //! A process runs one operation at a time, so its next response completes that operation, unless it
 //! is of another function or key. If the process is missing, or invoked again before a response,
-//! the response itself has to tell, by its id, function, key and value. If it fits several
-//! invocations that differ, the file is rejected. If it fits invocations that are identical, only
-//! their times are in doubt. Then there are two logs. In one all of them were invoked when the last
-//! one was, in the other when the first one was. Whichever is true, a model that the first log
-//! keeps is kept, and a model that the second one breaks is broken.
+//! the response itself has to identify its invocation, by its id, function, key and value. If it
+//! fits several invocations that differ, the file is rejected. If it fits invocations that are
+//! identical, only their times are in doubt. Then there are two logs. In one all of them were
+//! invoked when the last one was, in the other when the first one was. Whichever is true, a model
+//! that the first log keeps is kept, and a model that the second one breaks is broken.
 //!
 //! A process that repeats an invocation before it got a response has given up the first one, unless
 //! a response to that arrives too.
@@ -34,7 +34,8 @@ use super::record::{Kind, What};
 use super::sessions;
 use crate::history::Client;
 
-/// A position in the order of events: after so many records, and before or after the record there.
+/// A position in the order of events: after this many records, and before or after the record
+/// there.
 type Position = (u64, bool);
 
 /// Collects records and pairs them to operations.
@@ -64,7 +65,7 @@ pub(super) struct Builder {
     /// For operations that cannot be distinguished, by the index of the invocation in `order`: the
     /// earliest and the latest moment at which it may have been invoked.
     doubts: BTreeMap<usize, [(Position, Duration); 2]>,
-    /// Why they are in doubt, in a sentence.
+    /// The reason for the doubt, in a sentence.
     doubt: Option<String>,
     /// Two lines whose times contradict the order of the records.
     pub contradiction: Option<[u64; 2]>,
@@ -154,7 +155,7 @@ impl Builder {
         let found =
             format!("another invocation of process {name}, whose {function} of line {line} has not ended");
         let fault = Fault::new(place, "one operation of a process at a time", found);
-        // Ids tell operations apart in any case.
+        // Ids distinguish operations in any case.
         self.overlaps.entry(caller).or_insert(last.id.is_none().then_some(fault));
     }
 
@@ -337,7 +338,7 @@ impl Builder {
         function
     }
 
-    /// The client, or a new one for an operation without a process: each may belong to anybody.
+    /// The client, or a new one for an operation without a process: each may belong to any client.
     fn or_new(&mut self, client: Client) -> Client {
         self.nobodies += u64::from(client == NOBODY);
         if client == NOBODY { Client(NOBODY_FROM + self.nobodies) } else { client }
@@ -429,7 +430,7 @@ struct End<'a> {
 }
 
 impl End<'_> {
-    /// What it completes instead, if it does not fit the invocation.
+    /// The operation that it completes instead, if it does not fit the invocation.
     fn contradicts(&self, invocation: &Operation) -> Option<String> {
         if !self.function.is_empty() && *self.function != *invocation.function {
             return Some(format!("the end of a {}", self.function));
@@ -452,7 +453,7 @@ impl End<'_> {
     }
 }
 
-/// Whether a response contains the whole argument, in which `nil` stands for what is to be read.
+/// Whether a response contains the whole argument, in which `nil` stands for a value to be read.
 fn repeats(argument: &Datum, answer: &Datum) -> bool {
     match (argument, answer) {
         (Datum::Nil, _) => true,

@@ -13,7 +13,7 @@ const DEPTH_MAX: usize = 64;
 
 /// A reader that tracks its position.
 pub(super) struct Cursor<'a> {
-    /// The rest of the text after the buffer; nothing once it is drained.
+    /// The rest of the text after the buffer; `None` once it is drained.
     source: Option<Box<dyn Read + 'a>>,
     buffer: Vec<u8>,
     at: usize,
@@ -33,12 +33,12 @@ impl<'a> Cursor<'a> {
         Self { source: None, buffer: text.to_vec(), at: 0, place }
     }
 
-    /// Where the next byte stands.
+    /// The position of the next byte.
     pub fn place(&self) -> Place {
         self.place
     }
 
-    /// The next byte, without consuming it; nothing at the end.
+    /// The next byte, without consuming it; `None` at the end.
     pub fn peek(&mut self) -> Result<Option<u8>, ReadError> {
         if self.at == self.buffer.len() && !self.refill()? {
             return Ok(None);
@@ -159,7 +159,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// The rest of the line without its end, which is consumed too; nothing at the end of the text.
+    /// The rest of the line without its end, which is consumed too; `None` at the end of the text.
     pub fn line(&mut self) -> Result<Option<Vec<u8>>, ReadError> {
         if self.peek()?.is_none() {
             return Ok(None);

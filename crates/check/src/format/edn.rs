@@ -9,7 +9,7 @@ use super::cursor::Cursor;
 use super::datum::Datum;
 use super::error::{Fault, ReadError};
 
-/// The next value; nothing at the end of the text.
+/// The next value; `None` at the end of the text.
 pub(super) fn read(cursor: &mut Cursor<'_>) -> Result<Option<Datum>, ReadError> {
     skip_blank(cursor)?;
     if cursor.peek()?.is_none() { Ok(None) } else { value(cursor, 0).map(Some) }

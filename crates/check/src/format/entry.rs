@@ -8,15 +8,15 @@ use super::timestamp::Timestamp;
 /// One end of an operation, or a disturbance of the system.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// Where it stands.
+    /// Its position in the file.
     pub place: Place,
     /// The time of the event, if the file gives one.
     pub time: Option<Timestamp>,
     /// The number of the record, or of the operation.
     pub index: Option<i64>,
-    /// What the file calls the operation, or the record.
+    /// The file's name for the operation or the record.
     pub id: Option<Datum>,
-    /// What happened.
+    /// The event.
     pub what: What,
 }
 
@@ -26,7 +26,7 @@ impl Entry {
         Self { place, time: None, index: None, id: None, what }
     }
 
-    /// Whether it is of a client's operation.
+    /// Whether it belongs to a client's operation.
     pub fn is_client(&self) -> bool {
         matches!(self.what, What::Client { .. })
     }

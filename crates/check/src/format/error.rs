@@ -22,11 +22,11 @@ impl fmt::Display for Place {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: expected {expected}, found {found}")]
 pub struct Fault {
-    /// Where.
+    /// The position in the file.
     pub place: Place,
-    /// What should be there.
+    /// The expected text.
     pub expected: String,
-    /// What is there.
+    /// The text that was found.
     pub found: String,
 }
 

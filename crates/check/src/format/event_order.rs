@@ -44,7 +44,7 @@ pub(super) struct EventOrder {
     remarks: Vec<String>,
 }
 
-/// What orders the records.
+/// The source of the records' order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Basis {
     Lines,
@@ -59,7 +59,7 @@ type Built = (Log, Option<[u64; 2]>);
 const RUN_MAX: i64 = 365 * 24 * 3_600 * 1_000_000_000;
 
 impl EventOrder {
-    /// Reads what the records say about their order.
+    /// Collects the records' information about their order.
     ///
     /// # Errors
     /// Two records are equal, and have neither a time nor an index.
@@ -88,7 +88,7 @@ impl EventOrder {
         Ok(order)
     }
 
-    /// The log, or what is wrong with the file.
+    /// Returns the log, or the fault in the file.
     pub fn finish(mut self) -> Result<Log, Fault> {
         let are_whole = self.entries.iter().any(Entry::is_of_whole);
         let mut log = match self.rival() {
@@ -157,7 +157,7 @@ impl EventOrder {
             && self.entries.is_sorted_by(|one, other| one.index < other.index);
         let by_index = if rises { Use::Lines } else { use_of(&|entry| entry.index.map(Datum::Integer)) };
         let has_processes = clients().any(|entry| entry.process().is_some());
-        // Without indices, an id on each line is one if the ids increase.
+        // Without indices, an id on each line serves as an index if the ids increase.
         let are_ids_numbers = by_id == Use::Lines
             && by_index == Use::Nothing
             && self.entries.iter().all(|entry| entry.id.as_ref().is_some_and(|id| id.as_integer().is_some()));
@@ -219,7 +219,7 @@ impl EventOrder {
         if let (Basis::Times, Ok((_, contradiction))) = (rival, &lines)
             && (contradiction.is_none() || self.are_numbered)
         {
-            // The indices, if there are any, say what the lines say.
+            // The indices, if there are any, agree with the order of the lines.
             if let Some(lines) = *contradiction {
                 self.remark(rival, lines);
             }
@@ -342,7 +342,7 @@ impl EventOrder {
     }
 }
 
-/// What a number or a name on client records identifies.
+/// The thing that a number or a name on client records identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Use {
     /// Each record has its own.

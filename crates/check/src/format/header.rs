@@ -1,4 +1,4 @@
-//! What a history is about: the kind of object, and its initial state.
+//! The header of a history: the kind of object, and its initial state.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,12 +6,12 @@ use std::str::FromStr;
 use super::datum::Datum;
 use crate::named::named_enum;
 
-/// What the first line says.
+/// The content of the first line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
     /// The kind of object.
     pub object: Option<Object>,
-    /// What the object holds before the first operation.
+    /// The object's state before the first operation.
     pub initial: Option<Datum>,
     /// The origin of the history, in words.
     pub source: Option<String>,
@@ -37,7 +37,7 @@ named_enum! {
         Counter = "counter",
         /// Acquire and release, and use with a fencing token; owners count.
         Lock = "lock",
-        /// Acquire and release, by anybody.
+        /// Acquire and release, by any client.
         Mutex = "mutex",
         /// Transactions that append to lists and read them.
         ListAppend = "list-append",

@@ -15,7 +15,7 @@ use super::record::Kind;
 /// The name of the logger of operations.
 const LOGGER: &[u8] = b"jepsen.util - ";
 
-/// The operation in a line of a log; nothing if the line is about something else.
+/// The operation in a line of a log; `None` if the line is about something else.
 pub(super) fn line(text: &[u8], number: u64, is_bare: bool) -> Result<Option<Entry>, ReadError> {
     // Continuation bytes of UTF-8 are not columns of their own.
     let column =

@@ -14,7 +14,7 @@ use crate::words::joined;
 /// Whether a value may span lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// It stands on one line.
+    /// The value is on one line.
     Line,
     /// It may have line breaks between its words.
     Free,

@@ -33,22 +33,22 @@ pub struct Log {
     pub clients: BTreeMap<Client, String>,
     /// Whether the times are times, and not only an order.
     pub is_timed: bool,
-    /// Which end of which operation, in the order in which they happened.
+    /// The invocations and completions, in the order in which they happened.
     pub(super) order: Vec<(usize, bool)>,
-    /// What was not used, or contradicts the rest, in sentences.
+    /// Sentences about unused or contradictory parts of the file.
     pub(super) remarks: Vec<String>,
-    /// What may have happened instead.
+    /// Other courses of events that the file allows.
     pub(super) others: Vec<Other>,
 }
 
 /// Another course of events that a file allows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Other {
-    /// What the file leaves open, as a clause.
+    /// The ambiguity of the file, as a clause.
     pub doubt: String,
     /// Whether only the order in time is open, and not that of any session.
     pub is_of_time: bool,
-    /// What would have happened.
+    /// The log of this course of events.
     pub log: Log,
 }
 
@@ -87,16 +87,16 @@ pub enum Ending {
     Failed {
         /// When that was known.
         at: Duration,
-        /// Why, if that was recorded.
+        /// The reason, if one was recorded.
         error: Option<Datum>,
         /// The repeated argument, or a result.
         value: Datum,
     },
     /// Whether it happened is not known.
     Unknown {
-        /// When the client gave up; nothing if the history ends before.
+        /// When the client gave up; `None` if the history ends before.
         at: Option<Duration>,
-        /// Why, if that was recorded.
+        /// The reason, if one was recorded.
         error: Option<Datum>,
     },
 }
@@ -108,7 +108,7 @@ pub struct Disturbance {
     pub what: String,
     /// When it began.
     pub from: Duration,
-    /// When it ended; nothing if the history ends before.
+    /// When it ended; `None` if the history ends before.
     pub to: Option<Duration>,
 }
 
@@ -119,7 +119,7 @@ pub struct End {
     pub operation: usize,
     /// Whether it is the beginning.
     pub is_invocation: bool,
-    /// When.
+    /// The time of the event.
     pub at: Duration,
 }
 
@@ -147,8 +147,8 @@ impl Log {
         &self.remarks
     }
 
-    /// What may have happened instead, where the file leaves that open. A verdict counts only if it
-    /// is the same for all of them.
+    /// Other courses of events that the file allows. A verdict counts only if it is the same for
+    /// all of them.
     pub fn others(&self) -> &[Other] {
         &self.others
     }

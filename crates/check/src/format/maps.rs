@@ -135,7 +135,7 @@ impl Maps<'_> {
         Ok(Some(end))
     }
 
-    /// Skips what stands between operations. One comma more or less does no harm.
+    /// Skips the separators between operations. One comma more or less does no harm.
     fn skip_blank(&mut self) -> Result<(), ReadError> {
         if !self.is_json {
             return edn::skip_blank(&mut self.cursor);
@@ -194,7 +194,7 @@ fn quoted(value: &Datum) -> String {
     format!("`{}`", shown(value.to_string().as_bytes()))
 }
 
-/// What one map describes.
+/// The content of one map.
 enum Content<'a> {
     /// A message of the test itself.
     Nothing,
@@ -321,7 +321,7 @@ impl<'a> Map<'a> {
         Ok(value.cloned().unwrap_or_default())
     }
 
-    /// The error that a member is missing. It names those that are there.
+    /// The error for a missing member. It lists the members that are present.
     fn lacks(&self, expected: String) -> Fault {
         let entries = self.map.as_map().unwrap_or_default();
         let names =

@@ -39,11 +39,11 @@ pub(super) enum Role {
     Begin,
     /// When it ended.
     End,
-    /// Which operation it is, or which line.
+    /// The id of the operation or of the line.
     Id,
     /// The place of the line, or the number of the operation.
     Index,
-    /// How it went: a word, or whether it succeeded.
+    /// The outcome: a word, or a flag for success.
     Outcome,
     /// Why the operation did not succeed.
     Error,
@@ -188,12 +188,12 @@ pub(super) fn end_named(word: &str) -> Option<End> {
     })
 }
 
-/// What a word says about an end.
+/// The meaning of a word for the end of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
     /// The kind of the record is known.
     Known(Kind),
-    /// That it is a response, and nothing else.
+    /// The record is a response; nothing else is known.
     Answered,
 }
 

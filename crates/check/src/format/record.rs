@@ -7,18 +7,18 @@ use super::datum::Datum;
 use super::error::Place;
 use crate::named::named_enum;
 
-/// Something that was recorded.
+/// One recorded event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Where it stands in the file.
+    /// Its position in the file.
     pub place: Place,
     /// The time since the beginning of the run, if the file gives one.
     pub time: Option<Duration>,
-    /// What happened.
+    /// The event.
     pub what: What,
 }
 
-/// What was recorded.
+/// The content of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum What {
     /// An invocation or a response of a client.

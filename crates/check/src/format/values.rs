@@ -112,7 +112,7 @@ fn part(value: &Datum) -> Option<Datum> {
     objects::is_part(&part).then_some(part)
 }
 
-/// What values there are.
+/// The kinds of values that occur.
 #[derive(Debug, Default)]
 struct Seen {
     has_numbers: bool,
@@ -197,7 +197,7 @@ fn visit(value: &Datum, is_given: bool, see: &mut dyn FnMut(&Datum, bool)) {
     }
 }
 
-/// The value with its scalars replaced by `change`; nothing if none was replaced.
+/// The value with its scalars replaced by `change`; `None` if none was replaced.
 fn changed(value: &Datum, change: &dyn Fn(&Datum) -> Option<Datum>) -> Option<Datum> {
     let Datum::List(values) = value else { return change(value) };
     let new: Vec<Option<Datum>> = values.iter().map(|value| changed(value, change)).collect();

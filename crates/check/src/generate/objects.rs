@@ -36,8 +36,8 @@ pub fn keyed_register(
 }
 
 /// A history like those of tests that break the store under a compare-and-swap register of five
-/// values: five clients, each of which is replaced by a new one when an operation of its is never
-/// answered, some two hundred operations.
+/// values: five clients, each of which is replaced by a new one when one of its operations gets no
+/// response, and about two hundred operations.
 pub fn crashing_cas_register(seed: u64) -> History<CasInput<u64>, CasOutput<u64>> {
     cas_register(Shape { seed, clients: 5, operations: 200, lost_per_mille: 150 }, 5)
 }

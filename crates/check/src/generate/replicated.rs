@@ -17,7 +17,7 @@ use crate::specification::{At, RegisterInput, RegisterOutput};
 /// A history of a key-value store; every write has a value of its own, and keys begin with 0.
 pub type ReadWriteHistory = History<At<u64, RegisterInput<u64>>, RegisterOutput<u64>>;
 
-/// In which order writes arrive at the other replicas, and what happens when they do.
+/// The order in which writes arrive at the other replicas, and how they are applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     /// All replicas apply one log of all writes; a writer first applies the log up to its own write
@@ -107,8 +107,8 @@ struct Write {
 
 #[derive(Clone)]
 struct Replica {
-    /// How many writes of each session have arrived (of the log, in the first place, where there is
-    /// one).
+    /// How many writes of each session have arrived (if there is a log, the first entry counts its
+    /// writes).
     arrived: Vec<usize>,
     /// Value and stamp of each key.
     values: BTreeMap<u64, (u64, (u64, usize))>,
@@ -185,7 +185,7 @@ impl System {
 /// in the lattice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anomaly {
-    /// A read misses a write that another session was answered before: not linearizable, but
+    /// A read misses a write that another session had already completed: not linearizable, but
     /// sequential.
     StaleRead,
     /// Two sessions write, and each misses the other's write (Dekker's mutual exclusion fails): not
@@ -193,8 +193,8 @@ pub enum Anomaly {
     StoreBuffering,
     /// Two sessions see two writes in different orders: not causally convergent, but causal memory.
     DifferentOrders,
-    /// A session sees an older write arrive behind what it knows, and keeps the newer value: not
-    /// PRAM, but causally convergent.
+    /// A session sees an older write arrive after a newer one, and keeps the newer value: not PRAM,
+    /// but causally convergent.
     LateArrival,
     /// A session sees a key go back and forth between two writes: neither PRAM nor causally
     /// convergent, but causally consistent.
@@ -203,9 +203,9 @@ pub enum Anomaly {
     AnswerBeforeQuestion,
     /// A session misses its own write.
     ForgottenWrite,
-    /// A session reads a write, and then what was there before it.
+    /// A session reads a write, and then the value before it.
     BackInTime,
-    /// A session sees a write, and not what its writer had written to another key before.
+    /// A session sees a write, but not its writer's earlier write to another key.
     WritesOutOfOrder,
 }
 

@@ -14,9 +14,9 @@
 //! less than before, and the core is the set of operations whose completion mattered. (Reads are
 //! removed there, too.)
 //!
-//! Which operations can be weakened together is found by delta debugging (Zeller and Hildebrandt,
-//! 2002): large pieces first, the oldest first. No single operation of the result can be weakened,
-//! unless a limit ended the search early. The result need not be the smallest core.
+//! The operations that can be weakened together are found by delta debugging (Zeller and
+//! Hildebrandt, 2002): large pieces first, the oldest first. No single operation of the result can
+//! be weakened, unless a limit ended the search early. The result need not be the smallest core.
 //!
 //! A stale read may be impossible after a hundred thousand operations, most of which do not matter.
 //! How those that do are found depends on the object:
@@ -31,7 +31,7 @@
 //!   operation of a kind and counts the others. The cut is moved back until the suffix is
 //!   impossible by itself. If many kinds would have to be named, everything that was completed at
 //!   the cut stays completed.
-//! - Otherwise all operations are tried. An operation without a response stays open for ever, and
+//! - Otherwise all operations are tried. An operation without a response stays open forever, and
 //!   many open operations make each trial expensive. So all are tried first under a relaxed
 //!   condition that is cheap to refute: operations without a response may take effect any number of
 //!   times. A history that is impossible even then is certainly impossible. The rest is tried again
@@ -71,7 +71,7 @@ pub struct Core {
 /// The length of the first suffix in events, and the factor by which it grows.
 const SUFFIX_EVENTS_FIRST: usize = 128;
 const SUFFIX_EVENTS_FACTOR: usize = 8;
-/// Up to so many operations are weakened under the exact condition.
+/// Up to this many operations are weakened under the exact condition.
 const SEARCHED_MAX: usize = 2_000;
 /// How many of the latest operations are weakened if the core of all would be large.
 const LATEST: usize = 64;
@@ -81,7 +81,7 @@ const NAMED_MAX: usize = 24;
 const KINDS_MAX: usize = 32;
 /// The relaxed condition is abandoned after so many trials in a row that refuted nothing.
 const CHEAP: Failures = Failures { unknown: 0, others: 256 };
-/// Operations before the latest ones are no longer weakened after so many undecided trials.
+/// Operations before the latest ones are no longer weakened after this many undecided trials.
 const LONG_PAST: Failures = Failures { unknown: 8, others: u32::MAX };
 /// Never give up.
 const PATIENT: Failures = Failures { unknown: u32::MAX, others: u32::MAX };
@@ -103,7 +103,7 @@ pub(super) struct Search<'a> {
     pub weakening: Weakening,
     /// Whether the specification takes hints from the answers of the history that it is made for.
     pub takes_hints: bool,
-    /// What each trial may cost.
+    /// The limits of each trial.
     pub trial: Effort<'a>,
     /// Called before each trial with the number of operations in it.
     pub has_time: &'a dyn Fn(usize) -> bool,
@@ -327,7 +327,7 @@ fn weaken(
     kept.is_empty()
 }
 
-/// What weakening does to an operation.
+/// The effect of weakening on an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Weakening {
     /// It has no response.

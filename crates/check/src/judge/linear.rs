@@ -166,7 +166,7 @@ const TRIAL_LIMITS: Limits = Limits { steps_max: 400_000, configurations_max: 20
 /// A prefix of the events of one part of the object, as a history.
 struct Prefix {
     history: AnyHistory,
-    /// For each of its operations, the index of that of the whole history.
+    /// For each of its operations, the index in the whole history.
     sources: Vec<usize>,
     /// The operation that cannot be explained.
     last: usize,
@@ -203,7 +203,7 @@ impl Prefix {
     }
 }
 
-/// How long an explanation is worked on.
+/// The time budget of an explanation.
 struct TimeBudget<'a> {
     /// The end of the time, if there is a clock.
     limit: Option<TimeLimit<'a>>,
@@ -220,7 +220,7 @@ impl<'a> TimeBudget<'a> {
         Self { limit, operations_left: Cell::new(OPERATIONS_TRIED_MAX) }
     }
 
-    /// Whether there is time for another trial, which goes over so many operations.
+    /// Whether there is time for another trial, which goes over this many operations.
     fn allows(&self, operations: usize) -> bool {
         match self.limit {
             Some(TimeLimit { time_max, elapsed }) => elapsed() < time_max,

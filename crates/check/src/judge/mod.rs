@@ -23,27 +23,27 @@ use crate::model::{AnomalyName, Judgement, Model};
 pub use core::Core;
 pub use report::{describe, named, report, wrapped};
 
-/// What is to be found out.
+/// The question to answer about a log.
 #[derive(Clone)]
 pub struct Question<'a> {
     /// The models to check.
     pub models: Models,
-    /// What the log is about; nothing to find out.
+    /// The kind of object; `None` to infer it.
     pub object: Option<Object>,
-    /// What it may cost.
+    /// The limits of the check.
     pub effort: Effort<'a>,
-    /// Whether an order that explains the history is to be looked for, to be drawn.
+    /// Whether to search for an order that explains the history, for drawing.
     pub wants_order: bool,
 }
 
 /// The models to check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Models {
-    /// The strongest one: linearizability, of transactions strict serializability.
+    /// The strongest model: linearizability, or strict serializability for transactions.
     Usual,
     /// All models that apply to such a history.
     All,
-    /// These.
+    /// The listed models.
     These(Vec<Model>),
 }
 
@@ -81,30 +81,30 @@ fn counterpart(model: Model, is_transactional: bool) -> Option<Model> {
     }
 }
 
-/// What was found out.
+/// The result of judging a log.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// What the log is about.
+    /// The kind of object.
     pub object: Object,
-    /// What was found about each model.
+    /// The finding for each model.
     pub findings: Vec<Explained>,
     /// The anomalies of transactions, by name.
     pub anomalies: Vec<Anomalous>,
-    /// Orders that explain the history, or what of it can be explained: of each part one, as
-    /// indices of the log.
+    /// Orders that explain the history, or its explainable prefix: one for each part, as indices of
+    /// the log.
     pub orders: Vec<Vec<usize>>,
-    /// What was taken for granted though the log does not say it, in sentences.
+    /// The assumptions that the log does not state, in sentences.
     pub assumptions: Vec<String>,
     /// How the log names its objects.
     pub keying: Keying,
 }
 
-/// What was found about one model, in the log's terms: operation ids are indices of the log.
+/// The finding for one model, in the log's terms: operation ids are indices of the log.
 #[derive(Clone, Debug)]
 pub struct Explained {
-    /// What the checker says.
+    /// The checker's judgement.
     pub judgement: Judgement,
-    /// What is impossible already, where that was worked out.
+    /// The operations that are already impossible together, if they were computed.
     pub core: Option<Core>,
 }
 
@@ -113,7 +113,7 @@ pub struct Explained {
 pub struct Anomalous {
     /// Its name in the literature, with the order that it needs: `G-single-realtime`.
     pub name: AnomalyName,
-    /// What the name means, as a clause.
+    /// The meaning of the name, as a clause.
     pub meaning: &'static str,
     /// The weakest model that it breaks.
     pub breaks: Model,
@@ -124,7 +124,7 @@ pub struct Anomalous {
 /// Why there is no answer at all.
 #[derive(Debug, thiserror::Error)]
 pub enum QuestionError {
-    /// The log is not about what it should be about.
+    /// The log does not fit the expected kind of object.
     #[error("{0}")]
     Object(String),
     /// An operation does not fit the object.
@@ -142,10 +142,10 @@ fn article(object: &Object) -> &'static str {
 }
 
 /// Judges a log. If the log leaves open what happened, only verdicts that hold for every course of
-/// events count. If next to nothing completed, that a model is kept is no verdict.
+/// events count. If almost nothing completed, no model is reported as kept.
 ///
 /// # Errors
-/// It is not known what the log is about, or some operation does not fit it.
+/// The kind of object is unknown, or some operation does not fit it.
 pub fn judge(log: &Log, question: &Question<'_>) -> Result<Answer, QuestionError> {
     let mut answer = judge_one(log, question)?;
     for other in log.others() {
@@ -211,8 +211,7 @@ impl Answer {
         }
     }
 
-    /// What stands before the number of an operation where it is named: `#7`, of a transaction
-    /// `T7`.
+    /// The prefix of an operation's number: `#7`, or `T7` for a transaction.
     pub fn mark(&self) -> &'static str {
         if self.object.is_transactional() { "T" } else { "#" }
     }
@@ -226,13 +225,13 @@ impl Answer {
     }
 }
 
-/// What an answer comes down to.
+/// The overall result of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Worst {
     /// Every model is kept.
     Kept,
     /// A model is broken.
     Broken,
-    /// None is broken that was decided, but some were not.
+    /// No decided model is broken, but some are undecided.
     Unknown,
 }

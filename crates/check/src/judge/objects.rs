@@ -14,7 +14,7 @@ use crate::specification::{
 /// A log as a history of its object.
 pub(super) struct Subject {
     pub history: AnyHistory,
-    /// For each operation of the history, the index of that of the log.
+    /// For each operation of the history, its index in the log.
     pub sources: Vec<usize>,
     /// Makes the specification for a history, from which it may take evidence.
     spec_of: Box<dyn Fn(&AnyHistory) -> AnySpecification>,

@@ -2,8 +2,8 @@
 //!
 //! Linearizability comes first, since most histories keep it, and with it all other models. The
 //! rest is decided by the checkers of reads and writes if the log has nothing else, and otherwise
-//! by searches for sequential consistency and the weaker models. What follows from one verdict is
-//! not decided again.
+//! by searches for sequential consistency and the weaker models. A verdict that follows from
+//! another is not decided again.
 
 use super::names::renamed;
 use super::objects::{self, Subject};

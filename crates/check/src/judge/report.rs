@@ -279,7 +279,7 @@ pub fn describe(operation: &Operation, keying: Keying) -> String {
 fn etcd_request(operation: &Operation) -> Option<String> {
     let Datum::Map(_) = operation.argument else { return None };
     let shown = match &operation.ending {
-        // What failed is shown as it was invoked.
+        // A failed operation is shown as it was invoked.
         Ending::Failed { .. } => {
             &Operation { ending: Ending::Unknown { at: None, error: None }, ..operation.clone() }
         }

@@ -39,8 +39,8 @@ fn depends_on_time(model: Model) -> bool {
 /// At least one in this many operations has to complete.
 const ANSWERED_ONE_IN: usize = 20;
 
-/// Withdraws that a model is kept if next to nothing completed. Remarks if no operation could have
-/// returned anything wrong.
+/// Withdraws the verdict that a model is kept if almost nothing completed. Remarks if no operation
+/// could have returned anything wrong.
 pub(super) fn withdraw_vacuous(log: &Log, answer: &mut Answer) {
     let is_kept = |explained: &Explained| explained.judgement.finding == Finding::Kept;
     if !answer.findings.iter().any(is_kept) {

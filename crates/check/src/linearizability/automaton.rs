@@ -38,14 +38,14 @@ const LEGAL: u32 = u32::MAX - 2;
 /// The steps of an object, by the numbers of states and actions. At first, state 0 is the initial
 /// one.
 pub(super) trait Automaton {
-    /// The state after `action` in `state`; nothing if it is not legal there.
+    /// The state after `action` in `state`; `None` if it is not legal there.
     fn step(&mut self, state: u32, action: u32) -> Option<u32>;
     /// Whether `action` is legal in `state`.
     fn is_legal(&mut self, state: u32, action: u32) -> bool;
     /// Whether the output of `action` is correct neither in `state` nor in any later one.
     fn is_past(&self, state: u32, action: u32) -> bool;
     fn effect(&self, action: u32) -> Effect;
-    /// Where an overwrite leads from any state.
+    /// The state that an overwrite leads to from any state.
     fn leads_to(&mut self, action: u32) -> u32;
     /// Whether two operations in flight have the same input and output.
     fn are_equal(&self, one: u32, two: u32) -> bool;
@@ -72,7 +72,7 @@ struct Action<I, O> {
     output: Option<O>,
     effect: Effect,
     hash: u64,
-    /// Where an overwrite leads, or [`NONE`] where that is not known.
+    /// The state that an overwrite leads to, or [`NONE`] if it is not known.
     leads_to: u32,
 }
 

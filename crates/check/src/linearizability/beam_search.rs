@@ -20,7 +20,7 @@ use crate::verdict::{Unknown, Verdict};
 use super::checker::{Checker, Progress, RELAXED_CONFIGURATIONS_MAX, Stop};
 use super::limits::Limits;
 
-/// When a beam search ends.
+/// The limits of a beam search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BeamLimits {
     /// The greatest width.
@@ -34,13 +34,13 @@ pub(super) struct BeamLimits {
 const TRAIL_SPACING: usize = 64;
 /// The most such points.
 const TRAIL_POINTS_MAX: usize = 256;
-/// The relaxed condition may take so many times the steps made before, and is tried again after as
-/// many more.
+/// The relaxed condition may take this many times the steps made before, and is tried again after
+/// as many more.
 const RELAXED_STEPS_FACTOR: u64 = 4;
-/// It may take at least so many steps, and so many if the beam search is about to end.
+/// It may take at least this many steps, and this many if the beam search is about to end.
 const RELAXED_STEPS_MIN: u64 = 20_000;
 const RELAXED_STEPS_MIN_LAST: u64 = 200_000;
-/// It is tried after so many deaths at one place.
+/// It is tried after this many deaths at one place.
 const RELAXED_DEATHS_MIN: u32 = 2;
 
 impl<'a> Checker<'a> {

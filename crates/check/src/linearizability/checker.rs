@@ -27,8 +27,8 @@ const WIDTHS: Widths =
 
 /// The limits for finding out what was possible before an impossible return.
 const EXPLANATION_LIMITS: Limits = Limits { steps_max: 500_000, configurations_max: 4_096 };
-/// A grow-only set is explained by a search up to so many events, since a search copies the set for
-/// each addition.
+/// A grow-only set is explained by a search up to this many events, since a search copies the set
+/// for each addition.
 const GROW_ONLY_EVENTS_SEARCHED_MAX: usize = 1_000;
 /// The steps for each event where only the relaxed condition is checked.
 const RELAXED_STEPS_PER_EVENT: u64 = 32;
@@ -41,14 +41,14 @@ const RELAXED_CONFIGURATIONS_PER_EVENT: usize = 16;
 /// A check of a history, or of a part of it.
 pub(super) struct Checker<'a> {
     pub problem: &'a dyn Problem,
-    /// The name of the part; nothing for the whole object.
+    /// The name of the part; `None` for the whole object.
     partition: Option<&'a str>,
     pub limits: Limits,
     pub time: Option<TimeLimit<'a>>,
     pub widths: Widths,
 }
 
-/// How far a search has come.
+/// The progress of a search.
 #[derive(Clone)]
 pub(super) struct Progress<'a> {
     pub operations: Box<dyn HistoryAutomaton<'a> + 'a>,

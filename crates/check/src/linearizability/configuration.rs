@@ -16,7 +16,7 @@ pub(super) struct Configuration<M> {
     pub state: u32,
 }
 
-/// The operations in flight by what they do.
+/// The operations in flight by their effect.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Kinds<M> {
     /// The operations that change nothing.
@@ -114,10 +114,10 @@ impl<M: Mask> Configuration<M> {
     }
 }
 
-/// In a larger group of configurations with equal states, each is compared with at most so many
+/// In a larger group of configurations with equal states, each is compared with at most this many
 /// others, to bound the cost.
 const COMPARED_MAX: usize = 64;
-/// Up to so many configurations are compared pairwise, which is cheaper than sorting them.
+/// Up to this many configurations are compared pairwise, which is cheaper than sorting them.
 const COMPARED_IN_PLACE_MAX: usize = 16;
 
 /// Removes dominated configurations. The result and its order depend only on the input.

@@ -55,7 +55,7 @@ use super::transition::{Placed, Transitions, Way};
 const FLIGHTS_MAX: usize = 2_000_000;
 
 impl<'a> Checker<'a> {
-    /// Decides by conflict learning, starting from a complete frontier. Returns nothing if a limit
+    /// Decides by conflict learning, starting from a complete frontier. Returns `None` if a limit
     /// of steps or memory is reached.
     pub(super) fn learn(
         &self,

@@ -5,7 +5,7 @@ use crate::numbering::Numbering;
 use super::configuration::{Configuration, Kinds};
 use super::mask::Mask;
 
-/// A new configuration is compared with at most so many others in the same state.
+/// A new configuration is compared with at most this many others in the same state.
 const COMPARED_MAX: usize = 64;
 
 /// No index.

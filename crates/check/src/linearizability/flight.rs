@@ -20,7 +20,7 @@ pub(super) struct Label {
     pub id: OperationId,
     pub client: Client,
     pub invoked: Duration,
-    /// When it returns; nothing if it never does.
+    /// The time of its return; `None` if it never returns.
     pub returned: Option<Duration>,
     /// A number that orders the returns, or [`NEVER`].
     pub deadline: usize,
@@ -91,7 +91,7 @@ impl<M: Mask> Flight<M> {
         self.slots.len() - self.free.len()
     }
 
-    /// Adds an operation. Returns its slot, or nothing if it has no effect on the search.
+    /// Adds an operation. Returns its slot, or `None` if it has no effect on the search.
     pub fn invoke(&mut self, automaton: &mut dyn Automaton, label: Label, action: u32) -> Option<usize> {
         let (effect, is_open) = (automaton.effect(action), label.deadline == NEVER);
         // If operations may be repeated, one of each kind is enough.

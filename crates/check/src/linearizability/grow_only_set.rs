@@ -82,7 +82,7 @@ enum Reason {
 }
 
 impl GrowOnlySet {
-    /// The operations of one part of the object; nothing if there are others than additions and
+    /// The operations of one part of the object; `None` if there are others than additions and
     /// reads of all elements.
     pub fn new<S: Specification>(spec: &S, history: &HistoryOf<S>, events: &[Event]) -> Option<Self> {
         // Most objects are not grow-only sets, which the first operation already shows.
@@ -108,7 +108,7 @@ impl GrowOnlySet {
         Some(Self { spans, elements })
     }
 
-    /// What makes the first `len` events impossible.
+    /// The conflict that makes the first `len` events impossible.
     pub fn conflict(&self, len: usize) -> Option<Conflict> {
         let conflict = |reason, spans: &[usize]| {
             Some(Conflict {

@@ -1,11 +1,11 @@
-//! What a check may cost, and the meter that enforces it.
+//! The limits of a check, and the meter that enforces them.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use crate::verdict::Unknown;
 
-/// What a check may cost.
+/// The limits of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// The most steps of the specification. Time is proportional to it.
@@ -55,12 +55,12 @@ impl Default for Effort<'_> {
     }
 }
 
-/// The clock is read after so much work. The unit is a configuration, or
-/// [`OPERATIONS_PER_WORK`] operations in flight that could take effect in it.
+/// The clock is read after this much work. The unit is a configuration, or [`OPERATIONS_PER_WORK`]
+/// operations in flight that could take effect in it.
 const WORK_PER_TIME_CHECK: usize = 2_048;
 pub(super) const OPERATIONS_PER_WORK: usize = 8;
 
-/// What a search has cost so far.
+/// The cost of a search so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Meter {
     pub limits: Limits,
@@ -72,7 +72,7 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// Checks the limits of a search that holds so many configurations and operations in flight.
+    /// Checks the limits of a search that holds this many configurations and operations in flight.
     #[inline]
     pub fn check(
         &mut self,

@@ -43,22 +43,22 @@ pub(super) trait Mask: Clone + Debug + Default + PartialEq + Eq + Hash {
         (0..self.words(self)).map(|index| self.word(index).count_ones()).sum()
     }
 
-    /// What is in both.
+    /// The intersection.
     fn and(&self, other: &Self) -> Self {
         self.merged(other, |one, two| one & two)
     }
 
-    /// What is in this set and not in the other.
+    /// The slots in this set that are not in the other.
     fn without(&self, other: &Self) -> Self {
         self.merged(other, |one, two| one & !two)
     }
 
-    /// What is in either.
+    /// The union.
     fn or(&self, other: &Self) -> Self {
         self.merged(other, |one, two| one | two)
     }
 
-    /// Word by word.
+    /// Merges two sets word by word.
     fn merged(&self, other: &Self, merge: impl Fn(u64, u64) -> u64) -> Self {
         let mut merged = Self::default();
         for index in 0..self.words(other) {
@@ -156,7 +156,7 @@ mod tests {
 
     use super::*;
 
-    /// What a set does, held against the library's.
+    /// Compares the set's behaviour with that of the standard library's set.
     fn is_a_set<M: Mask>(changes: &[(usize, bool)], other: &BTreeSet<usize>) -> Result<(), TestCaseError> {
         let (mut mask, mut model) = (M::default(), BTreeSet::new());
         for &(slot, insert) in changes.iter().filter(|change| change.0 < M::SLOTS_MAX) {

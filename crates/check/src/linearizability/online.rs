@@ -1,11 +1,11 @@
-//! Checks a run while it goes on, with bounded memory.
+//! Checks a run while it is running, with bounded memory.
 //!
 //! The search needs the outcome of an operation at its invocation, but the outcome is known only
 //! later. So events wait in a queue until the outcome of the operation at its head is decided, and
 //! then the search processes them. The queue is as long as the longest operation takes, and the
 //! search only keeps the operations in flight and the possible configurations. So memory does not
 //! grow with the run, except for abandoned operations that never show an effect, since these stay
-//! possible for ever.
+//! possible forever.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -92,7 +92,7 @@ impl<S: Specification + Clone> Online<S> {
         Ok(())
     }
 
-    /// The client gives up waiting: whether the operation takes effect is unknown for ever.
+    /// The client gives up waiting: whether the operation takes effect is unknown forever.
     ///
     /// # Errors
     /// The operation is not in flight.

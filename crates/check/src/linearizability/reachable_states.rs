@@ -40,7 +40,7 @@ pub(super) fn first_unreachable<S: Specification>(
 }
 
 /// All states that the operations of a history can reach in any order, any number of times, with
-/// any output. Nothing if there are too many.
+/// any output. `None` if there are too many.
 pub(super) fn reachable_states<S: Specification>(spec: &S, history: &HistoryOf<S>) -> Option<Vec<S::State>> {
     let mut reachable = ReachableStates::new(spec);
     for operation in history.operations() {
@@ -68,7 +68,7 @@ impl<'a, S: Specification> ReachableStates<'a, S> {
         Self { spec, states: vec![spec.initial()], actions: Vec::new(), known: FastMap::default() }
     }
 
-    /// Adds an operation; returns nothing if a limit is reached.
+    /// Adds an operation; returns `None` if a limit is reached.
     fn add(&mut self, action: Action<'a, S>) -> Option<()> {
         let answers = self.known.entry(action.0).or_default();
         if answers.contains(&action.1) {

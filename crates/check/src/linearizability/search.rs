@@ -33,7 +33,7 @@ pub(super) use in_any_width;
 /// A search of one part of an object. Its methods are those of [`Frontier`].
 #[derive(Clone, Debug)]
 pub(super) struct Search {
-    /// The name of the part; nothing for the whole object.
+    /// The name of the part; `None` for the whole object.
     partition: Option<String>,
     pub meter: Meter,
     pub frontier: AnyWidth,
@@ -48,7 +48,7 @@ impl Search {
         }
     }
 
-    /// Makes room for so many operations in flight.
+    /// Makes room for this many operations in flight.
     pub fn reserve(&mut self, slots: usize) {
         self.frontier = match &self.frontier {
             AnyWidth::Narrow(narrow) if slots > Words::<1>::SLOTS_MAX => AnyWidth::Wide(narrow.widened()),

@@ -25,12 +25,12 @@ use super::limits::TimeLimit;
 const OVERWRITE_COSTS: [u32; 4] = [6, 1, 3, 16];
 /// The limits of the first beam search, before conflict learning.
 const BEAM_FIRST: BeamLimits = BeamLimits { width_max: 64, configurations_max: 1_024, steps_max: 20_000 };
-/// Each later beam search may take one in so many of all steps, and at most so many steps.
+/// Each later beam search may take one in this many of all steps, and at most this many steps.
 const BEAM_STEPS_SHARE: u64 = 4 * OVERWRITE_COSTS.len() as u64;
 const BEAM_STEPS_MAX: u64 = 20_000_000;
 /// The steps of the first conflict learning, before the beam search gets greater limits.
 const LEARNING_STEPS_FIRST: u64 = 400_000;
-/// Conflict learning may then take one in so many of all steps.
+/// Conflict learning may then take one in this many of all steps.
 const LEARNING_STEPS_SHARE: u64 = 2;
 
 impl<'a> Checker<'a> {
@@ -70,7 +70,7 @@ impl<'a> Checker<'a> {
         Unknown::Configurations { configurations_max, operations_returned, open }.into()
     }
 
-    /// Tries the other searches after the frontier has become too large so many times before.
+    /// Tries the other searches after the frontier has become too large this many times before.
     fn other_searches(&self, round: usize, progress: &mut Progress<'a>, events: &[Event]) -> Option<Verdict> {
         let cost = *OVERWRITE_COSTS.get(round)?;
         let beam = BeamLimits {

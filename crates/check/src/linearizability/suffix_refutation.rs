@@ -1,7 +1,7 @@
 //! Refutes the end of a long history, whatever came before it.
 //!
-//! What makes a late response impossible is mostly near it. Older operations matter only because
-//! they are over. So the history is cut, and of everything before the cut only one thing is
+//! The cause of an impossible late response is usually near it. Older operations matter only
+//! because they are over. So the history is cut, and of everything before the cut only one thing is
 //! assumed: which *kinds* of operations (by input and output) may still take effect after it.
 //!
 //! - At the cut, any state is possible that the operations of the whole history can reach in any
@@ -51,7 +51,7 @@ enum AtCut {
     /// In flight, with unrestricted effects: it has no response, only reads, or there are too many
     /// others.
     Unknown,
-    /// Over.
+    /// Completed before the cut.
     Past,
 }
 
@@ -60,7 +60,7 @@ enum AtCut {
 const EITHER_MAX: usize = 5;
 
 impl<'a, S: Specification> Suffix<'a, S> {
-    /// The last `events` events of the history; nothing if the object has too many states.
+    /// The last `events` events of the history; `None` if the object has too many states.
     pub(crate) fn new(spec: &'a S, history: &'a HistoryOf<S>, events: usize) -> Option<Self> {
         let states = reachable_states(spec, history)?;
         let (before, events) = history.events().split_at(history.events().len().saturating_sub(events));

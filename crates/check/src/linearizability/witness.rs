@@ -24,7 +24,7 @@ use crate::specification::{Effect, HistoryOf, Specification};
 
 use super::limits::TimeLimit;
 
-/// How far the search goes.
+/// The limits of the search.
 #[derive(Clone, Copy, Debug)]
 pub struct WitnessLimits {
     /// The most steps of the specification.

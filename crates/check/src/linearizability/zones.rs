@@ -49,7 +49,7 @@ pub(super) struct Accesses {
 const FIRST: u32 = 0;
 
 impl Accesses {
-    /// The accesses of one part of the object. Nothing if there are operations other than reads and
+    /// The accesses of one part of the object. `None` if there are operations other than reads and
     /// writes, or if some value was written twice.
     pub fn new<S: Specification>(spec: &S, history: &HistoryOf<S>, events: &[Event]) -> Option<Self> {
         let mut values = Numbering::default();

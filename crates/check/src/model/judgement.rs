@@ -1,5 +1,4 @@
-//! What a checker says about a history and a model, in types for programs and in sentences for
-//! people.
+//! A checker's result for a history and a model, as types for programs and as sentences for people.
 
 use std::fmt;
 
@@ -7,25 +6,25 @@ use super::Model;
 use crate::history::OperationId;
 use crate::verdict::{OperationSummary, Verdict};
 
-/// What a checker found about one model.
+/// A checker's result for one model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
     /// The model that was judged.
     pub model: Model,
-    /// What was found.
+    /// The finding.
     pub finding: Finding,
 }
 
 /// Whether a history keeps a model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// It does.
+    /// The history keeps the model.
     Kept,
-    /// It does not, and this is why.
+    /// The history breaks the model, for this reason.
     Broken(Box<Breach>),
     /// No answer was found: the history may keep the model or break it.
     Unknown {
-        /// Why, as a clause: "the limit of 1000 steps was reached".
+        /// The reason, as a clause: "the limit of 1000 steps was reached".
         reason: String,
     },
 }
@@ -42,7 +41,7 @@ impl From<Breach> for Finding {
 pub struct Breach {
     /// The anomaly's name in the literature, where it has one.
     pub anomaly: Option<AnomalyName>,
-    /// What is wrong, in one sentence.
+    /// The violation, in one sentence.
     pub sentence: String,
     /// The operations (or transactions) that are impossible together, each described once.
     pub witness: Vec<OperationSummary>,
@@ -57,7 +56,7 @@ impl Breach {
     }
 }
 
-/// What the literature calls an anomaly: `WriteCORead`, `G-single-realtime`,
+/// The anomaly's name in the literature: `WriteCORead`, `G-single-realtime`,
 /// `G-nonadjacent (long fork)`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AnomalyName {

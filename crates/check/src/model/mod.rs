@@ -5,8 +5,8 @@
 //! their closure. A checker's result for a history and a model is a [`Judgement`]; several of them
 //! combine into a [`Summary`]: the strongest models that are kept, and the weakest that are broken.
 //!
-//! Two families do not compare, for their histories are of different things: single operations
-//! (reads and writes of keys, or operations of any object), and transactions of several operations.
+//! Two families are not comparable, because their histories differ: single operations (reads and
+//! writes of keys, or operations of any object), and transactions of several operations.
 //!
 //! ```text
 //! linearizable ──┬─> sequential ──┬─> causal-memory ────┬─> pram ────┬─> read-your-writes
@@ -25,11 +25,11 @@
 //!                                                            └─> transactional-causal ────^
 //! ```
 //!
-//! Often drawn otherwise: causal consistency does not imply that replicas ever agree, and in a
-//! history that ends it could not; so `eventual` follows from real time alone. Serializability and
-//! snapshot isolation do not mention sessions (Adya 1999), so without one they do not imply
-//! causality. Serializability implies snapshot isolation as a set of histories, though no snapshot
-//! need have been taken.
+//! Other diagrams often differ here: causal consistency does not imply that replicas ever agree,
+//! and in a history that ends it could not; so `eventual` follows from real time alone.
+//! Serializability and snapshot isolation do not mention sessions (Adya 1999), so without one they
+//! do not imply causality. Serializability implies snapshot isolation as a set of histories, though
+//! no snapshot need have been taken.
 
 mod judgement;
 mod names;
@@ -80,7 +80,8 @@ pub enum Model {
         /// How many versions count as newest, from 1: with 1 this is linearizability.
         versions: u32,
     },
-    /// Reads return what was current at most so long ago, Δ-atomicity (Golab, Li and Shah 2011).
+    /// Reads return a value that was current within a given time, Δ-atomicity (Golab, Li and Shah
+    /// 2011).
     StalenessTime {
         /// How long ago: with 0 this is linearizability.
         age_max: Duration,
@@ -156,7 +157,7 @@ impl Model {
         self.meets(weaker) || self.next_weaker().iter().any(|next| next.implies(weaker))
     }
 
-    /// Whether `weaker` is the same model, or the same one with a parameter that asks for no more.
+    /// Whether `weaker` is the same model, or the same one with a parameter that is no stricter.
     fn meets(self, weaker: Self) -> bool {
         match (self, weaker) {
             (Self::Linearizable, Self::StalenessVersions { .. } | Self::StalenessTime { .. }) => true,

@@ -9,7 +9,7 @@ use super::Model;
 /// A name that is no model's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownModel {
-    /// No model is called so.
+    /// No model has this name.
     #[error(
         "no consistency model is called {name:?}; expected one of linearizable, sequential, causal-convergence, \
          causal-memory, causal, pram, read-your-writes, monotonic-reads, monotonic-writes, writes-follow-reads, \
@@ -28,12 +28,12 @@ pub enum UnknownModel {
         model: &'static str,
         /// The argument.
         found: String,
-        /// What would be right.
+        /// The expected form.
         expected: &'static str,
     },
 }
 
-/// How long after the last write reads must agree, where nothing else is said.
+/// The default time after the last write from which reads must agree.
 const QUIET_DEFAULT: Duration = Duration::from_secs(1);
 
 const A_TIME: &str = "a number with a unit, as in 250us, 100ms or 2s";

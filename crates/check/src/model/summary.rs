@@ -74,8 +74,8 @@ pub(crate) fn judge_each(
     judged
 }
 
-/// The models that no other is beyond; `beyond(model, other)` says that `other` makes `model`
-/// superfluous.
+/// The models that no other makes superfluous; `beyond(model, other)` says that `other` makes
+/// `model` superfluous.
 fn extremes(models: &[Model], beyond: impl Fn(Model, Model) -> bool) -> Vec<Model> {
     let superfluous = |(index, model): (usize, Model)| {
         models.iter().enumerate().any(|(place, &other)| {

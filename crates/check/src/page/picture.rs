@@ -15,25 +15,25 @@ use crate::judge::{Answer, describe, named};
 /// A history, laid out. Positions are in pixels from the left.
 #[derive(Clone, Debug)]
 pub struct Picture {
-    /// What it is a picture of.
+    /// The picture's title.
     pub title: String,
-    /// What was found, in lines.
+    /// The verdict, in lines.
     pub verdict: String,
     /// The lanes, from top to bottom.
     pub lanes: Vec<Lane>,
-    /// In the order of invocation, one for each operation of the log.
+    /// The bars, one for each operation of the log, in the order of invocation.
     pub bars: Vec<Bar>,
     /// Disturbances of the system.
     pub bands: Vec<Band>,
-    /// What breaks a model, the first problem first.
+    /// The problems that break a model, the earliest first.
     pub problems: Vec<Problem>,
     /// The bars that are impossible already, taken together.
     pub core: Vec<usize>,
-    /// Bars in the order in which they take effect, of each part of the object.
+    /// For each part of the object, the bars in the order in which they take effect.
     pub orders: Vec<Vec<usize>>,
-    /// What stands before the number of an operation where the verdict names it: `#7`, `T7`.
+    /// The prefix of an operation's number in the verdict: `#7`, `T7`.
     pub mark: &'static str,
-    /// How wide it is.
+    /// The width.
     pub width: f64,
 }
 
@@ -42,7 +42,7 @@ pub struct Picture {
 pub struct Problem {
     /// Its bar.
     pub bar: usize,
-    /// What is wrong with it, as a clause.
+    /// The problem, as a clause.
     pub why: String,
 }
 
@@ -60,9 +60,9 @@ pub struct Bar {
     pub lane: usize,
     /// The name of its client.
     pub client: String,
-    /// Where it was invoked.
+    /// The position of its invocation.
     pub from: f64,
-    /// Where it ended; of an open one, where its text ends.
+    /// The position of its end; for an open operation, the end of its text.
     pub to: f64,
     /// Its input and output.
     pub label: String,
@@ -85,7 +85,7 @@ pub enum Kind {
     Returned,
     /// It did not happen.
     Failed,
-    /// It is not known.
+    /// The outcome is not known.
     Open,
 }
 
@@ -96,7 +96,7 @@ pub struct Band {
     pub from: f64,
     /// Where it ends.
     pub to: f64,
-    /// What it is.
+    /// The description.
     pub what: String,
 }
 
@@ -104,7 +104,7 @@ pub struct Band {
 const GAP: f64 = 10.0;
 /// Least distance between two bars of a lane.
 const LANE_GAP: f64 = 8.0;
-/// Width of a character of a label, and what is left free at its sides.
+/// Width of a character of a label, and the padding at its sides.
 pub(super) const CHARACTER_WIDTH: f64 = 7.25;
 const PADDING: f64 = 14.0;
 /// Longest label, in characters; the rest is shown on demand.
@@ -113,7 +113,7 @@ const LABEL_CHARACTERS_MAX: usize = 28;
 const OWN_LANES_MAX: usize = 12;
 
 impl Picture {
-    /// Lays a log out, with what was found about it.
+    /// Lays a log out, with its verdict.
     pub fn new(log: &Log, answer: &Answer, title: &str, verdict: &str) -> Self {
         let lane_of = lanes(log);
         let labels: Vec<String> =

@@ -1,4 +1,4 @@
-//! The picture as SVG: the whole history, or, of a long one, the part around the first problem.
+//! The picture as SVG: the whole history, or, for a long one, the part around the first problem.
 
 use std::fmt::Write as _;
 

@@ -36,8 +36,8 @@ impl KnownOrders<'_, '_, '_> {
     }
 
     /// The breach that a read returned something older than another write of its key, which was
-    /// known to its session. The chain leads from what was returned, if that was written, to the
-    /// read.
+    /// known to its session. The chain leads from the write that was returned, if there is one, to
+    /// the read.
     pub(super) fn older(&self, chain: &[u32], newer: u32, how_known: &str) -> Breach {
         let trace = self.graph.trace;
         let read = *chain.last().expect("it ends with the read");

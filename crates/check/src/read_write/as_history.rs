@@ -86,7 +86,7 @@ pub(super) struct Recent<V> {
 }
 
 impl<'t, 'h> Recent<Named<'t, 'h>> {
-    /// Reads may return one of so many versions, from 1.
+    /// Reads may return one of this many versions, from 1.
     pub(super) fn new(trace: &'t Trace<'h>, versions: u32) -> Self {
         let initial = Named { number: INITIAL_VALUE, is_key: false, trace };
         Self { register: Register { initial }, versions: versions.max(1) as usize }

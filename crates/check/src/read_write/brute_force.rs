@@ -15,7 +15,7 @@ use crate::model::Model;
 use crate::specification::Keyed;
 use crate::views::brute_force::{self as objects, Mask, Small};
 
-/// Whether the history keeps the model, or nothing where there is no definition here (transactions;
+/// Whether the history keeps the model, or `None` where there is no definition here (transactions;
 /// linearizability, whose definition is tried in [`crate::linearizability::brute_force`]).
 ///
 /// # Panics
@@ -63,7 +63,7 @@ struct Accesses<'a> {
     before: &'a [Mask],
 }
 
-/// By read: the write that it returned, or nothing for the initial value.
+/// By read: the write that it returned, or `None` for the initial value.
 type Sources = [Option<usize>];
 
 fn has(mask: Mask, index: usize) -> bool {
@@ -131,8 +131,8 @@ impl Accesses<'_> {
         self.closure(|one, other| self.session(one, other) || sources[other] == Some(one))
     }
 
-    /// Whether what a read returned is older than a write of its key: initial, or earlier in the
-    /// writer's session.
+    /// Whether the value that a read returned is older than a write of its key: initial, or earlier
+    /// in the writer's session.
     fn is_older(&self, source: Option<usize>, write: usize) -> bool {
         source.is_none_or(|source| self.session(source, write) && self.key(source) == self.key(write))
     }
@@ -180,7 +180,7 @@ impl Accesses<'_> {
         if (0..order.len()).any(|index| has(order[index], index)) {
             return false;
         }
-        // What each read has seen, through the reads of any session in its past.
+        // The writes that each read has seen, through the reads of any session in its past.
         let causality = self.causality(sources);
         !self.reads().any(|read| {
             self.reads().filter(|&before| before == read || has(causality[read], before)).any(|before| {

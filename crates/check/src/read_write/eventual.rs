@@ -8,7 +8,7 @@
 //! A write without a response ends when the first read that returned it does, since it may have
 //! taken effect until then. If nobody read it, it does not count. The guarantee follows from
 //! linearizability and from bounded staleness in time, but not from sequential or causal
-//! consistency, which allow a session to lag for ever.
+//! consistency, which allow a session to lag forever.
 //!
 //! One walk over the history decides it. If the quiet period extends past the end of the history,
 //! the model is kept.

@@ -163,7 +163,7 @@ impl<'t, 'h> Graph<'t, 'h> {
     }
 
     /// The version that a read returned: a write, or for the initial value of a key a number beyond
-    /// all operations. Nothing for a write.
+    /// all operations. `None` for a write.
     pub(super) fn version_read(&self, read: u32) -> Option<u32> {
         match self.source[read as usize] {
             NONE => None,

@@ -21,11 +21,11 @@ pub(super) struct KnownOrders<'g, 't, 'h> {
 /// The reads that have the write that they returned in their past.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Observers {
-    /// None: only sessions count.
+    /// No reads: only sessions count.
     Nobody,
-    /// Those of one chain.
+    /// The reads of one chain.
     Chain(u32),
-    /// All: that is causality.
+    /// All reads, which gives causality.
     Everybody,
 }
 
@@ -67,14 +67,14 @@ impl<'g, 't, 'h> KnownOrders<'g, 't, 'h> {
         Self { graph, observers, inferred: Vec::new(), latest: vec![NONE; graph.trace.len()] }
     }
 
-    /// Adds an order that rests on so many of those inferred before.
+    /// Adds an order that rests on this many of those inferred before.
     pub(super) fn infer(&mut self, before: u32, after: u32, rule: Rule, premises: usize) {
         let number = self.inferred.len() as u32;
         let previous = std::mem::replace(&mut self.latest[after as usize], number);
         self.inferred.push(Inferred { before, after, rule, premises: premises as u32, previous });
     }
 
-    /// What directly precedes an operation, by the first `known` inferred orders.
+    /// The direct predecessors of an operation, by the first `known` inferred orders.
     pub(super) fn before(&self, operation: u32, known: u32) -> impl Iterator<Item = (u32, Why)> + Clone {
         let graph = self.graph;
         let is_observed = match self.observers {

@@ -5,8 +5,8 @@
 //! candidates, and the problem is NP-hard (Bouajjani and others 2017). [`judge`] then takes these
 //! sound steps, in order:
 //!
-//! 1. Leave out reads with several candidates. The models are closed under removing reads, so what
-//!    is broken without them is broken with them.
+//! 1. Leave out reads with several candidates. The models are closed under removing reads, so a
+//!    model that is broken without them is broken with them.
 //! 2. Give each such read the candidate that was invoked last before the read returned, which a
 //!    correct store would most likely have returned. If that keeps the model, the model is kept.
 //! 3. If there are few combinations of candidates, try all of them.
@@ -31,7 +31,7 @@ pub(super) struct Sources {
     /// For each access: the write, [`INITIAL`], or [`NONE`] for writes, open reads, and reads with
     /// several candidates.
     settled: Vec<u32>,
-    /// Reads with several candidates, and these.
+    /// Reads with several candidates, each with its candidates.
     unsettled: Vec<(u32, Vec<u32>)>,
     /// The first read of a value that nobody wrote.
     thin_air: Option<u32>,

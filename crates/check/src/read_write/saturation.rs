@@ -17,8 +17,8 @@
 //! | causal memory | causality | the reads of each session |
 //! | sequential consistency | causality | all reads |
 //!
-//! What rule 1 says of a single read needs no repetition. For causality that gives the bad patterns
-//! of Bouajjani, Enea, Guerraoui and Hamza (POPL 2017, section 5), which are complete: CyclicCO,
+//! For a single read, rule 1 needs no repetition. For causality that gives the bad patterns of
+//! Bouajjani, Enea, Guerraoui and Hamza (POPL 2017, section 5), which are complete: CyclicCO,
 //! WriteCOInitRead and WriteCORead for causal consistency, and for causal convergence also
 //! CyclicCF, a cycle of causality and the *conflict order*, which is what rule 1 infers.
 //!
@@ -32,7 +32,7 @@
 //!
 //! # What it costs
 //! A pass walks all operations in topological order of what is known at first and raises their
-//! vector clocks: the number of operations times that of sessions. What is inferred against that
+//! vector clocks: the number of operations times that of sessions. An order inferred against that
 //! order takes effect in the next pass. Passes are repeated until nothing changes, usually a few
 //! times. Some histories need as many passes as they have writes, so there is a limit.
 
@@ -49,17 +49,17 @@ const PASSES_MAX: usize = 1_000;
 /// The reads that one order must explain together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Together {
-    /// Each for itself.
+    /// Each read by itself.
     Each,
-    /// Each for itself, and the conflict order is collected.
+    /// Each read by itself, and the conflict order is collected.
     EachWithConflicts,
-    /// Those of one chain.
+    /// The reads of one chain.
     Chain(u32),
-    /// All.
+    /// All reads.
     All,
 }
 
-/// Decides the models of the table, but for sequential consistency.
+/// Decides the models of the table, except sequential consistency.
 pub(super) fn decide(model: Model, graph: &Graph<'_, '_>, effort: Effort<'_>) -> Finding {
     let decided = match model {
         Model::Pram | Model::CausalMemory => each_session(model, graph, effort),
@@ -111,7 +111,7 @@ fn each_session(model: Model, graph: &Graph<'_, '_>, effort: Effort<'_>) -> Resu
     Ok(())
 }
 
-/// What must precede each operation in one order for all.
+/// The required predecessors of each operation in one order for all sessions.
 ///
 /// # Errors
 /// There is no such order.
@@ -119,7 +119,7 @@ pub(super) fn one_order(graph: &Graph<'_, '_>) -> Result<Clocks, Breach> {
     let orders = KnownOrders::new(graph, Observers::Everybody);
     let order = orders.topological()?;
     let mut saturation = Saturation::new(orders, Together::All);
-    // Where a limit ends it, not everything was inferred, but what was is right.
+    // If a limit ends the inference, it is incomplete but correct.
     saturation.run(&order)?;
     Ok(saturation.clocks)
 }
@@ -139,7 +139,7 @@ impl<'g, 't, 'h> Saturation<'g, 't, 'h> {
         Self { orders, together, clocks: Clocks::new(graph), last_readers }
     }
 
-    /// Makes passes until nothing changes; whether that was reached.
+    /// Makes passes until nothing changes; returns whether that point was reached.
     fn run(&mut self, order: &[u32]) -> Result<bool, Breach> {
         for pass in 0..PASSES_MAX {
             if !self.pass(order, pass == 0)? {
@@ -153,7 +153,7 @@ impl<'g, 't, 'h> Saturation<'g, 't, 'h> {
     /// earlier in the order. In the first pass, clocks only reach what is already known.
     ///
     /// # Errors
-    /// Reads are impossible: the one that returned first.
+    /// Some reads are impossible; the error is about the one that returned first.
     fn pass(&mut self, order: &[u32], is_first: bool) -> Result<bool, Breach> {
         let graph = self.orders.graph;
         let mut is_changed = false;

@@ -34,7 +34,7 @@ use crate::model::{Breach, Finding, Model};
 
 /// A read of something too old.
 struct Older {
-    /// From what was returned, if that was written, to the read: each before the next.
+    /// The chain from the returned write, if there is one, to the read; each precedes the next.
     chain: Vec<u32>,
     newer: u32,
     how_known: String,

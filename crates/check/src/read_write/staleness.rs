@@ -21,7 +21,8 @@ use crate::linearizability::{Effort, check_with};
 use crate::model::{Finding, Judgement};
 use crate::specification::Keyed;
 
-/// Decides whether reads are stale by fewer than so many versions, and at most so much time.
+/// Decides whether reads are stale by fewer than the given number of versions, and at most the
+/// given time.
 pub(super) fn decide(trace: &Trace<'_>, versions: u32, age_max: Duration, effort: Effort<'_>) -> Finding {
     let spec = Keyed::new(Recent::new(trace, versions));
     let history = as_history::history(trace, shifted(trace, age_max));

@@ -30,7 +30,7 @@ pub struct Trace<'h> {
     pub(crate) keys_count: usize,
     pub(crate) values_count: usize,
     pub(crate) events: &'h [Event],
-    /// The name of a key, or nothing if there is but one register.
+    /// The name of a key, or `None` if there is but one register.
     key_text: Box<dyn Fn(u32) -> Option<String> + Sync + 'h>,
     value_text: Box<dyn Fn(u32) -> String + Sync + 'h>,
 }
@@ -42,12 +42,12 @@ pub(crate) struct Access {
     pub(crate) session: u32,
     pub(crate) is_write: bool,
     pub(crate) key: u32,
-    /// What was written or returned; [`NO_VALUE`] for a read that was never answered.
+    /// The value written or returned; [`NO_VALUE`] for a read that was never answered.
     pub(crate) value: u32,
     pub(crate) invoked: Duration,
     /// `None` if it was never answered.
     pub(crate) returned: Option<Duration>,
-    /// Its place in the order of all events.
+    /// Its position in the order of all events.
     pub(crate) invoked_rank: u32,
     /// The same for its return; the largest number if it was never answered.
     pub(crate) returned_rank: u32,

@@ -10,7 +10,7 @@ use super::{Effect, Specification};
 /// A counter that wraps around at the ends of its range.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter {
-    /// What it shows before the first operation.
+    /// Its value before the first operation.
     pub initial: i64,
 }
 
@@ -21,7 +21,7 @@ pub enum CounterInput {
     Read,
     /// Add to the value.
     Add(i64),
-    /// Add to the value, and return what it is then.
+    /// Add to the value, and return the new value.
     AddAndGet(i64),
 }
 

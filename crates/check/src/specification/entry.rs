@@ -11,8 +11,8 @@ use super::{Access, Effect, Specification};
 /// A text that may be missing.
 #[derive(Clone, Debug, Default)]
 pub struct Entry {
-    /// What is there before the first operation. Some stores do not tell a missing key from an
-    /// empty text; in a history of such a store, without deletions, an empty text is there.
+    /// The text before the first operation. Some stores do not distinguish a missing key from an
+    /// empty text; for a history of such a store, without deletions, this is an empty text.
     pub initial: Option<Arc<str>>,
 }
 
@@ -25,13 +25,13 @@ pub enum EntryInput {
     Put(Arc<str>),
     /// Add to the end of the text; a missing one is empty.
     Append(Arc<str>),
-    /// Take the text away.
+    /// Remove the text.
     Delete,
     /// Replace the text by `new` if it is `expected`.
     CompareAndSwap {
-        /// What must be there.
+        /// The expected text.
         expected: Option<Arc<str>>,
-        /// What is there afterwards.
+        /// The new text.
         new: Arc<str>,
     },
 }
@@ -39,7 +39,7 @@ pub enum EntryInput {
 /// The output of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryOutput {
-    /// What a get found.
+    /// The text that a get found.
     Value(Option<Arc<str>>),
     /// A put, an append or a deletion was done.
     Done,

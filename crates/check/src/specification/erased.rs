@@ -1,8 +1,8 @@
 //! Type erasure for specifications.
 //!
 //! # The problem
-//! What judges and explains a history is generic over specifications. A dozen kinds of objects
-//! would compile it a dozen times, which took most of the build time of the whole program.
+//! The code that judges and explains a history is generic over specifications. A dozen kinds of
+//! objects would compile it a dozen times, which took most of the build time of the whole program.
 //!
 //! # How it works
 //! [`erase`] puts a specification behind a pointer, and its inputs, outputs and states into an
@@ -23,8 +23,7 @@ use super::{Access, Contradiction, Effect, Growth, Specification};
 use crate::hashing::hash_of;
 use crate::history::History;
 
-/// A value whose type only its specification knows. `T` is the trait of what else can be done with
-/// it.
+/// A value whose type only its specification knows. `T` is the trait with its other operations.
 pub(crate) struct Erased<T: ?Sized>(Arc<T>);
 
 /// Values that can be compared for equality.

@@ -13,7 +13,7 @@ use super::{Access, Effect, Growth, Specification};
 /// An object for every key, each with the inner specification.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Keyed<S, K> {
-    /// What is at each key.
+    /// The specification of each key's object.
     pub inner: S,
     key: std::marker::PhantomData<K>,
 }

@@ -22,7 +22,7 @@ pub struct Lock;
 pub enum LockInput {
     /// Take the lock for this owner, if it is free.
     Acquire {
-        /// Any number that tells owners apart.
+        /// Any number that distinguishes owners.
         owner: u64,
     },
     /// Give back the lock that this owner holds.

@@ -63,12 +63,12 @@ pub enum Access<T> {
     Write(T),
 }
 
-/// What an operation does with a grow-only set. Elements are numbers from 0.
+/// The effect of an operation on a grow-only set. Elements are numbers from 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Growth {
     /// It adds an element that no other operation adds.
     Adds(usize),
-    /// Its answer is right exactly where these elements are in, and no others.
+    /// Its answer is correct exactly when the set has these elements and no others.
     Shows(Vec<usize>),
     /// It changes nothing and was not answered.
     Nothing,
@@ -89,9 +89,9 @@ pub type HistoryOf<S> = History<<S as Specification>::Input, <S as Specification
 
 /// A sequential specification.
 pub trait Specification {
-    /// What a client sends.
+    /// A client's request.
     type Input: Clone + Debug + Eq + Hash;
-    /// What a client receives.
+    /// The response that a client receives.
     type Output: Clone + Debug + Eq;
     /// The state of the object.
     type State: Clone + Debug + Eq + Hash;
@@ -112,7 +112,7 @@ pub trait Specification {
     ) -> Option<Self::State>;
 
     /// Whether `output` is correct for `input` in `state`, if that is cheaper to find out than by a
-    /// [`step`](Self::step). A search asks this about more operations than it then linearizes.
+    /// [`step`](Self::step). A search calls this for more operations than it then linearizes.
     /// Returning nothing is always correct.
     fn is_legal(
         &self,
@@ -182,7 +182,7 @@ pub trait Specification {
     }
 
     /// Whether `other` belongs to the operations of which at least one must precede `input` for
-    /// `output` to be correct, whatever else came before. Nothing if the output proves no such
+    /// `output` to be correct, whatever else came before. `None` if the output proves no such
     /// thing, which is always a correct result.
     fn is_source(&self, other: &Self::Input, input: &Self::Input, output: &Self::Output) -> Option<bool> {
         let _ = (other, input, output);

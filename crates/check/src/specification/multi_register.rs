@@ -11,7 +11,7 @@ use std::hash::Hash;
 
 use super::{Effect, Specification};
 
-/// Registers by key, all of which hold the same before they are written.
+/// Registers by key, all of which hold the same value before they are written.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MultiRegister<K, V> {
     /// The value of every register before the first operation.
@@ -49,9 +49,9 @@ where
     V: Clone + Debug + Eq + Hash,
 {
     type Input = Vec<RegisterPart<K, V>>;
-    /// What the reads returned, in their order; nothing where that is not known.
+    /// The values that the reads returned, in order; `None` where a value is not known.
     type Output = Vec<Option<V>>;
-    /// Registers that hold what all held at first are not in the map.
+    /// Registers that hold the initial value are not in the map.
     type State = BTreeMap<K, V>;
     /// The key, of a transaction that concerns one alone.
     type Partition = K;

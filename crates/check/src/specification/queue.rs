@@ -32,7 +32,7 @@ impl<V> Default for Queue<V> {
 }
 
 impl<V: Clone + Ord> Queue<V> {
-    /// A queue with what the dequeues of `history` prove, and which must be used with that history
+    /// A queue with the evidence from the dequeues of `history`. It must be used with that history
     /// alone. Only values that are enqueued once and dequeued once prove anything.
     pub fn for_history(history: &History<QueueInput<V>, QueueOutput<V>>) -> Self {
         let mut times: BTreeMap<&V, (usize, usize)> = BTreeMap::new();
@@ -98,7 +98,7 @@ pub enum QueueOutput<V> {
 impl<V: Clone + Debug + Ord + Hash> Specification for Queue<V> {
     type Input = QueueInput<V>;
     type Output = QueueOutput<V>;
-    /// The elements, the front first; nothing for one that is never dequeued.
+    /// The elements, the front first; `None` for one that is never dequeued.
     type State = VecDeque<Option<V>>;
     type Partition = Infallible;
 

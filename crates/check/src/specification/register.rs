@@ -9,7 +9,7 @@ use super::{Access, Effect, Specification};
 /// A register that is read and written.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register<V> {
-    /// What a read returns before the first write.
+    /// The value before the first write.
     pub initial: V,
 }
 

@@ -23,11 +23,11 @@ impl<V> Default for Set<V> {
 /// The input of a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SetInput<V> {
-    /// Put a value in.
+    /// Add a value.
     Add(V),
-    /// Take a value out.
+    /// Remove a value.
     Remove(V),
-    /// Whether a value is in.
+    /// Whether the set contains a value.
     Contains(V),
     /// All values.
     Elements,
@@ -38,7 +38,7 @@ pub enum SetInput<V> {
 pub enum SetOutput<V> {
     /// Whether adding or removing made a difference.
     Changed(bool),
-    /// Whether the value is in.
+    /// Whether the set contains the value.
     Contained(bool),
     /// All values.
     Elements(BTreeSet<V>),

@@ -64,8 +64,8 @@ impl Future {
 }
 
 impl<K: Clone + Ord> Texts<K> {
-    /// A store in which every key begins as `entry` says, with what the answers of `history` prove.
-    /// It must be used with that history alone.
+    /// A store in which every key begins as `entry` says, with the evidence from the answers of
+    /// `history`. It must be used with that history alone.
     pub fn for_history(entry: Entry, history: &History<At<K, EntryInput>, EntryOutput>) -> Self {
         let mut seen: BTreeMap<K, BTreeSet<Arc<str>>> = BTreeMap::new();
         let mut replaced = BTreeSet::new();

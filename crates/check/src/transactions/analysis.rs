@@ -2,7 +2,7 @@
 //!
 //! The strongest order is tried first. If reads, writes, sessions and real time together form no
 //! cycle, every model is kept. Otherwise every cycle lies within the strongly connected components
-//! found by then, and only these are looked at further.
+//! found by then, and only these are examined further.
 
 use std::collections::BTreeMap;
 

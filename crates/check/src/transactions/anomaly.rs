@@ -25,7 +25,7 @@ named_enum! {
     /// An anomaly, by its name in the literature.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Anomaly {
-        /// A read returned what nobody wrote.
+        /// A read returned a value that was never written.
         GarbageRead = "garbage read",
         /// A list that was read has one element twice.
         DuplicateElements = "duplicate elements",
@@ -35,7 +35,7 @@ named_enum! {
         G1a = "G1a",
         /// A committed write built on what an aborted one wrote.
         DirtyUpdate = "dirty update",
-        /// A transaction read what another overwrote itself before it committed (Adya: G1b,
+        /// A transaction read a value that its writer overwrote before it committed (Adya: G1b,
         /// intermediate read).
         G1b = "G1b",
         /// The versions of one key, each written by a transaction that had read the previous one,
@@ -57,8 +57,8 @@ named_enum! {
         LostUpdate = "lost update",
         /// Any other cycle with several anti-dependencies, no two of them in a row.
         GNonadjacent = "G-nonadjacent",
-        /// A G-nonadjacent in which two that only read disagree in which of two writes came first
-        /// (Sovran: long fork).
+        /// A G-nonadjacent in which two read-only transactions disagree about which of two writes
+        /// came first (Sovran: long fork).
         LongFork = "long fork",
         /// A G2-item of two transactions that each wrote a key which the other one had read
         /// (Berenson: A5B).
@@ -72,7 +72,7 @@ named_enum! {
 }
 
 impl Anomaly {
-    /// The class of its cycle. For an anomaly that is no special case, itself.
+    /// The class of its cycle; an anomaly that is not a special case is its own class.
     pub fn class(self) -> Self {
         match self {
             Self::FracturedRead | Self::LostUpdate => Self::GSingle,
@@ -87,7 +87,7 @@ impl Anomaly {
         (self.class() != self).then(|| self.name())
     }
 
-    /// What it means, as a clause.
+    /// Its meaning, as a clause.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::GarbageRead => "a read returned what nobody wrote",
@@ -119,10 +119,10 @@ impl Anomaly {
     }
 }
 
-/// Which order between transactions a cycle needs, beyond what they read and wrote.
+/// The order between transactions that a cycle needs, beyond their reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Order {
-    /// None.
+    /// No further order.
     Data,
     /// The order of a session.
     Process,
@@ -154,7 +154,7 @@ pub struct Step {
     pub from: TransactionId,
     /// The one that comes after.
     pub to: TransactionId,
-    /// How.
+    /// The kind of dependency.
     pub dependency: Dependency,
     /// The operations that prove it, in words.
     pub justification: String,
@@ -170,20 +170,20 @@ impl Step {
 /// Transactions that show an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
-    /// What they show.
+    /// The anomaly that they show.
     pub anomaly: Anomaly,
     /// The order that the anomaly depends on.
     pub order: Order,
-    /// The weakest model, of those that need no more than this order, that it breaks.
+    /// The weakest model that it breaks, among those that need no more than this order.
     pub breaks: Model,
-    /// The transactions, in the order of the cycle where there is one, and behind them others that
+    /// The transactions, in the order of the cycle where there is one, and after them others that
     /// prove its steps.
     pub transactions: Vec<TransactionId>,
     /// Each of them in words.
     pub descriptions: Vec<String>,
     /// The cycle, if it is one: it starts with the first transaction and comes back to it.
     pub steps: Vec<Step>,
-    /// What happened, in a sentence.
+    /// The anomaly, in a sentence.
     pub sentence: String,
 }
 

@@ -55,7 +55,7 @@ struct Transaction {
     operations: Vec<Operation>,
 }
 
-/// What each key holds: a list, or a register as a list of at most one value.
+/// The value of each key: a list, or a register as a list of at most one value.
 type State = BTreeMap<Key, Vec<Value>>;
 
 /// Whether `earlier` must come first, by what the model says of sessions and time.
@@ -76,7 +76,7 @@ fn must_precede(members: &[&Transaction], earlier: usize, later: usize, model: M
     }
 }
 
-/// Changes what a key holds by an operation on it.
+/// Applies an operation to the value of a key.
 fn apply(operation: &Operation, held: &mut Vec<Value>) {
     match operation {
         Operation::Append(_, value) => held.push(*value),
@@ -121,7 +121,7 @@ fn serial(members: &[&Transaction], model: Model, order: &mut Vec<usize>, state:
 #[derive(Clone, PartialEq)]
 enum Phase {
     Waiting,
-    /// Since when it runs, and the values that it will leave.
+    /// The time of its start, and the values that it will leave.
     Running(usize, State),
     /// When it committed.
     Done(usize),

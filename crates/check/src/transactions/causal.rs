@@ -12,7 +12,7 @@
 //! needed.
 //!
 //! # Costs
-//! What a transaction had seen is a vector clock with one number per session. It is kept until the
+//! The past of a transaction is a vector clock with one number per session. It is kept until the
 //! last successor has been visited. A read looks up the newest write of its key in each session
 //! that wrote the key, so the time is the number of reads times the number of those sessions.
 
@@ -188,8 +188,8 @@ fn newest_seen(mut writers: &[Writer], clock: &[u32]) -> impl Iterator<Item = Wr
 
 /// An order in which sources come first by a depth-first search, or `None` if there is none.
 fn order<I: Iterator<Item = u32>>(counts: &[bool], sources_of: impl Fn(usize) -> I) -> Option<Vec<u32>> {
-    // Histories are mostly in such an order already: walk them once, and return to what was not
-    // ready.
+    // Histories are mostly in such an order already: walk them once, and return to the transactions
+    // that were not ready.
     let count = counts.len();
     let mut is_done = vec![false; count];
     let mut is_open = vec![false; count];

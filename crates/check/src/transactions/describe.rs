@@ -13,7 +13,7 @@ const ELEMENTS_SHOWN_MAX: usize = 6;
 /// Most operations of a transaction that are written.
 const OPERATIONS_SHOWN_MAX: usize = 12;
 
-/// A transaction in words: who, what, and how it ended.
+/// A transaction in words: its session, its operations and its outcome.
 pub(super) fn transaction(history: &History, id: TransactionId) -> String {
     let header = history.header(id);
     let operations = history.operations(id);
@@ -99,7 +99,7 @@ pub(super) fn justification(
     }
 }
 
-/// What a transaction read, as a clause.
+/// A transaction's read, as a clause.
 pub(super) fn shown(history: &History, reader: TransactionId, key: u32) -> String {
     format!("{reader} read {} = {}", history.key_name(history.key(key)), read(history, reader, key))
 }
@@ -108,7 +108,7 @@ fn value_name(history: &History, value: Option<i64>) -> String {
     value.map_or_else(|| "nothing".into(), |value| history.value_name(Value(value)))
 }
 
-/// What a transaction read from a key first.
+/// A transaction's first read of a key.
 fn read(history: &History, id: TransactionId, key: u32) -> String {
     let stored = history.stored(id.0);
     let index = stored.iter().position(|operation| {

@@ -71,7 +71,7 @@ pub(super) struct DirectAnomaly {
 
 impl Facts {
     /// The facts without reads and anomalies. `chains` has the writes of each key's chain, and
-    /// `is_unordered` tells by its position whether a write comes after the chain.
+    /// `is_unordered` decides by its position whether a write comes after the chain.
     pub fn of_writes(
         history: &History,
         writes: &Writes,
@@ -108,7 +108,7 @@ impl Facts {
         }
     }
 
-    /// The writers in the chain after the version that was read; nothing for an unordered version.
+    /// The writers in the chain after the version that was read; `None` for an unordered version.
     pub fn chain_after(&self, read: &Read) -> Option<impl Iterator<Item = u32>> {
         let next = match read.source {
             Source::Initial => 0,

@@ -31,12 +31,12 @@ use super::operation::{Header, Key, Kind, Operation, Status, Value};
 use crate::generate::Random;
 use crate::model::Model;
 
-/// How a generated history looks.
+/// The shape of a generated history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// What all choices are drawn from.
+    /// The seed of all choices.
     pub seed: u64,
-    /// What the keys hold.
+    /// The kind of values that the keys hold.
     pub kind: Kind,
     /// Sessions that are busy all the time.
     pub sessions: u64,
@@ -56,7 +56,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// Ten sessions on ten keys, up to four operations a transaction, thirty-two writes a key.
+    /// Ten sessions on ten keys, up to four operations per transaction, thirty-two writes per key.
     pub fn new(seed: u64, kind: Kind, transactions: usize) -> Self {
         Self {
             seed,
@@ -84,7 +84,7 @@ pub struct Plant {
 /// A history that keeps `model` by construction.
 ///
 /// # Panics
-/// When the shape has no session, key or operation, or the model is not a transactional one.
+/// Panics if the shape has no session, key or operation, or the model is not a transactional one.
 pub fn history(shape: Shape, model: Model) -> History {
     build(shape, model).finish()
 }
@@ -139,7 +139,7 @@ struct Cell {
 struct Running {
     invoked: Duration,
     snapshot: u64,
-    /// Which cells, and what is written there if anything.
+    /// The cells, each with the value to write, if any.
     plan: Vec<(usize, Option<Value>)>,
 }
 
@@ -271,7 +271,7 @@ impl Database {
         self.builder.push(header, &operations).expect("the store makes good transactions");
     }
 
-    /// What a transaction sees and does, on a snapshot.
+    /// Executes a transaction on a snapshot.
     fn execute(&mut self, snapshot: u64, plan: &[(usize, Option<Value>)]) -> Vec<Operation> {
         let is_list = self.shape.kind == Kind::ListAppend;
         let mut operations = Vec::with_capacity(plan.len());

@@ -124,7 +124,7 @@ impl Kinds {
     pub const ANTI: Self = Self(1 << Dependency::ReadWrite as u8);
     pub const PROCESS: Self = Self(1 << Dependency::Process as u8);
     pub const REAL_TIME: Self = Self(1 << Dependency::RealTime as u8);
-    /// What transactions read and wrote.
+    /// The dependencies from reads and writes.
     pub const DATA: Self = Self::WRITES.and(Self::READS).and(Self::ANTI);
 
     pub const fn and(self, other: Self) -> Self {
@@ -212,8 +212,7 @@ impl View<'_> {
         if cursor == 0 && is_commit == 0 && !is_junction {
             return Some((point + 1, Label::onward(), 1));
         }
-        // For snapshots, edge `index` is looked at under cursor `index + 1`, for 0 leads to the
-        // commit.
+        // For snapshots, edge `index` has cursor `index + 1`, because 0 leads to the commit.
         let shift = u32::from(is_commit == 0 && !is_junction);
         for (index, edge) in edges.iter().enumerate().skip((cursor - shift.min(cursor)) as usize) {
             if !self.kinds.has(edge.label) {

@@ -13,9 +13,9 @@
 //! is stored as it is. A history of a million transactions with four operations each takes about
 //! 100 MB.
 //!
-//! What a transaction read is evidence only if it committed. A transaction of unknown outcome may
-//! have committed, and did if another committed transaction saw its writes. What it read is not
-//! known even then, since the answer never came.
+//! A transaction's reads are evidence only if it committed. A transaction of unknown outcome may
+//! have committed, and did if another committed transaction saw its writes. Its reads are not known
+//! even then, since the answer never came.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -64,14 +64,14 @@ pub(super) enum Stored {
     Write { key: u32, value: i64 },
     /// A read whose answer is not known.
     Unseen { key: u32 },
-    /// Read a register; `None` stands apart as [`Stored::Nil`].
+    /// Read a register; `None` is stored separately as [`Stored::Nil`].
     Value { key: u32, value: i64 },
     /// Read the initial value of a register.
     Nil { key: u32 },
     /// Read the first `length` elements of the key's longest list, followed by `own` appends of the
     /// same transaction.
     Prefix { key: u32, length: u32, own: u32 },
-    /// Read a list that is not a prefix of the longest one. It is stored at this place among the
+    /// Read a list that is not a prefix of the longest one. It is stored at this index among the
     /// strays.
     Stray { key: u32, start: u32, length: u32 },
 }
@@ -131,7 +131,7 @@ impl History {
     /// A transaction's session, outcome and times.
     ///
     /// # Panics
-    /// When there is no such transaction.
+    /// Panics if there is no such transaction.
     pub fn header(&self, transaction: TransactionId) -> Header {
         let record = self.records[transaction.index()];
         let time = |nanoseconds| (nanoseconds != NEVER).then(|| Duration::from_nanos(nanoseconds));
@@ -143,11 +143,11 @@ impl History {
         }
     }
 
-    /// A transaction's operations. What a transaction that did not commit read is
+    /// A transaction's operations. A read of a transaction that did not commit is
     /// [`Operation::Unseen`].
     ///
     /// # Panics
-    /// When there is no such transaction.
+    /// Panics if there is no such transaction.
     pub fn operations(&self, transaction: TransactionId) -> Vec<Operation> {
         let stored = self.stored(transaction.0);
         (0..stored.len()).map(|index| self.operation(stored, index)).collect()
@@ -163,7 +163,7 @@ impl History {
         self.value_names.get(&value).cloned().unwrap_or_else(|| value.0.to_string())
     }
 
-    /// Whether the times say what came first, but not when.
+    /// Whether the times give only an order.
     pub(super) fn are_times_only_an_order(&self) -> bool {
         self.are_times_only_an_order
     }
@@ -239,7 +239,7 @@ pub enum HistoryError {
     Mixed {
         /// The transaction's number.
         transaction: usize,
-        /// The kind of what came before.
+        /// The kind of the earlier operations.
         expected: Kind,
         /// The kind of this operation.
         found: Kind,
@@ -251,7 +251,7 @@ pub enum HistoryError {
         transaction: usize,
         /// When it was invoked.
         invoked: Duration,
-        /// When it is said to have completed.
+        /// The claimed time of its completion.
         completed: Duration,
     },
     /// Too many operations.
@@ -276,17 +276,17 @@ impl Builder {
         Self::default()
     }
 
-    /// Says how people write a key that is not a number.
+    /// Sets the display name of a key that is not a number.
     pub fn name_key(&mut self, key: Key, name: impl Into<String>) {
         self.history.names.insert(key, name.into());
     }
 
-    /// Says how people write a value that is not a number.
+    /// Sets the display name of a value that is not a number.
     pub fn name_value(&mut self, value: Value, name: impl Into<String>) {
         self.history.value_names.insert(value, name.into());
     }
 
-    /// Says that the times only tell what came first. They count, but are not shown.
+    /// Declares that the times give only an order. They count, but are not shown.
     pub fn times_are_only_an_order(&mut self) {
         self.history.are_times_only_an_order = true;
     }
@@ -294,7 +294,7 @@ impl Builder {
     /// Adds a transaction.
     ///
     /// # Errors
-    /// When it cannot belong to the history; the history is as before then.
+    /// Fails if the transaction cannot belong to the history, which then stays unchanged.
     pub fn push(&mut self, header: Header, operations: &[Operation]) -> Result<TransactionId, HistoryError> {
         let transaction = self.history.records.len();
         self.admit(transaction, header, operations)?;
@@ -388,7 +388,7 @@ impl History {
         let own = appended().count();
         let has_own = appended().eq(list.iter().rev().take(own).map(|value| value.0));
         let own = if has_own { own } else { 0 };
-        // Other transactions see only what stands before the transaction's own appends. If these
+        // Other transactions see only the elements before the transaction's own appends. If these
         // are missing, the transaction contradicts itself, and the list is stored as it was read.
         let outer = &list[..list.len() - own];
         let trunk = &mut self.trunks[key as usize];

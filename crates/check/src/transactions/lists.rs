@@ -36,7 +36,7 @@ pub(super) fn facts(history: &History) -> Facts {
     reader.facts
 }
 
-/// What is known of each key's longest list.
+/// The facts about each key's longest list.
 struct Keys {
     /// The write of each element, [`NONE`] where nobody wrote it.
     chains: Groups,
@@ -79,7 +79,7 @@ impl Keys {
     }
 }
 
-/// What a transaction has done with a key so far.
+/// A transaction's use of a key so far.
 #[derive(Clone, Copy)]
 struct View {
     transaction: u32,
@@ -93,7 +93,7 @@ struct View {
 
 const UNTOUCHED: View = View { transaction: NONE, own: 0, newest: NONE, outer: NONE };
 
-/// Goes through the transactions and sees what each read.
+/// Walks the transactions and collects their reads.
 struct Reader<'a> {
     history: &'a History,
     writes: &'a Writes,

@@ -36,7 +36,7 @@
 //!
 //! # What it assumes
 //! No two writes write the same value to one key; otherwise the answer is unknown. All times are
-//! from one clock. What a transaction of unknown outcome read is not known.
+//! from one clock. The reads of a transaction of unknown outcome are not known.
 //!
 //! # Costs
 //! Lists take linear time, apart from sorting values and times. For registers, read committed and
@@ -87,7 +87,7 @@ pub struct Effort<'a> {
 }
 
 impl Default for Effort<'_> {
-    /// Some seconds.
+    /// The default allows a few seconds of search.
     fn default() -> Self {
         Self { steps_max: 400_000_000, time: None }
     }
@@ -99,10 +99,10 @@ impl Effort<'_> {
     }
 }
 
-/// What was found about a history.
+/// The findings about a history.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// One for each requested model.
+    /// One judgement for each requested model.
     pub judgements: Vec<Judgement>,
     /// Anomalies, one or a few for each name, each with the weakest model that it breaks.
     pub witnesses: Vec<Witness>,

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::time::Duration;
 
-/// A key. Any number that tells the keys of one history apart;
+/// A key. Any number that distinguishes the keys of one history;
 /// [`Builder::name_key`](super::Builder::name_key) gives it a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(pub u64);
 
-/// A value, or an element of a list. It tells which write wrote it: no two writes to one key write
-/// the same.
+/// A value, or an element of a list. It identifies its write: no two writes to one key write the
+/// same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Value(pub i64);
 
@@ -34,7 +34,7 @@ impl fmt::Display for TransactionId {
     }
 }
 
-/// What the keys of a history hold.
+/// The kind of values that the keys of a history hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Lists: writes append one element, reads return the whole list.
@@ -95,9 +95,9 @@ pub enum Operation {
     ReadList(Key, Vec<Value>),
     /// Wrote a register.
     Write(Key, Value),
-    /// Read a register; `None` before anybody wrote it.
+    /// Read a register; `None` before its first write.
     Read(Key, Option<Value>),
-    /// Read something, but what is not known.
+    /// Read a key, with an unknown result.
     Unseen(Key),
 }
 

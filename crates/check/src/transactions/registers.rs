@@ -37,13 +37,14 @@ pub(super) fn facts(history: &History) -> Facts {
     facts
 }
 
-/// What a transaction has read and written of one register so far.
+/// A transaction's reads and writes of one register so far.
 #[derive(Clone, Copy)]
 struct View {
     transaction: u32,
-    /// What it wrote last.
+    /// The value that it wrote last.
     own: Option<i64>,
-    /// What it read last from others: nothing yet, or a value, or that there was none.
+    /// Its last read of another transaction's write: no read yet, a value, or the absence of a
+    /// value.
     outer: Option<Option<i64>>,
 }
 

@@ -46,8 +46,8 @@ struct Run<'a> {
     /// Waiting points, the longest-waiting first. The first of them is forced when none is ready.
     stuck: VecDeque<u32>,
     is_done: Vec<bool>,
-    /// By key: the writer of the current version, how many readers it has still to come, and who is
-    /// about to write.
+    /// By key: the writer of the current version, the number of its outstanding readers, and the
+    /// transaction that is about to write.
     current: Vec<u32>,
     to_come: Vec<u32>,
     running: Vec<u32>,
@@ -91,7 +91,7 @@ impl<'a> Run<'a> {
         run
     }
 
-    /// One point happens; false when all have.
+    /// Executes one point; returns false when all are done.
     fn go_on(&mut self) -> bool {
         while let Some(Reverse((_, point))) = self.ready.pop() {
             if self.is_done[point as usize] {

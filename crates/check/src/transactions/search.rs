@@ -46,15 +46,15 @@ const REACHABILITY_WORDS_MAX: usize = 16 << 20;
 const REACHABILITY_WORDS_FIRST: usize = 16;
 /// The most pairs of writers of one key for which orders are inferred.
 const PAIRS_MAX: usize = 4_000_000;
-/// The steps of the first search: so many per point, and at least so many.
+/// The steps of the first search: so many per point, and at least this many.
 const STEPS_FIRST_PER_POINT: u64 = 4;
 const STEPS_FIRST_MIN: u64 = 50_000;
 /// The factor by which the limit grows from search to search.
 const STEPS_FACTOR: u64 = 16;
-/// Another round of inference follows at once if at least one in so many open pairs was decided.
+/// Another round of inference follows at once if at least one in this many open pairs was decided.
 const PROGRESS: usize = 64;
 
-/// What was found.
+/// The result of the search.
 pub(super) enum Answer {
     /// There is such an order.
     Explained,
@@ -148,8 +148,8 @@ impl Inference<'_> {
         version_orders::search(self.question, &view, &guess.points, effort)
     }
 
-    /// One round of inference with at most so many words for reachability; an error is a graph with
-    /// a cycle.
+    /// One round of inference with at most this many words for reachability; an error is a graph
+    /// with a cycle.
     fn round(&mut self, words_max: usize) -> Result<Progress, Box<Graph>> {
         let graph = self.question.graph(&self.inferred.known);
         let view = self.question.view(&graph);

@@ -7,7 +7,7 @@ use crate::history::Event;
 use crate::model::Model;
 use crate::specification::{Effect, HistoryOf, Specification};
 
-/// Whether the history keeps the model, or nothing where there is no definition here.
+/// Whether the history keeps the model, or `None` where there is no definition here.
 ///
 /// # Panics
 /// The history has more than 32 operations.
@@ -227,8 +227,8 @@ impl<'a, S: Specification> Small<'a, S> {
             wanted & !(1 << index) & !sets[index] == 0 && self.explains(sets[index], &before, 0, index)
         };
         match model {
-            // Whatever this answer was given after, the updates that its session makes later
-            // follow.
+            // The later updates of this answer's session follow everything that the answer has
+            // seen.
             Model::WritesFollowReads => {
                 let place = self.order.iter().position(|&other| other == index).expect("all are in order");
                 self.order[..=place].iter().all(|&other| self.answered >> other & 1 == 0 || is_right(other))

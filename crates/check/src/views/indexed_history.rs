@@ -76,7 +76,7 @@ impl<'a, S: Specification> IndexedHistory<'a, S> {
         indexed
     }
 
-    /// The same with what outputs depend on: sources and parts.
+    /// The same with the dependencies of outputs: sources and parts.
     pub fn with_dependencies(mut self) -> Self {
         let operations = self.history.operations();
         let parts: Option<Vec<_>> = operations.iter().map(|each| self.spec.partition(&each.input)).collect();
@@ -110,7 +110,7 @@ impl<'a, S: Specification> IndexedHistory<'a, S> {
         self.history.operations()[index].output().is_some()
     }
 
-    /// The order problem of some operations. `is_visible` tells whether the output has to be
+    /// The order problem of some operations. `is_visible` returns whether the output has to be
     /// correct, in which case the operation is required, or nothing if the operation is left out.
     pub fn problem(&self, is_visible: impl Fn(usize) -> Option<bool>) -> Members {
         let mut problem = OrderProblem::default();

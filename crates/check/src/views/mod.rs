@@ -94,7 +94,7 @@ pub fn check_all<S: Specification>(
     judged
 }
 
-/// Judges a history by one of [`MODELS`]; the same holds of the specification.
+/// Judges a history by one of [`MODELS`]; the same restriction applies to the specification.
 pub fn check<S: Specification>(
     model: Model,
     spec: &S,

@@ -23,8 +23,8 @@ pub(super) fn sequential<S: Specification>(indexed: &IndexedHistory<'_, S>, effo
     }
 }
 
-/// The breach of sequential consistency that an order ends early, and why it cannot go on with the
-/// next operation of any session.
+/// The breach of sequential consistency that an order ends early, and why it cannot continue with
+/// the next operation of any session.
 pub(crate) fn sequential_breach(
     explained: usize,
     all: usize,

@@ -96,7 +96,7 @@ impl<'a> Budget<'a> {
         Self { effort, steps: 0 }
     }
 
-    /// The limit that was reached, if one was, by a search that has visited so many nodes.
+    /// The limit that was reached, if one was, by a search that has visited this many nodes.
     pub fn limit(&self, nodes: usize) -> Option<String> {
         let limits = self.effort.limits;
         if self.steps > limits.steps_max {
@@ -154,7 +154,7 @@ fn put(bits: &mut [u64], number: usize) {
 /// members, earliest invocation, earliest discovery.
 type Rank = (usize, Reverse<usize>, usize, Reverse<usize>, Reverse<usize>);
 
-/// A node without what rules 2 and 3 are about.
+/// A node without the parts that rules 2 and 3 concern.
 type Core<T> = (Box<[u32]>, Bits, T);
 
 struct Search<'a, 'b, S: Specification> {
@@ -162,7 +162,7 @@ struct Search<'a, 'b, S: Specification> {
     history: &'a HistoryOf<S>,
     problem: &'a OrderProblem,
     budget: &'a mut Budget<'b>,
-    /// By member: its session and its position in it; nothing if it has no response.
+    /// By member: its session and its position in it; `None` if it has no response.
     positions: Vec<Option<(usize, u32)>>,
     /// By member: its bit, if the frontier does not tell whether it has been placed.
     bits: Vec<Option<usize>>,
@@ -301,7 +301,7 @@ impl<S: Specification> Search<'_, '_, S> {
         Found::Nothing { placed: furthest.required, stuck, state: furthest.state }
     }
 
-    /// Notes a node; whether it is new and no visited one dominates it.
+    /// Notes a node; returns whether it is new and no visited one dominates it.
     fn visit(&mut self, node: &SearchNode<S::State>) -> bool {
         let part = |mask: fn(u64) -> u64| -> Bits {
             node.taken.iter().zip(&self.free).map(|(taken, free)| taken & mask(*free)).collect()
@@ -319,8 +319,8 @@ impl<S: Specification> Search<'_, '_, S> {
         !is_dominated
     }
 
-    /// Adds a node, after the reads that are legal there. `order` tells when its last operation
-    /// was invoked.
+    /// Adds a node, after the reads that are legal there. `order` says when its last operation was
+    /// invoked.
     fn wait(&mut self, mut node: SearchNode<S::State>, order: usize) {
         self.take_reads(&mut node);
         if !self.is_complete && !self.visit(&node) {
@@ -381,10 +381,10 @@ impl<S: Specification> Search<'_, '_, S> {
             }
             after.unseen = is_free.then(|| (member, node.state.clone()));
             after.frontier[chain] = reached.max(before) as u32;
-            // After all that were answered.
+            // These come after all answered operations.
             next.push((self.history.len() + problem.members[member].index, after));
         }
-        // A depth-first search looks first at what was added last.
+        // A depth-first search first explores the node that was added last.
         next.sort_by_key(|(order, _)| Reverse(*order));
         next.into_iter().for_each(|(order, after)| self.wait(after, order));
     }

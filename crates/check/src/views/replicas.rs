@@ -151,7 +151,7 @@ impl<'a, 'b, S: Specification> Replicas<'a, 'b, S> {
         }
     }
 
-    /// What an operation may have in its past, in any order that the model allows.
+    /// The operations that an operation may have in its past, in any order that the model allows.
     fn past(&self, session: usize, index: usize) -> Members {
         let indexed = self.indexed;
         let all_seen = || (0..indexed.history.len()).filter(|&index| self.seen[session][index]);

@@ -17,9 +17,9 @@
 //! *same* key only counts for monotonic reads.
 //!
 //! # Witness and proof
-//! The outputs are looked at one after the other. For a witness, the set that is found for an
-//! output is what it has seen. For a proof only what it has *certainly* seen counts: its only
-//! possible source, and each update without which no set makes it correct. What an output has seen
+//! The outputs are examined one after the other. For a witness, the set that is found for an output
+//! is what it has seen. For a proof only what it has *certainly* seen counts: its only possible
+//! source, and each update without which no set makes it correct. The set that an output has seen
 //! constrains later outputs of its session, and other sessions that see its updates, as the model
 //! says. Nothing counts as certain that another choice of sets could avoid. So if no set with all
 //! certain updates makes an output correct, the model is broken.
@@ -83,7 +83,7 @@ pub(super) fn certain_causes<S: Specification>(
     Ok(certain.causes)
 }
 
-/// What outputs have seen.
+/// The updates that outputs have seen.
 struct Visibility<'a, 'b, S: Specification> {
     indexed: &'a IndexedHistory<'a, S>,
     model: Model,
@@ -114,7 +114,7 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
         }
     }
 
-    /// Looks at all outputs; whether that changed what precedes the updates.
+    /// Examines all outputs, and returns whether that changed the predecessors of any update.
     fn look_at_all(&mut self) -> Result<bool, Finding> {
         let indexed = self.indexed;
         let mut is_changed = false;

@@ -1,5 +1,5 @@
-//! The fast checker against the definition, on random small histories, and against histories that
-//! are right by construction.
+//! Compares the fast checker with the definition on random small histories, and runs it on
+//! histories that are correct by construction.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -48,7 +48,7 @@ where
     })
 }
 
-/// The fast checker, all at once and online, says what the definition says.
+/// The fast checker agrees with the definition, both offline and online.
 fn agree<S: Specification + Clone>(spec: &S, history: &HistoryOf<S>) -> Result<bool, TestCaseError> {
     let expected = brute_force::is_linearizable(spec, history);
     let verdict = check(spec, history);

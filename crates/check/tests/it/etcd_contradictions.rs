@@ -46,7 +46,8 @@ fn alone(
     for (at, event) in early.into_iter().chain(late).enumerate() {
         let at = ms(at as u64);
         match *event {
-            // Each is a client of its own: it may have gone on meanwhile.
+            // Each operation gets its own client, since the original one may have continued
+            // meanwhile.
             Event::Invoked(index) => {
                 let id = recorder.invoke(Client(index as u64), at, operations[index].input.clone());
                 ids.insert(index, id.expect("time goes on"));
@@ -178,7 +179,7 @@ fn each_rule_names_its_operations() {
         (get("c", None, 4), &[2, 3]),
         // Nothing deleted it.
         (get("a", None, 4), &[0, 3]),
-        // More changes than were asked for.
+        // More changes than were requested.
         (put("d", "1", 9), &[3]),
     ] {
         let history = in_turn(others().into_iter().chain([last.clone()]));

@@ -35,7 +35,7 @@ fn lines(text: &str) -> String {
     text.lines().map(str::trim).filter(|text| !text.is_empty()).map(line).collect()
 }
 
-/// A write of 1, a write of 2 behind it, and a read of `read` behind both: 2 is right.
+/// A write of 1, then a write of 2, then a read of `read`: 2 is correct.
 const NAMES: &[(&str, &str)] = &[
     ("as Jepsen writes it", "process:P type:invoke f:F value:V|process:P type:ok f:F value:A"),
     ("client", "client:P type:invoke f:F value:V|client:P type:ok f:F value:A"),
@@ -80,7 +80,7 @@ fn other_names_say_the_same() {
     }
 }
 
-/// The answers come in another order than the questions, and only say which key they are of.
+/// The responses come in a different order than the requests, and name only their key.
 #[test]
 fn an_answer_ends_the_question_about_its_key() {
     let text = |who: [&str; 4]| {
@@ -127,7 +127,7 @@ fn an_answer_that_fits_two_questions_is_refused_with_their_lines() {
                type:invoke f:read\ntype:ok f:read value:1"), Worst::Kept);
 }
 
-/// Two reads at once by nobody in particular: which of them was answered matters only sometimes.
+/// Two concurrent reads without a process: it matters only sometimes which of them was answered.
 #[test]
 fn questions_that_are_the_same_leave_open_when_they_were_asked() {
     let text = |between: &str, one: i32, other: i32| {
@@ -146,7 +146,7 @@ fn questions_that_are_the_same_leave_open_when_they_were_asked() {
     assert!(reason.contains("line 3") && reason.contains("line 6"), "{reason}");
 }
 
-/// A client that asked again was not answered; one that is answered twice had two questions.
+/// A client that invokes again got no response; a client with two responses had two requests.
 #[test]
 fn missing_answers_leave_operations_open() {
     is(
@@ -254,7 +254,7 @@ fn transactions_may_have_maps_for_parts() {
     );
 }
 
-/// One line an operation, with both its times, in any order.
+/// One line per operation, with both its times, in any order.
 #[test]
 fn a_whole_operation_may_stand_in_one_line() {
     let text = |read: i32, begin: &str, end: &str| {
@@ -270,7 +270,7 @@ fn a_whole_operation_may_stand_in_one_line() {
         is(&text(2, begin, end), Worst::Kept);
         is(&text(1, begin, end), Worst::Broken);
     }
-    // At once with the second write, and not answered at all.
+    // The operation is concurrent with the second write, or has no response at all.
     is(&text(1, "start", "end").replace("40", "25"), Worst::Kept);
     is(
         &(text(7, "start", "end").replace("50", "null")
@@ -285,7 +285,7 @@ fn a_whole_operation_may_stand_in_one_line() {
     );
 }
 
-/// What ends and begins at one time may have been in either order, but not for one client.
+/// An end and a beginning at the same time may be in either order, except within one client.
 #[test]
 fn operations_that_touch_are_in_the_order_of_their_client_alone() {
     let text = |reader: i32| {
@@ -298,7 +298,7 @@ fn operations_that_touch_are_in_the_order_of_their_client_alone() {
     is(&text(1), Worst::Broken);
 }
 
-/// The log of one client behind that of another: only the times tell what came first.
+/// One client's log follows another's, so only the times give the order.
 #[test]
 fn times_tell_the_order_of_lines_that_stand_otherwise() {
     let text = |read: i32| {
@@ -329,7 +329,7 @@ fn times_tell_the_order_of_lines_that_stand_otherwise() {
         "{:?}",
         answer.assumptions
     );
-    // Backwards, as a data base lists them, there is only one order.
+    // If the lines are reversed, as a database lists them, there is only one order.
     let backwards: Vec<&str> = numbered.lines().rev().collect();
     is(&backwards.join("\n"), Worst::Kept);
     let backwards: Vec<String> = text(1).lines().rev().map(str::to_owned).collect();

@@ -39,7 +39,7 @@ fn the_lattice_says_where_a_history_stands() {
         ("0 w 1, 0 w 2, 1 r 1", "sequential", "linearizable"),
         // Two readers see two writers in different orders.
         ("0 w 1, 1 w 2, 2 r 1, 2 r 2, 3 r 2, 3 r 1", "causal-memory", "causal-convergence"),
-        // What was read is gone again.
+        // A value that was read disappears again.
         (
             "0 w 1, 0 w 2, 1 r 2, 1 r 1",
             "read-your-writes monotonic-writes writes-follow-reads",
@@ -97,7 +97,7 @@ fn a_page_names_an_anomaly_as_the_verdict_does() {
 
 #[test]
 fn a_reason_speaks_of_the_operations_of_the_file() {
-    // The failed write is no part of what is judged, and yet it counts.
+    // The failed write is not judged, but it still counts.
     let failed =
         "{:process 7, :type :invoke, :f :write, :value 9}\n{:process 7, :type :fail, :f :write, :value 9}\n";
     let text = failed.to_owned() + &register("0 w 1, 0 w 2, 1 r 2, 1 r 1");
@@ -117,13 +117,14 @@ fn objects_that_read_and_write_at_once_are_searched() {
 
 #[test]
 fn weaker_models_of_objects_are_judged_and_argued_for() {
-    // One element of a queue, which two sessions took: in no one order, but each did for itself.
+    // Two sessions took the same element of a queue: no single order explains that, but each
+    // session has its own.
     let put = |process, value| edn(process, "enqueue", value, value);
     let take = |process, value| edn(process, "dequeue", "nil", value);
     let (answer, report) = judged(&(put(0, "1") + &take(0, "1") + &take(1, "1")), Models::All);
     assert_eq!(boundary(&answer), ["causal-convergence causal-memory", "sequential"], "{report}");
     assert_eq!(summary(&answer).unknown, [], "{report}");
-    // What one session put in second was taken first by another.
+    // One session's second element was taken first by another session.
     let text = put(0, "1") + &put(0, "2") + &take(1, "2");
     let (answer, report) = judged(&text, Models::These(vec![Model::Pram, Model::MonotonicWrites]));
     assert_eq!(answer.worst(), Worst::Broken, "{report}");

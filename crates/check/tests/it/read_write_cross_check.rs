@@ -25,7 +25,7 @@ fn models() -> Vec<Model> {
     models
 }
 
-/// How a random history looks.
+/// The shape of a random history.
 #[derive(Clone, Copy)]
 struct Chaos {
     operations: u64,
@@ -83,7 +83,7 @@ fn by_definition(model: Model, history: &ReadWriteHistory, trace: &Trace<'_>) ->
     }
 }
 
-/// Judges many histories by all models; how often each was kept, broken and unknown.
+/// Judges many histories by all models; returns how often each was kept, broken and unknown.
 fn compare(seed: u64, histories: u64, shape: impl Fn(&mut Random) -> Chaos) -> BTreeMap<Model, [u64; 3]> {
     let mut random = Random::new(seed);
     let mut counts: BTreeMap<Model, [u64; 3]> = BTreeMap::new();

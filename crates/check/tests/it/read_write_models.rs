@@ -203,14 +203,14 @@ fn a_write_that_was_never_answered_may_take_effect_late() {
 fn where_values_repeat_no_verdict_is_guessed() {
     // Either write of 1 may be the source: no matter which.
     edge(&["w x 1, w x 2, w x 1", "r x 1, r x 2, r x 1"], &[Linearizable], &[]);
-    // Neither may.
+    // Neither may be the source.
     edge(
         &["w x 1, r x 0", "w x 1"],
         &[MonotonicReads, MonotonicWrites, WritesFollowReads],
         &[ReadYourWrites],
     );
-    // Twenty reads of five candidates: too many combinations, and what can be said without trying
-    // them is said.
+    // Twenty reads of five candidates: there are too many combinations, so the checker decides only
+    // as much as it can without trying them.
     let writers = ["w x 1, w x 2, w x 1, w x 2, w x 1, w x 2, w x 1, w x 2"; 3];
     let reader = (0..20).map(|position| format!("r x {}", 1 + position % 2)).collect::<Vec<_>>().join(", ");
     let summary = judge(&history(&[writers[0], writers[1], writers[2], &reader]));

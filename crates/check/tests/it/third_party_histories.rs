@@ -212,7 +212,8 @@ fn zero_was_there_if_it_was_read_before_anything_wrote_it() {
     let (zero, _) = judged(&begins("0", "0"), Models::Usual);
     assert_eq!(zero.worst(), Worst::Kept);
     assert_eq!(zero.assumptions.len(), 1);
-    // Not where it is said, where something else was read, or where it may have been written.
+    // The initial value is not guessed if it is stated, if something else was read, or if it may
+    // have been written.
     let mut said = log(&begins("0", "0"));
     said.header.initial = Some(Datum::Nil);
     assert_eq!(judge(&said, &question(Models::Usual)).unwrap().worst(), Worst::Broken);
@@ -221,7 +222,7 @@ fn zero_was_there_if_it_was_read_before_anything_wrote_it() {
     assert_eq!(worst(&begins("nil", "0")), Worst::Broken);
 }
 
-/// Two writes of one value: no graph can tell them apart, but an order can be searched for.
+/// Two writes of one value: no graph can distinguish them, but an order can be searched for.
 #[test]
 fn transactions_that_write_a_value_twice_are_searched() {
     let text = |read: &str| {

@@ -17,7 +17,7 @@ use crate::failure::Failure;
 /// How long to wait after a connection could not be accepted. Most often there are too many.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// The interval of TCP keep-alive probes, as in etcd. Without them the connection of a machine that
-/// lost its power would stay open for ever.
+/// lost its power would stay open forever.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// The members that SRV records list. Unless the records are trusted, each member must show a

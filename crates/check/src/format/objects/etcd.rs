@@ -205,7 +205,7 @@ impl Written {
 struct Members<'a> {
     operation: &'a Operation,
     value: &'a Datum,
-    /// What the map is, in a word.
+    /// The kind of map, in a word.
     of: &'a str,
     is_answer: bool,
 }

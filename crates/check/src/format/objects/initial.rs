@@ -1,8 +1,8 @@
 //! The initial value of registers, if the file does not state it.
 //!
 //! It is nil, as in Jepsen. But many tests start with 0 without saying so. That shows when a read
-//! returned 0 before anybody had tried to write it, which an initial nil would make impossible. So
-//! the initial value is then taken to be 0, unless some read found nil. No other value is ever
+//! returned 0 before any client had tried to write it, which an initial nil would make impossible.
+//! So the initial value is then taken to be 0, unless some read found nil. No other value is ever
 //! guessed, since reads of values that nobody wrote are what a checker should find.
 
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub fn initial_value(log: &Log, object: Object) -> Datum {
     log.header.initial.clone().or_else(|| assumed_initial(log, object)).unwrap_or_default()
 }
 
-/// The initial value that the log implies without stating it; nothing for other objects.
+/// The initial value that the log implies without stating it; `None` for other objects.
 pub fn assumed_initial(log: &Log, object: Object) -> Option<Datum> {
     let accesses = match object {
         Object::Register | Object::CasRegister => of_operation,

@@ -88,6 +88,6 @@ pub struct Parts<'a> {
     pub key: Option<&'a Datum>,
     /// The argument.
     pub argument: &'a Datum,
-    /// What it returned, if it did.
+    /// The result, if the operation returned.
     pub answer: Option<&'a Datum>,
 }

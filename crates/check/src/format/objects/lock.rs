@@ -1,8 +1,8 @@
 //! Locks with owners and fencing tokens, and plain ones.
 //!
 //! The owner is named by the operation, or is its client. A plain lock, Jepsen's mutex, can be
-//! released by anybody. A lock that was not obtained is a failed operation or the result `false`.
-//! In our own notation the result of an acquisition may be its fencing token.
+//! released by any client. A lock that was not obtained is a failed operation or the result
+//! `false`. In our own notation the result of an acquisition may be its fencing token.
 
 use super::super::Format;
 use super::super::datum::Datum;

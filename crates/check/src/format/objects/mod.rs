@@ -39,7 +39,7 @@ impl Object {
     /// Determines the object of a log from its header, or else from its operations.
     ///
     /// # Errors
-    /// The sentence that says what is not understood.
+    /// Returns a sentence that names the part that is not understood.
     pub fn guess(log: &Log) -> Result<Self, String> {
         if let Some(object) = log.header.object {
             return Ok(object);
@@ -90,7 +90,7 @@ impl Object {
         ];
         for (object, names) in guesses {
             let fits = match object {
-                // Both have additions and reads; the results of reads tell them apart.
+                // Both have additions and reads; the results of reads distinguish them.
                 Self::Counter => has("add-and-get") || counts(log),
                 Self::Mutex => log.operations.iter().all(|operation| operation.argument.is_nil()),
                 _ => true,
@@ -200,7 +200,7 @@ fn is_transaction_or_empty(operation: &Operation) -> bool {
     is_transaction(operation) || &*operation.function == "txn" || is_empty(&operation.argument)
 }
 
-/// Which kind of transactions: those with appends are of lists.
+/// The kind of transactions: those with appends work on lists.
 fn transactional(log: &Log) -> Object {
     // A read that returns a list is of a key to which elements were appended.
     let is_of_list = |part: &Datum| matches!(part.as_list(), Some([name, _, value]) if name.as_name() == Some("append") || value.as_list().is_some());
@@ -212,8 +212,8 @@ fn transactional(log: &Log) -> Object {
     }
 }
 
-/// An operation in the terms of a specification: its input and, if it returned, its output. Nothing
-/// if it is no part of the history, as failed operations usually are not.
+/// An operation in the terms of a specification: its input and, if it returned, its output. `None`
+/// if it is not part of the history, as failed operations usually are not.
 pub type Converted<I, O> = Result<Option<(I, Option<O>)>, Fault>;
 
 /// A history of a specification, with the index of each operation in the log.
@@ -221,7 +221,7 @@ pub type Converted<I, O> = Result<Option<(I, Option<O>)>, Fault>;
 pub struct Typed<I, O> {
     /// The history.
     pub history: History<I, O>,
-    /// For each operation of it, the index of that of the log.
+    /// For each of its operations, the index in the log.
     pub sources: Vec<usize>,
 }
 
@@ -254,7 +254,7 @@ pub fn typed<I, O>(
     Ok(Typed { history: recorder.finish(), sources })
 }
 
-/// The value with which an operation returned; nothing if it failed or is unknown.
+/// The value with which an operation returned; `None` if it failed or is unknown.
 pub(crate) fn returned(operation: &Operation) -> Option<&Datum> {
     if let Ending::Returned { value, .. } = &operation.ending { Some(value) } else { None }
 }

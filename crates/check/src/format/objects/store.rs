@@ -51,7 +51,7 @@ pub fn entries(keying: Keying, operation: &Operation) -> Converted<EntryInput, E
     Ok((!has_failed(operation)).then_some((input, output)))
 }
 
-/// A value as a text; nothing if it is nil.
+/// A value as a text; `None` if it is nil.
 fn text(value: &Datum) -> Option<Arc<str>> {
     match value {
         Datum::Nil => None,

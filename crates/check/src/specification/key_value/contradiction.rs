@@ -31,11 +31,11 @@
 //! two.
 //!
 //! # What it guarantees
-//! Each rule follows from the store being sequential, so what is found is impossible by itself. It
-//! is only used to explain histories that a search has found to be broken.
+//! Each rule follows from the store being sequential, so a contradiction that is found is
+//! impossible by itself. It is only used to explain histories that a search has found to be broken.
 //!
 //! # Costs
-//! Linear in the operations, times what the last response shows.
+//! Linear in the operations, times the size of the last response.
 //!
 //! # Left out
 //! Contradictions of three or more responses, counts, limits, leases, and all compares of
@@ -103,7 +103,7 @@ impl KeyValue {
     }
 }
 
-/// What an answer says.
+/// The content of a response.
 struct Response<'a> {
     index: usize,
     request: &'a Request,
@@ -114,20 +114,20 @@ struct Response<'a> {
     sights: Vec<Sight<'a>>,
 }
 
-/// What a response shows of the store at one revision.
+/// The part of the store that a response shows at one revision.
 #[derive(Default)]
 struct Sight<'a> {
     revision: u64,
     pairs: Vec<&'a Pair>,
     /// The span of which no other keys were there.
     complete: Option<&'a Span>,
-    /// The revisions at which keys were last changed, where a compare tells no more.
+    /// The revisions at which keys were last changed, where a compare reveals no more.
     versions: Vec<(&'a Blob, u64)>,
     /// Other keys that were not there.
     missing: Vec<&'a Blob>,
 }
 
-/// What a request, with its answer, did to a key.
+/// The effect of a request, given its response, on a key.
 #[derive(PartialEq, Eq)]
 enum Change<'a> {
     Put(&'a Blob),
@@ -145,8 +145,8 @@ impl<'a> Response<'a> {
         response
     }
 
-    /// Takes in what a reply shows. `is_whole` says that nothing was changed, so that all of it is
-    /// of the answer's own revision.
+    /// Records the content of a reply. `is_whole` says that nothing was changed, so that all of it
+    /// belongs to the answer's own revision.
     fn look(&mut self, request: &'a Request, reply: &'a Reply, is_whole: bool) {
         let (now, before) = (self.revision, self.revision.saturating_sub(1));
         match (request, reply) {
@@ -210,7 +210,7 @@ impl<'a> Response<'a> {
     }
 }
 
-/// What it shows that compares held.
+/// The facts that follow if the compares held.
 fn compared(compares: &[Compare], revision: u64) -> Sight<'_> {
     let known = compares.iter().filter_map(|compare| match (&compare.operand, &compare.span.end) {
         (Operand::ModRevision(version), SpanEnd::Single) if compare.relation == Relation::Equal => {

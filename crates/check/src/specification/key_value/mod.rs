@@ -35,8 +35,8 @@ use crate::words::joined;
 pub struct KeyValue {
     /// The store before the first operation.
     pub initial: Store,
-    /// What is known about revisions from elsewhere. It must be true of every explanation: taken
-    /// from answers of the history that is checked, or from the store itself.
+    /// Facts about revisions from other sources. It must be true of every explanation: taken from
+    /// answers of the history that is checked, or from the store itself.
     pub evidence: Evidence,
 }
 
@@ -144,7 +144,7 @@ impl Specification for KeyValue {
 /// How many pairs of a store a description shows.
 const PAIRS_SHOWN_MAX: usize = 4;
 
-/// Whether an answered request may have changed the store, as far as the reply tells.
+/// Whether an answered request may have changed the store, as far as the reply shows.
 fn may_have_changed(request: &Request, reply: &Reply) -> bool {
     match (request, reply) {
         (Request::Range { .. }, _) => false,

@@ -21,18 +21,18 @@ pub type LeaseId = i64;
 pub struct Span {
     /// The first key.
     pub from: Blob,
-    /// Where the keys end.
+    /// The end of the range.
     pub end: SpanEnd,
 }
 
-/// Where a [`Span`] ends.
+/// The end of a [`Span`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SpanEnd {
-    /// After the one key.
+    /// The span is one key.
     Single,
-    /// Before this key.
+    /// The span ends before this key.
     Before(Blob),
-    /// Nowhere.
+    /// The span has no end.
     Unbounded,
 }
 
@@ -96,7 +96,7 @@ impl fmt::Display for Text<'_> {
     }
 }
 
-/// What a client sends.
+/// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Request {
     /// Return the pairs in a span, linearizably. (Serializable reads and reads at an old revision
@@ -111,29 +111,29 @@ pub enum Request {
     },
     /// Put a value at a key.
     Put {
-        /// Where.
+        /// The key.
         key: Blob,
-        /// What.
+        /// The value.
         value: Blob,
         /// The lease that the key is attached to.
         lease: LeaseId,
-        /// Return what was there before.
+        /// Return the previous pair.
         return_previous: bool,
     },
     /// Delete the keys in a span.
     Delete {
         /// The keys to compare.
         span: Span,
-        /// Return what was there.
+        /// Return the deleted pairs.
         return_previous: bool,
     },
     /// Execute one of two lists of requests, at one revision.
     Txn {
         /// All must hold for the first list.
         compares: Vec<Compare>,
-        /// What is done if they do.
+        /// The requests to execute if they all hold.
         success: Vec<Request>,
-        /// What is done if they do not.
+        /// The requests to execute otherwise.
         failure: Vec<Request>,
     },
     /// Delete all keys that are attached to a lease. The expiry of a lease is a revocation without
@@ -145,12 +145,12 @@ pub enum Request {
 }
 
 impl Request {
-    /// Return what is at one key.
+    /// Return the pair at one key.
     pub fn get(key: impl AsRef<[u8]>) -> Self {
         Self::range(Span::key(key))
     }
 
-    /// Return what is in a span.
+    /// Return the pairs in a span.
     pub fn range(span: Span) -> Self {
         Self::Range { span, limit: 0, count_only: false }
     }
@@ -197,7 +197,7 @@ pub struct Compare {
     pub span: Span,
     /// The field that is compared, and the value to compare it with.
     pub operand: Operand,
-    /// How.
+    /// The relation that must hold.
     pub relation: Relation,
 }
 
@@ -229,7 +229,7 @@ pub enum Relation {
     Less,
 }
 
-/// A key, its value and what the store knows of it.
+/// A key with its value and metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Pair {
     /// The key.
@@ -246,7 +246,7 @@ pub struct Pair {
     pub lease: LeaseId,
 }
 
-/// What a client receives.
+/// The response that a client receives.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
     /// The revision in the answer's header: the store's, after the request.
@@ -261,21 +261,21 @@ pub enum Reply {
     /// The response to a range.
     Range {
         /// The pairs in the order of their keys, up to the limit; none if only their number was
-        /// asked for.
+        /// requested.
         pairs: Vec<Pair>,
         /// How many keys are in the span, whatever the limit.
         count: u64,
     },
     /// The response to a put.
     Put {
-        /// What was there before, if requested.
+        /// The previous pair, if requested.
         previous: Option<Pair>,
     },
     /// The response to a delete.
     Delete {
         /// How many keys were deleted.
         deleted: u64,
-        /// What was there, if requested.
+        /// The deleted pairs, if requested.
         previous: Vec<Pair>,
     },
     /// The response to a transaction.

@@ -15,7 +15,7 @@ pub struct Store {
     pairs: OrderedMap<Blob, Stored>,
 }
 
-/// What is at a key.
+/// The data stored at a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Stored {
     value: Blob,
@@ -32,7 +32,7 @@ impl Default for Store {
 }
 
 impl Store {
-    /// What is at `key`.
+    /// The data stored at `key`.
     pub fn get(&self, key: &[u8]) -> Option<Pair> {
         let stored = self.pairs.get(key)?;
         Some(pair(&key.into(), stored))
@@ -81,7 +81,7 @@ fn pair(key: &Blob, stored: &Stored) -> Pair {
 /// A request in execution: its later parts see the effects of its earlier ones.
 struct Execution {
     pairs: OrderedMap<Blob, Stored>,
-    /// What the store's revision will be if anything changes.
+    /// The store's next revision, if anything changes.
     revision: u64,
     changed: bool,
 }

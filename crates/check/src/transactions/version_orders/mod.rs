@@ -21,7 +21,7 @@
 //!
 //! # What it costs
 //! Memory is linear in the history, apart from learned clauses, which are bounded by dropping long
-//! ones. If the history nearly follows the initial guess, only the keys near a change are looked at
+//! ones. If the history nearly follows the initial guess, only the keys near a change are examined
 //! again.
 
 mod topological_order;
@@ -48,7 +48,7 @@ pub(super) enum Outcome {
 const CLOCK_INTERVAL: u64 = 256;
 /// Conflicts before the first restart; Luby's sequence is multiplied by this.
 const RESTART_CONFLICTS: u64 = 64;
-/// Above so many literals in learned clauses, the longer half is dropped at a restart: 64 MB.
+/// Above this many literals in learned clauses, the longer half is dropped at a restart: 64 MB.
 const LEARNED_LITERALS_MAX: usize = 16 << 20;
 
 /// Searches for a version order. `order` is a topological order of the view.
@@ -370,7 +370,8 @@ impl<'a> Solver<'a> {
         self.propagated = self.propagated.min(length);
     }
 
-    /// Restarts now and then, to begin with the variables of recent conflicts; whether it did.
+    /// Restarts now and then, to begin with the variables of recent conflicts; returns whether it
+    /// did.
     fn restarts(&mut self) -> bool {
         if self.restart_in > 0 {
             return false;

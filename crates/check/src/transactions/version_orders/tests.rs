@@ -1,4 +1,5 @@
-//! The search against all orders of the writers of each key, without anything inferred before it.
+//! Compares the search with all orders of the writers of each key, without anything inferred before
+//! it.
 
 use super::super::graph::{Kinds, Points};
 use super::super::history::{Builder, History};

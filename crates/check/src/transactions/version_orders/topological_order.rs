@@ -24,7 +24,7 @@ pub(super) struct TopologicalOrder {
     visited: Vec<u32>,
     parent: Vec<(u32, Literal)>,
     round: u32,
-    /// Edges that were looked at.
+    /// Edges that were examined.
     pub steps: u64,
 }
 

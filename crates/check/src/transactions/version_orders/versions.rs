@@ -7,10 +7,10 @@ use super::super::question::{Precedence, Question, neighbours};
 use super::topological_order::TopologicalOrder;
 use crate::groups::Groups;
 
-/// Writers by key, and which keys have to be looked at again.
+/// Writers by key, and which keys have to be examined again.
 pub(super) struct Versions<'a> {
     pub question: &'a Question<'a>,
-    /// By key: its unordered writers as they were ordered when it was looked at last.
+    /// By key: its unordered writers as they were ordered when it was examined last.
     writers: Vec<Vec<u32>>,
     /// By transaction: keys of which it is an unordered writer, or read one.
     keys: Groups,
@@ -32,7 +32,7 @@ impl<'a> Versions<'a> {
         Self { question, writers, keys, is_pending, pending }
     }
 
-    /// Marks the keys of this point to be looked at again.
+    /// Marks the keys of this point to be examined again.
     pub fn touch(&mut self, point: u32) {
         let node = if self.question.points == Points::One { point } else { point / 2 };
         if node >= self.keys.len() {

@@ -88,7 +88,7 @@ fn planted_anomalies_are_found_under_their_names() {
     assert!(planted >= 3 * 35, "expected most anomalies to be planted in both kinds, found {planted}");
 }
 
-/// More than the search for an order of versions takes on.
+/// The history is too large for the search for a version order.
 const LONG: usize = 40_000;
 
 #[test]

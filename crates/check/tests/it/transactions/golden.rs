@@ -77,7 +77,7 @@ fn all_or_nothing_is_seen() {
 fn what_was_seen_stays_seen() {
     let broken = [Model::TransactionalCausal];
     let session_only = |text| golden(Some("G-single-process"), &broken, text);
-    // Nothing without sessions is wrong with these: serializable, but not causal.
+    // Without sessions these are correct: serializable, but not causal.
     session_only("0: a x 1\n 0: r x\n 1: r x 1");
     session_only("0: w x 1\n 0: g x");
     session_only("0: a x 1\n 1: r x 1\n 1: r x");
@@ -114,7 +114,8 @@ fn cases_of_a_class_without_a_name_of_their_own() {
     golden(Some("G2-item"), &[Model::Serializable], "0: r x, r y 1\n 1: a y 1, a z 1\n 2: r z, a x 1");
     // Replaced unread: an update is lost although nobody read it.
     golden(Some("G-single (lost update)"), &snapshots, "0: r x, a x 1\n 1: a x 2\n 2: r x 2 1");
-    // What was read is older than a version of the same writer that came through another one.
+    // The version that was read is older than a version of the same writer that came through
+    // another one.
     golden(
         Some("G-single (fractured read)"),
         &[Model::ReadAtomic],

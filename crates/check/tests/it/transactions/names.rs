@@ -1,10 +1,10 @@
-//! Cycles have the names that Adya (1999) and Elle define, whatever the order of versions was: held
-//! against the definitions, slowly.
+//! Cycles have the names that Adya (1999) and Elle define, whatever the order of versions was; a
+//! slow check compares them with the definitions.
 //!
 //! The transactions of a witness are taken by themselves. For every order of versions that their
-//! reads allow, all cycles of their dependencies are looked at, and each is called what its edges
-//! say. The name of the witness is right if in every one of these orders some cycle has that name
-//! or a graver one, and needs no more of sessions and time than the name says.
+//! reads allow, all cycles of their dependencies are examined, and each is named by its edges. The
+//! name of the witness is right if in every one of these orders some cycle has that name or a more
+//! severe one, and needs no more of sessions and time than the name says.
 
 use synod_check::generate::Random;
 use synod_check::transactions::{
@@ -46,7 +46,7 @@ struct Part<'a> {
 }
 
 impl Part<'_> {
-    /// What a member wrote to a key last.
+    /// The value that a member last wrote to a key.
     fn wrote(&self, member: usize, key: Key) -> Option<Value> {
         let operations = self.history.operations(self.members[member]);
         operations.iter().rev().find_map(|operation| match operation {
@@ -57,8 +57,9 @@ impl Part<'_> {
         })
     }
 
-    /// Whose versions a member found in a key, in their order: of a list all, also its own, of a
-    /// register the last. Nothing if it read none, or one of a transaction that is no member.
+    /// The writers of the versions that a member read from a key, in order: all for a list,
+    /// including the member itself, and the last for a register. `None` if it read none, or read a
+    /// version of a transaction that is not a member.
     fn found(&self, member: usize, key: Key) -> Option<Vec<usize>> {
         let operations = self.history.operations(self.members[member]);
         let writer =
@@ -136,7 +137,7 @@ fn permutations(items: &[usize]) -> Vec<Vec<usize>> {
     all
 }
 
-/// Whether some cycle has this name or a graver one.
+/// Whether some cycle has this name or a more severe one.
 fn has_cycle(edges: &[(usize, usize, Dependency)], class: usize, order: Order) -> bool {
     fn walk(
         edges: &[(usize, usize, Dependency)],
@@ -146,7 +147,7 @@ fn has_cycle(edges: &[(usize, usize, Dependency)], class: usize, order: Order) -
     ) -> bool {
         let last = path[path.len() - 1];
         edges.iter().filter(|(from, ..)| *from == last).any(|&(_, to, dependency)| {
-            // Each cycle is looked at from its least member on.
+            // Each cycle is examined from its least member on.
             if to < path[0] || path[1..].contains(&to) {
                 return false;
             }
@@ -171,8 +172,8 @@ fn has_cycle(edges: &[(usize, usize, Dependency)], class: usize, order: Order) -
     (0..members).any(|first| walk(edges, &mut vec![first], &mut Vec::new(), &is_named))
 }
 
-/// Whether the transactions of a witness show what it is called, whatever the order of versions
-/// was.
+/// Whether the transactions of a witness show the anomaly that it names, whatever the order of
+/// versions was.
 fn is_right(history: &History, witness: &Witness) -> bool {
     let class = CLASSES.iter().position(|class| *class == witness.anomaly.class());
     // Versions in a cycle are a cycle of information.

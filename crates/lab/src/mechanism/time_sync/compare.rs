@@ -13,7 +13,7 @@ use crate::mechanism::shorthand::*;
 
 /// Three servers, and the client that is measured.
 const NODES: u64 = 4;
-/// The clocks are looked at in the last minutes of a run.
+/// The clocks are examined in the last minutes of a run.
 const MEASURED: Duration = secs(600);
 /// NTP has learned the frequency by then.
 const LENGTH: Duration = secs(6 * 3_600);

@@ -15,8 +15,8 @@ pub struct Budgets {
     pub losses: u32,
     /// Duplicated messages.
     pub duplicates: u32,
-    /// Timers that fire. Use [`Budgets::UNLIMITED`] only for timers that are not armed again for
-    /// ever.
+    /// Timers that fire. Use [`Budgets::UNLIMITED`] only for timers that are not armed again
+    /// forever.
     pub timeouts: u32,
 }
 

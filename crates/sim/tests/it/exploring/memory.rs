@@ -2,7 +2,7 @@
 
 use synod_sim::explore::{Explore, Model, Property, Verdict, fingerprint};
 
-/// Counts up for ever, with two actions for each number.
+/// Counts up forever, with two actions for each number.
 struct Endless(Vec<Property<Self>>);
 
 impl Model for Endless {

@@ -143,7 +143,7 @@ impl Driver {
         self.directories[&node].has_lost_data
     }
 
-    /// Whether a request has to wait. A request for an earlier cluster waits for ever: its client
+    /// Whether a request has to wait. A request for an earlier cluster waits forever: its client
     /// would have lost its connection.
     pub fn holds(&self, node: NodeId, id: RequestId) -> bool {
         let is_behind = self.processes.get(&node).is_some_and(|process| process.is_behind);

@@ -2,7 +2,7 @@
 //!
 //! Time does not pass in a small world, but timers wait until no message is in flight, as they do
 //! if delays are within their bound. The token rests at each process until a timer fires, because
-//! otherwise it would circulate for ever.
+//! otherwise it would circulate forever.
 
 use synod_machine::NodeId;
 use synod_protocols::mutex::token_ring::Regeneration;
