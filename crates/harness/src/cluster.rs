@@ -34,7 +34,7 @@ pub const POLL: Duration = Duration::from_millis(20);
 /// A member logs this when it serves clients; supervisors of etcd wait for it.
 pub const READY_LINE: &str = "ready to serve client requests";
 
-/// Where a member runs and can be reached.
+/// The location and the addresses of a member.
 #[derive(Clone, Debug)]
 pub struct Place {
     /// The address for clients.
@@ -93,7 +93,7 @@ pub struct Member {
     pub program: Program,
     /// Arguments besides those of all members.
     pub arguments: Vec<OsString>,
-    /// How it came into the cluster; known from its first start on.
+    /// How it entered the cluster; known from its first start on.
     pub origin: Option<Origin>,
     /// Whether the cluster has it as a member. One that has left, or is yet to join, is not started
     /// with the others.

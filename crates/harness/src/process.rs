@@ -34,7 +34,7 @@ impl Process {
         Self::spawn(command.args(words).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output))
     }
 
-    /// Starts a command as it is.
+    /// Starts a command unchanged.
     pub fn spawn(command: &mut Command) -> anyhow::Result<Self> {
         Ok(Self { child: command.spawn().with_context(|| format!("cannot start {command:?}"))? })
     }

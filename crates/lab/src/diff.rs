@@ -84,8 +84,8 @@ pub fn states_until(timeline: &Timeline, events: usize) -> BTreeMap<NodeId, Stat
     states
 }
 
-/// The step of that number as text, with the states of all nodes after it and what it changed. None
-/// if there is no such step.
+/// The step of that number as text, with the states of all nodes after it and its changes. None if
+/// there is no such step.
 pub fn moment(timeline: &Timeline, number: u64) -> Option<String> {
     let at = timeline
         .events()

@@ -1,9 +1,9 @@
 //! [`Campaign`]: a hunt that runs the seeds of saved findings first, then new ones, and gives a
 //! verdict.
 //!
-//! That nothing is found only means something if enough was tried. So a campaign counts what its
-//! runs exercised. It is inconclusive if runs were empty, or if something that the entry must
-//! exercise (an election, an installed snapshot, a torn record) never happened.
+//! A clean result is meaningful only if enough was tried. So a campaign counts what its runs
+//! exercised. It is inconclusive if runs were empty, or if something that the entry must exercise
+//! (an election, an installed snapshot, a torn record) never happened.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::entry::{About, Entry, Settings};
 use crate::replay::ReplayOptions;
 use crate::scenario::{self, Scenario};
 
-/// The number of runs from which on a campaign must have exercised everything in
+/// With at least this many runs, a campaign must have exercised everything in
 /// [`About::must_exercise`].
 pub const RUNS_MIN: u64 = 100;
 
@@ -28,7 +28,7 @@ pub struct Campaign {
     pub settings: Settings,
     /// Seeds, runs and threads. The seeds of saved findings are added.
     pub hunt: Hunt,
-    /// The folder of findings. It is not used when a weakness is shown, whose violations are no
+    /// The folder of findings. It is not used when a weakness is shown, whose violations are not
     /// findings.
     pub findings: Option<PathBuf>,
 }

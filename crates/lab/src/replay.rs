@@ -1,8 +1,8 @@
 //! Repeats a run exactly, and records it.
 //!
 //! A replay runs twice. The first run is recorded, and may write a trace; the second is not, and
-//! must give the same records all the same. So recording does not change a run, and a seed gives
-//! the same run on any machine with the same build.
+//! must still give the same records. So recording does not change a run, and a seed gives the same
+//! run on any machine with the same build.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! The counts of the events that a run exercised, and the properties that it could not judge. That
-//! a campaign finds nothing means little if it never elected a leader or tore a record.
+//! The counts of the events that a run exercised, and the properties that it could not judge. A
+//! clean campaign means little if it never elected a leader or tore a record.
 
 use std::collections::BTreeMap;
 

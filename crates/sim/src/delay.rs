@@ -16,14 +16,14 @@ pub enum Delay {
     Constant(Duration),
     /// Every value equally likely.
     Uniform {
-        /// Shortest.
+        /// The shortest delay.
         least: Duration,
-        /// Longest.
+        /// The longest delay.
         most: Duration,
     },
     /// `least` plus an exponential part, as independent disturbances cause it.
     Exponential {
-        /// Shortest.
+        /// The shortest delay.
         least: Duration,
         /// Mean of the exponential part.
         mean: Duration,
@@ -32,7 +32,7 @@ pub enum Delay {
     },
     /// A heavy tail: most are near `least`, a few are very long.
     Pareto {
-        /// Shortest.
+        /// The shortest delay.
         least: Duration,
         /// The tail's weight: the smaller the heavier; 1 to 3 is usual.
         shape: f64,
@@ -41,7 +41,7 @@ pub enum Delay {
     },
     /// Like round trips on real networks.
     LogNormal {
-        /// Half are shorter.
+        /// The median delay.
         median: Duration,
         /// The spread of the logarithm; 0.1 is narrow, 1 is wide.
         sigma: f64,

@@ -14,7 +14,7 @@ use crate::{Boot, Clients, ClusterView, Crash, RoleNames, Step, Stream, Subject,
 pub type Nodes<'a, E> = ClusterView<'a, EnsembleSubject<E>>;
 
 /// The machines of a mechanism with their clients and properties. One value serves a whole run. The
-/// methods are those of [`Subject`], unless something else is said.
+/// methods are those of [`Subject`], unless stated otherwise.
 #[allow(unused_variables, reason = "the defaults do nothing")]
 pub trait Ensemble: Sized + 'static {
     /// The machine at each node.

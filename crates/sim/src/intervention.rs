@@ -1,5 +1,5 @@
-//! The part of a subject in the life of its nodes: the log at a start, and the actions of an
-//! operator that depend on the state of the run, which a plan cannot foresee.
+//! The subject's role in the life of its nodes: the log at a start, and the actions of an operator
+//! that depend on the state of the run, which a plan cannot foresee.
 
 use synod_machine::NodeId;
 
@@ -21,14 +21,14 @@ pub enum Intervention {
     Reconnect,
 }
 
-/// The log on which a node is restarted. With another than its own, the messages that are on their
-/// way to it are lost: they may be of another cluster.
+/// The log on which a node is restarted. With any log but its own, the messages that are on their
+/// way to it are lost: they may belong to another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LogSource {
-    /// Its own.
+    /// The node's own log.
     Own,
-    /// An empty one. The worker's storage is lost too.
+    /// An empty log. The worker's storage is lost too.
     Empty,
     /// Its last [copy](Intervention::CopyLog).
     Copy,

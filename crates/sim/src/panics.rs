@@ -18,7 +18,7 @@ pub(crate) fn catch_panic<T>(act: impl FnOnce() -> T) -> Result<T, String> {
     // State left half changed by the panic is not used again: the run ends with the violation.
     let result = catch_unwind(AssertUnwindSafe(act));
     INSIDE.set(outside);
-    // Code that ends its process with `resume_unwind` passes the hook by.
+    // Code that ends its process with `resume_unwind` bypasses the hook.
     result.map_err(|payload| match MESSAGE.take() {
         message if message.is_empty() => payload.downcast::<String>().map_or(message, |text| *text),
         message => message,

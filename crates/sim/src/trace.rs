@@ -1,7 +1,7 @@
 //! The trace of a run: its last events in memory, for diagrams and timelines, and all of them as
 //! JSON lines.
 //!
-//! Both are off unless asked for, so that a hunt neither copies nor formats records.
+//! Both are off unless requested, so that a hunt neither copies nor formats records.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -137,7 +137,7 @@ impl Tracer {
     }
 }
 
-/// A run goes on although its trace cannot be written. [`TextWriter::finish`] reports the error.
+/// A run continues although its trace cannot be written. [`TextWriter::finish`] reports the error.
 fn ignore_error(_: fmt::Result) {}
 
 /// Writes a trace to a file: adapts an [`io::Write`] to [`fmt::Write`], and keeps its first error.

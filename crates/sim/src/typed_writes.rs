@@ -2,7 +2,7 @@
 //!
 //! A disk stores bytes, which are torn, lost and corrupted by the sector. [`TypedWrites`] keeps
 //! each write in memory and gives the disk its number instead, padded to the size that the write
-//! would have. What is read back is a valid number, or the record is rejected as damaged.
+//! would have. The number that is read back is valid, or the record is rejected as damaged.
 
 use std::cell::RefCell;
 

@@ -31,7 +31,7 @@ const IGNORE_SURPLUS: [&str; 11] = [
     "role revoke-permission",
 ];
 
-/// A command line that runs no command: it is wrong, or asks for the help or the version.
+/// A command line that runs no command: it is wrong, or requests the help or the version.
 #[derive(Debug)]
 pub struct Refusal {
     error: clap::Error,

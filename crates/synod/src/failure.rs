@@ -80,7 +80,8 @@ impl Failure {
     }
 }
 
-/// An error while writing output. It is no error if the reader has exited (`synod get … | head`).
+/// An error while writing output. It is not an error if the reader has exited
+/// (`synod get … | head`).
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {

@@ -347,7 +347,7 @@ fn peer_tls(config: &ServeConfig) -> Result<Option<PeerTlsFiles>, Failure> {
         return if needs_tls { Err(Failure::usage(missing)) } else { Ok(None) };
     };
     let mut urls = members.iter().flat_map(|member| &member.peer_urls).chain(&config.listen_peer_urls);
-    // Another member may come that demands TLS.
+    // A member that requires TLS may join later.
     let can_dial = files.trusted_authorities.is_some() || files.self_signed_years.is_some();
     let is_needed = can_dial || urls.any(|url| url.is_tls);
     is_needed.then(|| peer_files(files, members.len() == 1)).transpose()

@@ -39,7 +39,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 /// How long after the last renewal all leases must have expired: their time to live, the same again
 /// for an election, and slack.
 const LEASES_END_MAX: Duration = Duration::from_secs(20);
-/// Within so many windows the majority is lost once, and the cluster is restored once.
+/// Within this many windows the majority is lost once, and the cluster is restored once.
 const DISASTERS_EVERY: u128 = 8;
 
 /// Parameters of a run.
@@ -59,7 +59,7 @@ pub struct Plan {
     pub kind: ServerKind,
 }
 
-/// What happens in a window.
+/// The activity of a window.
 #[derive(Clone, Debug)]
 pub enum Action {
     /// Faults are injected.
@@ -75,7 +75,7 @@ pub enum Action {
     },
     /// The majority is lost for good, and the member that is left goes on alone.
     LoseMajority,
-    /// Others join the member that is left.
+    /// New members join the surviving one.
     Refill,
     /// A snapshot is saved.
     SaveSnapshot,

@@ -4,14 +4,14 @@
 //! For each case one member of a filled cluster is killed, its data directory is copied, the
 //! directory is damaged, and the member is started on it. Either it names the damage and exits,
 //! with file and offset if the log is damaged, or it serves, and then its history, keys and hash
-//! must equal those of the other members. Meanwhile the other two go on; after a refusal the member
-//! is restarted on the copy and must catch up.
+//! must equal those of the other members. Meanwhile the other two continue; after a refusal the
+//! member is restarted on the copy and must catch up.
 //!
 //! Each case begins when all members have all entries, so that whatever the member loses, for
 //! example by a truncated log, is still on a majority. The copy is used only if the member has not
 //! served since: consensus does not survive a member that forgets what it acknowledged. (Damage can
-//! make it forget all the same. Then it may lag until another member leads; that is reported, and
-//! what it serves meanwhile is checked.)
+//! make it forget anyway. Then it may lag until another member leads; that is reported, and what it
+//! serves meanwhile is checked.)
 
 use std::time::{Duration, Instant};
 

@@ -64,9 +64,9 @@ pub fn flip(path: &Path, offset: u64, bit: u64) -> std::io::Result<()> {
 /// The possible damage to a data directory.
 #[derive(Debug, Default)]
 pub struct Cases {
-    /// To each segment of the log: at its head, within its used part, and at its end.
+    /// Each segment of the log is damaged at its head, within its used part, and at its end.
     pub log: Vec<Damage>,
-    /// To the largest files of the store: in the middle.
+    /// The largest files of the store are damaged in the middle.
     pub store: Vec<Damage>,
 }
 

@@ -85,7 +85,7 @@ impl Shared {
 
     /// Locks the journal. Must not be held across an `await`.
     pub fn journal(&self) -> MutexGuard<'_, Journal> {
-        // A client that panicked ends the run elsewhere. The records are consistent all the same.
+        // A client that panicked ends the run elsewhere. The records are still consistent.
         self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -262,8 +262,8 @@ impl Journal {
         ended
     }
 
-    /// Goes back to a revision, since later ones were lost with the majority or by a restore. What
-    /// becomes of earlier leases is not judged any more.
+    /// Goes back to a revision, since later ones were lost with the majority or by a restore.
+    /// Earlier leases are not judged from then on.
     pub fn rewind(&mut self, revision: u64) {
         self.latest_revision = revision;
         self.leases.clear();

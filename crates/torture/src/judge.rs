@@ -50,7 +50,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_millis(5);
 /// have been paused for a whole window.
 pub const CARRIED_MAX: Duration = Duration::from_secs(120);
 
-/// What is known about a window.
+/// The observations of a window.
 #[derive(Debug)]
 pub struct Observations {
     /// The state at its beginning.

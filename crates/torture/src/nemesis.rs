@@ -34,7 +34,7 @@ const LITTLE_ROOM_BYTES: u64 = 24 << 20;
 const FILE_BYTES_MAX: u64 = 3 << 20;
 /// How many more files a member may open at most when descriptors run out.
 const FILES_LEFT_MAX: u64 = 6;
-/// Enough revisions to tell two states of a member apart.
+/// Enough revisions to distinguish two states of a member.
 const SOME_WRITES: u64 = 50;
 
 /// How long faults last.
@@ -249,7 +249,7 @@ impl Nemesis {
         }
     }
 
-    /// Ends a member either way: only after a stop has its store everything that was applied.
+    /// Ends a member either way: only after a stop does its store have everything that was applied.
     async fn stop_or_kill(&mut self, one: usize) -> anyhow::Result<()> {
         if self.rng.percent(50) {
             return self.supervisor.stop(&mut self.cluster, one).await;

@@ -105,7 +105,7 @@ pub struct Cuts {
 pub enum Cut {
     /// A member is cut off from all others, clients included.
     Alone(usize),
-    /// What the first member sends to the second is lost.
+    /// Messages from the first member to the second are lost.
     OneWay(usize, usize),
 }
 

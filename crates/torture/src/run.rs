@@ -46,7 +46,7 @@ use crate::stop_flag::StopFlag;
 use crate::testbed::{MEMBERS, Testbed, machines};
 use crate::{corrupt, users};
 
-/// Authentication is enabled in one of so many runs.
+/// Authentication is enabled in one in this many runs.
 const USERS_EVERY: u64 = 3;
 /// The maximum number of violations shown for a window that was not judged.
 const FINDINGS_MAX: usize = 10;

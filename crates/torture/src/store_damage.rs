@@ -28,7 +28,7 @@ enum Harm {
     AddFolder,
 }
 
-/// What a file is for.
+/// The purpose of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Role {
     Journal,

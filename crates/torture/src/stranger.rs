@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// A description of what the stranger got, if anything, or the error.
 type Gain = Result<Option<String>, Status>;
 
-/// Asks one machine until `stop` is set, or until it gets something.
+/// Sends requests to one machine until `stop` is set, or until it gets something.
 pub async fn run(shared: Shared, address: SocketAddr, mut rng: Rng, stop: StopFlag) {
     let endpoint = format!("http://{address}");
     while !stop.is_set() {

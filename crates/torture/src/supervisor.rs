@@ -1,9 +1,9 @@
 //! Keeps the members running, and checks how they behave when their machine fails.
 //!
-//! A member with a fault may go on, refuse requests with an error, or exit with the reason in its
-//! log; it is restarted when the machine is healthy again. It may also report on `/livez` that it
-//! does not serve; then it is stopped and restarted. It must never hang, that is, neither serve nor
-//! exit nor report a failure. It must exit when it is asked to.
+//! A member with a fault may continue, refuse requests with an error, or exit with the reason in
+//! its log; it is restarted when the machine is healthy again. It may also report on `/livez` that
+//! it does not serve; then it is stopped and restarted. It must never hang, that is, neither serve
+//! nor exit nor report a failure. It must exit when it receives SIGTERM.
 //!
 //! A member without a fault must not exit at all.
 
@@ -35,12 +35,12 @@ const TIMED_OUT: &str = "timed out";
 /// How Rust formats operating system errors, for display and for debugging.
 const OS_ERRORS: [&str; 2] = ["(os error ", "Os { code: "];
 
-/// What is known about a member's current process.
+/// The state of a member's current process.
 #[derive(Clone, Copy, Debug, Default)]
 struct Record {
     /// The fault that was injected.
     fault: Option<Fault>,
-    /// When it was asked to exit.
+    /// When it was sent SIGTERM.
     terminated: Option<Instant>,
 }
 
@@ -180,7 +180,7 @@ impl Supervisor {
         last.context("a cluster has members")
     }
 
-    /// Fails if a member that takes writes says that it is not well.
+    /// Fails if a member that takes writes reports that it is unhealthy.
     pub async fn check_health(&self, cluster: &Cluster) -> anyhow::Result<()> {
         for index in cluster.present() {
             let member = &cluster.members[index];

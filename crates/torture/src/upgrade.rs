@@ -2,7 +2,7 @@
 //! clients use it.
 //!
 //! The members are upgraded one by one, as operators do it: each is stopped, and started on its
-//! data with the new program. Then one is downgraded and upgraded again. What the clients saw is
+//! data with the new program. Then one is downgraded and upgraded again. The clients' history is
 //! judged as by `cargo xtask torture`, and writes must not pause for longer than [`GAP_MAX`].
 
 use std::path::{Path, PathBuf};

@@ -73,7 +73,7 @@ pub async fn enable(shared: &Shared) -> anyhow::Result<()> {
 #[derive(Debug)]
 pub struct Guest {
     shared: Shared,
-    /// Endpoints of all machines, also of those that are no members at present.
+    /// Endpoints of all machines, also of those that are not members at present.
     machines: Vec<String>,
     rng: Rng,
 }

@@ -19,7 +19,7 @@ use wire::watch_request::RequestUnion;
 /// After this silence the watcher requests a progress notification.
 const SILENCE_MAX: Duration = Duration::from_millis(800);
 
-/// What a watcher saw.
+/// The events that a watcher saw.
 #[derive(Clone, Debug)]
 pub struct Seen {
     /// The responses, for the checker.

@@ -100,7 +100,7 @@ fn run_script(program: &Path, etcd: &Path, places: Vec<Place>) -> anyhow::Result
         .collect()
 }
 
-/// Replaces what differs from run to run.
+/// Replaces the parts that differ from run to run.
 fn normalized(mut output: Output, lease: Option<&str>, step: &Step) -> Output {
     if !step.compares_error {
         output.error.clear();

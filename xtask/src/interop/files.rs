@@ -96,7 +96,7 @@ impl Station {
         Ok(output.stdout)
     }
 
-    /// What clients see: keys at each revision, events, and the keys of a lease.
+    /// The clients' view: keys at each revision, events, and the keys of a lease.
     fn seen(&self, lease: &str) -> anyhow::Result<Vec<String>> {
         let mut seen = Vec::new();
         for revision in REVISIONS {

@@ -1,5 +1,5 @@
-//! Replaces what differs between two clusters: ids, which each cluster chooses for itself, and
-//! terms and remaining seconds, which depend on time.
+//! Replaces the parts that differ between two clusters: ids, which each cluster chooses for itself,
+//! and terms and remaining seconds, which depend on time.
 //!
 //! Numbers are recognized by their place in the output alone, so that a wrong revision, version or
 //! count stays visible; ids in hexadecimal by their length.

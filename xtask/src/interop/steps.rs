@@ -4,7 +4,7 @@ use super::tables::{
     four_members, one_leader, same_hashes, three_defragmented, three_healthy, three_started,
 };
 
-/// What is expected of a step.
+/// The expected result of a step.
 #[derive(Clone, Copy)]
 pub enum Expected {
     /// The same output as etcd's, after normalization.
@@ -181,7 +181,7 @@ pub const STEPS: &[Step] = &[
     shape("defrag", three_defragmented),
     shape("endpoint status -w table", one_leader),
     same("move-leader {follower}"),
-    // Nobody listens at port 1.
+    // Nothing listens on port 1.
     shape("member add m4 --learner --peer-urls=http://127.0.0.1:1", four_members),
     refused("member promote {member}"),
     same("member update {member} --peer-urls=http://127.0.0.2:1"),
@@ -194,8 +194,8 @@ pub const STEPS: &[Step] = &[
 mod tests {
     use super::*;
 
-    /// What `etcdctl help` of 3.5.16 lists, but for `help`, `version` and `completion`. `check` is
-    /// called at the end, and `snapshot` when data is moved.
+    /// The commands that `etcdctl help` of 3.5.16 lists, except `help`, `version` and `completion`.
+    /// `check` is called at the end, and `snapshot` when data is moved.
     const COMMANDS: &str = "alarm disarm|alarm list|auth disable|auth enable|auth status|compaction|defrag|\
         del|elect|endpoint hashkv|endpoint health|endpoint status|get|lease grant|lease keep-alive|\
         lease list|lease revoke|lease timetolive|lock|make-mirror|member add|member list|member promote|\

@@ -44,7 +44,7 @@ struct Suite {
     is_long: bool,
 }
 
-/// Installs what several suites need.
+/// Installs the packages that several suites need.
 const INSTALL: &str = "python3 -m venv venv
     pip install -q pifpaf==3.4.0 pytest==9.0.3 pytest-asyncio==1.3.0 pytest-mock==3.15.1";
 
@@ -188,7 +188,7 @@ impl Suite {
         Ok(results)
     }
 
-    /// Prints what differs, and returns how many tests pass with etcd alone.
+    /// Prints the differences, and returns how many tests pass with etcd alone.
     fn judge(&self, expected: &Results, found: &Results) -> usize {
         let (known, broken): (Vec<&String>, Vec<_>) = expected.keys().partition(|test| expected[*test]);
         let lost: Vec<_> = known.iter().filter(|test| found.get(**test) != Some(&true)).collect();
@@ -203,7 +203,7 @@ impl Suite {
 }
 
 /// Runs a script in a folder, with the command prefix `wrapper`, and returns whether it succeeded.
-/// What it prints goes to `log`.
+/// Its output goes to `log`.
 fn shell(folder: &Path, wrapper: &[OsString], script: &str, log: &Path) -> anyhow::Result<bool> {
     let script = format!(
         "set -e\ncd '{}'\nunset CARGO_TARGET_DIR\nTESTS='{}'\nPATH=$PWD/venv/bin:$PATH\n{script}",
@@ -229,7 +229,7 @@ fn isolated() -> Vec<OsString> {
     words.iter().chain(as_root).map(OsString::from).collect()
 }
 
-/// The folder for what the suites print.
+/// The folder for the suites' output.
 fn logs() -> PathBuf {
     repository::target().join("interop")
 }

@@ -27,7 +27,7 @@ impl Exploration {
     /// An empty exploration, for `..Exploration::EMPTY`.
     ///
     /// # Panics
-    /// When it is run.
+    /// Panics when it is run.
     pub const EMPTY: Exploration = Exploration {
         name: "",
         sentence: "",

@@ -93,7 +93,7 @@ impl Weakness {
         plan != calm || space != usual
     }
 
-    /// Whether it is still about a cluster of that size: it may set the size, or restrict it.
+    /// Whether it still applies to a cluster of that size: it may set the size, or restrict it.
     pub(crate) fn fits(&self, nodes: u64) -> bool {
         let mut space = Swarm { nodes: Vec::new(), ..Swarm::default() };
         (self.space)(&mut space);

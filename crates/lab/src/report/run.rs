@@ -33,7 +33,7 @@ pub fn head(scenario: &Scenario, run: &Run, verb: &str) -> String {
     text
 }
 
-/// A line for each property, the violation in full, and what was exercised.
+/// A line for each property, the violation in full, and the counts of exercised events.
 pub fn verdicts(scenario: &Scenario, run: &Run) -> String {
     let mut text = String::new();
     let violated = run.found.as_ref().map(|found| found.violation.property.as_str());

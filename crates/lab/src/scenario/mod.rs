@@ -40,7 +40,7 @@ pub struct Saved {
     pub build: String,
     /// The violated property, if any.
     pub property: Option<String>,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual result.
     pub sentence: String,
     /// The number of records.
     pub records: u64,
@@ -56,7 +56,7 @@ pub struct Saved {
 pub struct ScenarioError {
     /// The key with a colon and a space, or nothing.
     key: String,
-    /// What was expected and what was found.
+    /// A sentence with the expected and the actual result.
     problem: String,
 }
 

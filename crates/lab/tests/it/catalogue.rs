@@ -100,7 +100,7 @@ const UNCLAIMED: &[(&str, &str)] = &[
     ("quorum", "no lost write"),
 ];
 
-/// Replays each story with what comes after it, and checks that something happened in the story
+/// Replays each story with its continuation, and checks that something happened in the story
 /// itself.
 #[test]
 fn every_story_runs_the_same_twice_and_is_judged() {
@@ -125,7 +125,7 @@ fn every_story_runs_the_same_twice_and_is_judged() {
     }));
 }
 
-/// Looks at the messages of a story and of a drawn run.
+/// Examines the messages of a story and of a drawn run.
 #[test]
 fn every_kind_of_message_is_known() {
     none_of(ENTRIES.iter().copied().filter_map(|entry| {
@@ -261,7 +261,7 @@ fn a_request_that_has_just_left_is_no_deadlock() {
     plan.commands_lost = (1..=20).collect();
     let run = entry.run(plan, &settings).expect("it can be run");
     assert!(run.exercised.count("note.mutex.entered") > 0, "{run:?}");
-    // Nobody else asks, so that the others never enter.
+    // No other client sends a request, so the others never enter.
     let property = run.found.map(|found| found.violation.property);
     assert_eq!(property.as_deref(), Some("liveness"));
 }

@@ -14,7 +14,7 @@ const UNNAMED: &[&str] = &[];
 
 /// The most events that `synod lab run` shows by default.
 const EVENTS_MAX: usize = 32;
-/// What is left of a screen for the diagram, with its head, folds and legend.
+/// The lines of a screen that are left for the diagram, with its head, folds and legend.
 const LINES_MAX: usize = 40;
 
 /// The widest text of a message, command, timer, reply, event or write. Most are much shorter.

@@ -1,6 +1,6 @@
 //! Two-phase commit as Gray and Lamport specify it ("Consensus on transaction commit", 2006,
 //! section 3): resource managers, a transaction manager, and messages that once sent can always be
-//! received, for that is all that matters to safety. The numbers of its states are known: 288 for
+//! received, since that is all that matters to safety. The numbers of its states are known: 288 for
 //! three resource managers, 8,832 for five.
 
 use std::collections::BTreeSet;

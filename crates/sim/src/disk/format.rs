@@ -1,7 +1,7 @@
 //! The byte format of a log: [`LogFormat`] for real formats, and [`PlainFormat`] for tests.
 //!
 //! A log is a sequence of segments that are prewritten with zeros. A format frames payloads and
-//! finds them again. After a crash it must tell apart:
+//! finds them again. After a crash it must distinguish:
 //!
 //! - *Unwritten* bytes: zeros, the end of the log.
 //! - A *torn tail*: damage to writes that were never reported durable. The log is cut at the first
@@ -11,7 +11,7 @@
 //!   recognized if any later frame is intact. Damage before a later segment is corruption too,
 //!   because a segment begins only when everything before it is durable.
 //!
-//! One case remains that a single copy cannot tell apart: damage to the records of the very last
+//! One case remains that a single copy cannot distinguish: damage to the records of the very last
 //! sync looks like a torn tail.
 
 use std::hash::Hasher;

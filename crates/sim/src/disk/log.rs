@@ -221,7 +221,8 @@ impl Disk {
             let sectors = segment.bytes.len().div_ceil(SECTOR_BYTES);
             for sector in first_sector..sectors {
                 if self.draw.below(4) >= keep_of_four {
-                    // A lost sector keeps its old content: what was synced before, and zeros.
+                    // A lost sector keeps its old content: the bytes that were synced before, and
+                    // zeros.
                     let start = (sector * SECTOR_BYTES).max(segment.synced);
                     let end = ((sector + 1) * SECTOR_BYTES).min(segment.bytes.len());
                     segment.bytes[start..end].fill(0);

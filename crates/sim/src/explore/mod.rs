@@ -1,14 +1,14 @@
 //! An explicit-state model checker: every order of events in small worlds.
 //!
 //! A hunt tries some runs of a large world; this tries all runs of a small one. [`Explore`]
-//! searches the states of a [`Model`] breadth first, and checks the model's [`Property`]s: what
-//! must hold in every state (*always*), where a run ends (*eventually*), and in some state
-//! (*sometimes*), which guards against a model in which nothing happens. The first violation has a
-//! shortest counterexample, a [`Path`] that can be replayed.
+//! searches the states of a [`Model`] breadth first, and checks the model's [`Property`]s:
+//! conditions that must hold in every state (*always*), where a run ends (*eventually*), and in
+//! some state (*sometimes*), which guards against a model in which nothing happens. The first
+//! violation has a shortest counterexample, a [`Path`] that can be replayed.
 //!
 //! A [`SmallWorld`] is a model made of real machines: two to four nodes with their messages in
-//! flight, timers and disks, and budgets for faults. The author of a mechanism adds how nodes
-//! start, what clients ask, and what must hold.
+//! flight, timers and disks, and budgets for faults. The author of a mechanism adds the start of
+//! the nodes, the clients' commands, and the properties.
 //!
 //! Two reductions save work. Independent actions are tried in only one order ([`Footprint`]); this
 //! leaves out no state and lengthens no path. States that differ only in the names of

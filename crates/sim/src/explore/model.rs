@@ -43,7 +43,7 @@ pub trait Model: Sync + Sized {
         false
     }
 
-    /// The footprint of an action: what it may read or change in `state`.
+    /// The footprint of an action: the parts of `state` that it may read or change.
     fn footprint(&self, state: &Self::State, action: &Self::Action) -> Footprint {
         Footprint { identity: 0, touches: Footprint::EVERYTHING }
     }

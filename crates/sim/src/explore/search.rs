@@ -189,7 +189,7 @@ impl<'m, M: Model> Search<'m, M> {
         }
     }
 
-    /// Tells all threads which `sometimes` properties are not reached yet.
+    /// Informs all threads which `sometimes` properties are not reached yet.
     fn begin_round(&mut self) {
         for thread in &mut self.threads {
             // No state is less than the least fingerprint, so a reached property is not checked

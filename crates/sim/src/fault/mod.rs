@@ -1,4 +1,4 @@
-//! Faults as data: what goes wrong, when, and for how long.
+//! Faults as data: their kind, their time and their duration.
 //!
 //! The faults of a run are a list, whether written by hand or drawn from a seed ([`crate::Swarm`]).
 //! So every fault has a number that fates and diagrams refer to, a run can be repeated with fewer

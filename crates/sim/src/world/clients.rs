@@ -8,7 +8,7 @@ use crate::subject::CONNECTIONS_MAX;
 use crate::{Subject, Violation};
 
 impl<S: Subject> World<S> {
-    /// Queues the commands and timers that clients asked for during a call of the subject.
+    /// Queues the commands and timers that clients issued during a call of the subject.
     pub(super) fn send_clients(&mut self) {
         for (id, to, command) in self.clients.commands.drain(..) {
             let delay = self.core.plan.client.draw_nanos(self.core.client_draw.bits());

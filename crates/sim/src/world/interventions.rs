@@ -6,7 +6,7 @@ use super::World;
 use crate::{ClusterView, Crash, Intervention, LogSource, Subject, Violation};
 
 impl<S: Subject> World<S> {
-    /// Does all that the subject asks for.
+    /// Carries out all interventions that the subject requests.
     pub(super) fn intervene(&mut self) -> Result<(), Violation> {
         loop {
             self.clients.now = self.core.now.mono();

@@ -147,7 +147,7 @@ impl<S: Subject> World<S> {
         }
     }
 
-    /// Tells a node that its link came up or went down, if it did.
+    /// Notifies a node that its link came up or went down, if it did.
     pub(super) fn link(&mut self, from: usize, to: usize) -> Result<(), Violation> {
         if !self.core.nodes[from].up {
             return Ok(());

@@ -18,7 +18,7 @@ pub const SERVE: &str = "serve";
 pub const HELP: &str = "help";
 const HELP_FLAG: &str = "--help";
 
-/// What differs between the programs that read a line.
+/// The differences between the programs that parse a line.
 #[derive(Clone, Copy)]
 pub struct Rules<'r> {
     /// Whether a command of the first level may be abbreviated.
@@ -64,7 +64,7 @@ impl<'c> Line<'c> {
         self.rest.first().map(OsString::as_os_str).filter(|_| self.path.len() == 1)
     }
 
-    /// Asks for the help if the line ends with a group of commands.
+    /// Requests the help if the line ends with a group of commands.
     pub fn default_to_help(&mut self) {
         if self.command().has_subcommands() && self.rest.is_empty() {
             self.rest.push(HELP_FLAG.into());
@@ -239,7 +239,7 @@ fn needs_value(argument: &Arg) -> bool {
     argument.get_action().takes_values() && !argument.is_require_equals_set()
 }
 
-/// A flag as one word. `None` if it only asks for the default.
+/// A flag as one word. `None` if it only selects the default.
 fn flag_word(argument: &Arg, value: Option<OsString>) -> Option<OsString> {
     let mut word = OsString::from(format!("--{}", argument.get_long()?));
     let Some(value) = value else { return Some(word) };

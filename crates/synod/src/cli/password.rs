@@ -7,7 +7,7 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr
 use crate::client::User;
 use crate::failure::Failure;
 
-/// The user for the values of a pair of flags such as `--user` and `--password`. Asks for the
+/// The user for the values of a pair of flags such as `--user` and `--password`. Prompts for the
 /// password if neither has it.
 pub fn user(user: Option<&str>, password: Option<&str>, prompt: &str) -> Result<Option<User>, Failure> {
     let Some(user) = user.filter(|user| !user.is_empty()) else { return Ok(None) };
@@ -19,7 +19,7 @@ pub fn user(user: Option<&str>, password: Option<&str>, prompt: &str) -> Result<
     Ok(Some(User::new(name, password)))
 }
 
-/// Asks for a password at the terminal. Without one it is the next line of standard input.
+/// Prompts for a password at the terminal. Without one it is the next line of standard input.
 pub fn ask(prompt: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         return Some(read_line()?).filter(|password| !password.is_empty()).ok_or_else(|| {
@@ -39,7 +39,7 @@ pub fn ask(prompt: &str) -> Result<String, Failure> {
     read
 }
 
-/// Asks for a new password, and once more to be sure of it.
+/// Prompts for a new password, and again to confirm it.
 pub fn ask_twice(name: &str) -> Result<String, Failure> {
     let password = ask(&format!("Password of {name}: "))?;
     if password.is_empty() {
@@ -59,7 +59,7 @@ pub fn read_line() -> Result<String, Failure> {
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-/// The terminal does not show what is typed until this is dropped.
+/// The terminal does not show the typed text until this is dropped.
 struct Hidden(Termios);
 
 impl Hidden {

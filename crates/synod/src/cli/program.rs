@@ -58,7 +58,7 @@ impl Program {
         }
     }
 
-    /// What `version` prints in etcdctl and etcdutl.
+    /// The output of `version` in etcdctl and etcdutl.
     pub fn version(self) -> String {
         let (api, _) = ETCD_VERSION.rsplit_once('.').unwrap_or_default();
         format!("{} version: {ETCD_VERSION}\nAPI version: {api}", self.name())

@@ -33,7 +33,7 @@ pub enum Behaviour {
     Hang,
 }
 
-/// The endpoint of a process that hangs: the kernel accepts connections, and nobody answers. It
+/// The endpoint of a process that hangs: the kernel accepts connections, and nothing answers. It
 /// works as long as the listener lives.
 pub async fn hanging() -> (String, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -57,7 +57,7 @@ pub async fn answering(answer: &'static [u8]) -> String {
     endpoint
 }
 
-/// A name server with these SRV records: name, host and port. It answers two questions.
+/// A name server with these SRV records: name, host and port. It answers two queries.
 pub fn name_server(records: Vec<(&'static str, &'static str, u16)>) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     let address = socket.local_addr().expect("an address");

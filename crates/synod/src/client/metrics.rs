@@ -32,7 +32,7 @@ async fn get(endpoint: &Endpoint) -> io::Result<String> {
     stream.write_all(request.as_bytes()).await?;
     let mut answer = Vec::new();
     match stream.take(BYTES_MAX).read_to_end(&mut answer).await {
-        // Some servers end TLS without a word.
+        // Some servers close TLS without a notification.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
         result => {
             result?;

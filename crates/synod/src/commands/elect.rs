@@ -19,7 +19,7 @@ Examples:
   synod elect primary --listen           print each new leader
 ";
 
-/// Pause before a broken observation goes on at another endpoint.
+/// Pause before a broken observation resumes at another endpoint.
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]

@@ -1,4 +1,5 @@
-//! What `gateway` and `grpc-proxy` share: listening, and connecting to the members in turn.
+//! The code that `gateway` and `grpc-proxy` share: listening, and connecting to the members in
+//! turn.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -69,7 +70,7 @@ where
     }
 }
 
-/// What a connection to a member will carry.
+/// The protocol that a connection to a member will carry.
 #[derive(Clone, Copy, Debug)]
 pub enum Protocol {
     /// A program's own bytes, with its own TLS.
@@ -224,13 +225,13 @@ mod tests {
         });
     }
 
-    /// Connects, says `hi`, and returns what comes back until the end.
+    /// Connects, sends `hi`, and returns everything that it receives.
     async fn talk(gateway: SocketAddr) -> String {
         let mut stream = TcpStream::connect(gateway).await.expect("it listens");
         stream.write_all(b"hi").await.expect("an open connection");
         stream.shutdown().await.expect("an open connection");
         let mut heard = String::new();
-        // A gateway that has nobody to talk to may reset the connection.
+        // A gateway without a reachable member may reset the connection.
         let _ = stream.read_to_string(&mut heard).await;
         heard
     }

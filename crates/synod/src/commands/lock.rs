@@ -25,7 +25,7 @@ Examples:
 
 /// The server's error when the key of a waiting request is gone.
 const LOST_PLACE: &str = "mutex: session is expired";
-/// Pause before another attempt to get a place in line.
+/// Pause before another attempt to join the queue.
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
@@ -122,7 +122,7 @@ async fn run_command(
     exit(status.map_err(failed)?)
 }
 
-/// As etcdctl, with 255 for a command that a signal has ended.
+/// Like etcdctl, this uses 255 for a command that a signal has ended.
 fn exit(status: ExitStatus) -> Result<Exit, Failure> {
     let (code, message) = match (status.code(), status.signal()) {
         (Some(0), _) => return Ok(Exit::Fine),

@@ -1,7 +1,7 @@
-//! `synod make-mirror`: copies keys to another cluster, and goes on copying what changes.
+//! `synod make-mirror`: copies keys to another cluster, and keeps copying their changes.
 //!
 //! Each revision is one transaction there, or several if it has more keys than one may write. So
-//! the mirror is always as the source once was, but for such a revision while it is copied.
+//! the mirror always shows a past state of the source, except while such a revision is copied.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};

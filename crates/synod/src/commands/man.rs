@@ -61,7 +61,7 @@ fn page(mut command: clap::Command) -> io::Result<(String, Vec<u8>)> {
     if has_commands {
         man.render_subcommands_section(&mut page)?;
     }
-    // As they stand in the help: the first line is their heading.
+    // The examples are taken as the help prints them: the first line is their heading.
     if let Some((_, examples)) = examples.split_once('\n') {
         let mut section = Roff::new();
         section.control("SH", ["EXAMPLES"]).control("nf", []);

@@ -29,7 +29,7 @@ impl<'c> Session<'c> {
 
     /// Renews the lease until it is lost.
     pub async fn lost(&mut self) {
-        // Why it could not be renewed does not matter: it is gone.
+        // The reason for the failed renewal does not matter: the lease is gone.
         let _ = self.renewals.as_mut().await;
     }
 

@@ -7,7 +7,7 @@ use synod_server::engine::JwtFiles;
 
 use crate::go_syntax::duration;
 
-/// How long a signed token counts if `ttl` is not given, as in etcd.
+/// How long a signed token is valid if `ttl` is not given, as in etcd.
 const JWT_TTL: Duration = Duration::from_secs(5 * 60);
 const EXPECTED: &str = "simple, or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=10m";
 

@@ -22,7 +22,8 @@ pub struct TlsFiles {
     pub trusted_authorities: Option<PathBuf>,
     /// Whether the other side must have a certificate. Requires trusted authorities.
     pub require_certificate: bool,
-    /// The certificate chain and the private key for dialing the other side, if they are others.
+    /// The certificate chain and the private key for dialing the other side, if they are separate
+    /// ones.
     pub client_pair: Option<(PathBuf, PathBuf)>,
     /// Revoked certificates of the other side.
     pub revocation_list: Option<PathBuf>,

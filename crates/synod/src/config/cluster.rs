@@ -8,8 +8,8 @@
 //! that.
 //!
 //! The ids are stored and sent, so a change of the derivation would separate a new binary from its
-//! old cluster. A test pins it. A member that founds a cluster alone has nobody to agree with, and
-//! takes the ids that etcd would have ([`etcds_ids`]).
+//! old cluster. A test pins it. A member that founds a cluster alone needs no agreement, and takes
+//! the ids that etcd would have ([`etcds_ids`]).
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -100,7 +100,7 @@ pub fn etcds_ids(peer_urls: &[Url], token: &str) -> (u64, u64) {
 }
 
 /// The id of the cluster that is restored from a file with the flags of the cluster `founded`. Its
-/// log goes on with other entries than the original's did, so their members must never meet.
+/// log continues with other entries than the original's did, so their members must never meet.
 pub fn restored_cluster_id(founded: u64, file: &Path) -> io::Result<u64> {
     let (mut file, mut digest, mut buffer) = (File::open(file)?, Xxh3::new(), vec![0; 1 << 20]);
     loop {

@@ -76,7 +76,7 @@ mod tests {
     use crate::config::flags;
 
     /// A name server that knows two members with TLS, fails for those without, and answers four
-    /// questions.
+    /// queries.
     fn server() -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
         let address = socket.local_addr().expect("an address");

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, header_buffer};
 
-/// How long to wait for an answer, and how often each server is asked, as in resolv.conf(5).
+/// How long to wait for an answer, and how often each server is queried, as in resolv.conf(5).
 const PATIENCE: Duration = Duration::from_secs(5);
 const ATTEMPTS: u32 = 2;
 const PORT: u16 = 53;
@@ -67,7 +67,7 @@ pub fn service(servers: &[SocketAddr], name: &str) -> Result<Vec<Target>, String
 }
 
 fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<Target>> {
-    // Enough against a late answer to another question.
+    // This is enough to reject a late answer to another query.
     let id =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().subsec_nanos() as u16;
     let mut packet = Packet::new_query(id);

@@ -11,7 +11,7 @@ const EXPECTED: &str = "an object such as {\"maxsize\": 100, \"maxage\": 7, \"ma
 /// The size of a file if `maxsize` is 0.
 const DEFAULT_MEGABYTES: u64 = 100;
 
-/// When a log file is full, and what becomes of it.
+/// The size limit of a log file, and the handling of old files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rotation {
     /// The greatest size of a file.

@@ -8,7 +8,7 @@ use super::urls::{self, Url};
 use crate::go_syntax::{split_list, trim_quotes};
 
 const ADVERTISE: &str = "initial-advertise-peer-urls";
-/// etcd takes this value of `--initial-cluster` for none, since units spell it out.
+/// etcd treats this value of `--initial-cluster` as unset, since units spell it out.
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
 
 impl Reader<'_> {
@@ -59,8 +59,8 @@ impl Reader<'_> {
         }
     }
 
-    /// By default etcd advertises the machine's address if it listens on all addresses. Whether
-    /// that is so here, with the ports of the `listed` URLs.
+    /// By default etcd advertises the machine's address if it listens on all addresses. Returns
+    /// whether that applies here, with the ports of the `listed` URLs.
     fn advertises_the_machine(&self, listen: &[Url], listed: &[Url]) -> bool {
         let is_all = |url: &&Url| url.address().is_some_and(|address| address.is_unspecified());
         self.setting(ADVERTISE).value == catalogue::default_of(ADVERTISE)

@@ -110,7 +110,7 @@ pub struct ServeConfig {
     pub has_extensive_metrics: bool,
 }
 
-/// What is logged, in which form, and where to.
+/// The level, the format and the outputs of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
     pub level: Level,
@@ -126,7 +126,7 @@ pub struct Log {
 pub enum LogOutput {
     Stderr,
     Stdout,
-    /// Appended to.
+    /// A file to which lines are appended.
     File(PathBuf),
 }
 
@@ -212,7 +212,7 @@ impl ServeConfig {
     }
 }
 
-/// Whether the settings ask for a log in JSON.
+/// Whether the settings select a log in JSON.
 pub(super) fn logs_json(settings: &Settings) -> Result<bool, ConfigError> {
     let Some(format) = settings.given("log-format") else {
         return Ok(settings.given("logger").is_some_and(|logger| logger.value == "zap"));

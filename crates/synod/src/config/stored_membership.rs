@@ -12,7 +12,7 @@
 //!
 //! One contradiction is an error: flags of another member mean that the directory is the wrong one.
 //!
-//! A member that joins learns from the others who they are (`serving::join`), which makes its
+//! A member that joins gets the list of members from the others (`serving::join`), which makes its
 //! directory one with data.
 
 use synod_server::engine::{KnownMember, Membership, cluster_id_of, has_data_of_etcd};
@@ -107,7 +107,7 @@ fn use_stored_members(
             format_members(&members)
         ));
     }
-    // Names may change: they are published again at each start. One that joins has none yet.
+    // Names may change: they are published again at each start. A member that joins has none yet.
     if settings.given("name").is_some() || members[own].name.is_empty() {
         members[own].name.clone_from(&config.name);
     } else {

@@ -98,8 +98,8 @@ impl Url {
         self.has_same_port(other) && hosts_may_equal
     }
 
-    /// Whether two URLs are equal, or differ in hosts that have a common address. It asks the
-    /// machine's resolver about host names.
+    /// Whether two URLs are equal, or differ in hosts that have a common address. It resolves host
+    /// names with the machine's resolver.
     pub fn resolves_like(&self, other: &Self) -> bool {
         let addresses = |url: &Url| -> Vec<SocketAddr> {
             (url.host.as_str(), url.port).to_socket_addrs().into_iter().flatten().collect()

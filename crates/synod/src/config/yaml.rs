@@ -87,7 +87,7 @@ pub fn parse(path: &Path, text: &str) -> Result<(Settings, Vec<String>), ConfigE
 struct File<'p> {
     path: &'p Path,
     settings: Settings,
-    /// Each with its line.
+    /// The notes, each with its line.
     notes: Vec<(usize, String)>,
 }
 

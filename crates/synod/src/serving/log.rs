@@ -105,7 +105,7 @@ impl Output {
     }
 }
 
-/// Writes each line to all outputs. One that fails keeps none of the others from it.
+/// Writes each line to all outputs. A failing output does not affect the others.
 struct Outputs(Arc<Vec<Output>>);
 
 impl Write for Outputs {

@@ -34,7 +34,7 @@ pub fn status(line: &str) {
     tell(&format!("STATUS={line}"));
 }
 
-/// Asks the service manager to wait at least this much longer for [`READY`].
+/// Requests that the service manager waits at least this much longer for [`READY`].
 pub fn extend_timeout(time: Duration) {
     tell(&format!("EXTEND_TIMEOUT_USEC={}", time.as_micros()));
 }

@@ -39,7 +39,7 @@ impl Current {
 }
 
 impl RotatingFile {
-    /// Goes on with the file if it exists.
+    /// Appends to the file if it exists.
     pub fn open(path: &Path, rotation: Rotation) -> io::Result<RotatingFile> {
         let current = Mutex::new(Current::open(path)?);
         Ok(RotatingFile { path: path.to_owned(), rotation, current })

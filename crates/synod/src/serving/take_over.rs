@@ -1,7 +1,7 @@
 //! Takes over the data directory of an etcd at the first start.
 //!
-//! That may take minutes. Meanwhile the progress goes to the log and to the service manager, which
-//! is asked for more time, and a signal interrupts the work so that the next start continues it.
+//! That may take minutes. Meanwhile the progress goes to the log and to the service manager, with a
+//! request for more time, and a signal interrupts the work so that the next start continues it.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};

@@ -84,7 +84,7 @@ fn what_nobody_can_tell_is_2() {
     assert!(output.starts_with("Unknown: serializability, because "), "{output}");
 }
 
-/// Without answers nothing is known about the store, which is no success.
+/// Without answers nothing is known about the store, which is not a success.
 #[test]
 fn what_was_never_answered_is_2() {
     let output = report(&STALE.replace(":ok", ":info"), "", 2).replace('\n', " ");

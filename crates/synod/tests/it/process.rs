@@ -33,7 +33,7 @@ fn a_wrong_command_line_is_64() {
         "bench list --history h.jsonl",
         "check - --time-limit soon",
         "dev --nodes 0",
-        // Empty standard input is no value, and no command.
+        // Empty standard input is neither a value nor a command.
         "put a",
         "watch -i",
         "serve --discovery=http://x",

@@ -74,8 +74,8 @@ fn it_takes_as_many_files_as_it_may() {
     assert!(files.trim().parse::<u64>().expect("a number") > 700, "{files}");
 }
 
-/// A connection is an open file. Without room for another one nobody else is served, and the store
-/// cannot open its own files.
+/// A connection is an open file. Without room for another one no other client is served, and the
+/// store cannot open its own files.
 #[test]
 fn more_idle_clients_than_the_soft_limit_of_files_hold_nobody_up() {
     let machine = Machine::new();
@@ -90,7 +90,7 @@ fn it_ends_though_its_disk_hangs() {
     let machine = Machine::new();
     let manager = machine.service_manager();
     let mut member = machine.serve(NOTIFY, "");
-    // The segment after the next one of its log is a pipe that nobody reads.
+    // The segment after the next one of its log is a pipe that is never read.
     wait_until(|| machine.path("a.etcd/member/wal/0000000000000002.wal").exists());
     machine.ok("mkfifo a.etcd/member/wal/preparing.tmp");
     fs::write(machine.path("value"), vec![b'v'; 1 << 20]).expect("a file");

@@ -33,7 +33,7 @@ pub async fn longest_gap(server: &mut Server, signal: Signal) -> anyhow::Result<
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let (ended, answered) = (Instant::now(), puts.await??);
-    // It has exited, or has had its time.
+    // It has exited, or its time is up.
     cluster.members[leader].kill();
     cluster.start(leader)?;
     cluster.wait_until_ready().context("the former leader did not come back")?;

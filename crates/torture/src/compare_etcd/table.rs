@@ -87,7 +87,7 @@ impl Figure {
     }
 }
 
-/// A row of a load has so many figures: rate, median, 99th percentile and CPU time.
+/// A row of a load has this many figures: rate, median, 99th percentile and CPU time.
 const LOAD_FIGURES: usize = 4;
 const MISSED: &str = ": MISSED";
 

@@ -1,12 +1,12 @@
-//! Changes of the members under load: lost disks are replaced, members that are well leave and
-//! others join, some move, and all are replaced in turn.
+//! Changes of the members under load: lost disks are replaced, healthy members leave and others
+//! join, some move, and all are replaced in turn.
 //!
 //! Each step is done as the manual says, and tried again as an operator would while the cluster
 //! refuses it. Meanwhile other members are killed now and then. A step that does not succeed in
-//! time fails the run, with what stood in its way.
+//! time fails the run, with the reasons for the refusals.
 //!
-//! A member that has lost its data, or was removed, must refuse to start, and must not say that it
-//! is well.
+//! A member that has lost its data, or was removed, must refuse to start, and must not report that
+//! it is healthy.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -104,7 +104,8 @@ impl Nemesis {
         self.add(one, is_learner).await
     }
 
-    /// Replaces every member in turn, so that the last one to join meets nobody of the old ones.
+    /// Replaces every member in turn, so that the last one to join meets none of the original
+    /// members.
     async fn replace_all(&mut self, first: usize) -> anyhow::Result<()> {
         let others = self.cluster.present().into_iter().filter(|&index| index != first);
         for one in [first].into_iter().chain(others) {
@@ -221,7 +222,7 @@ impl Nemesis {
         self.tell_clients();
     }
 
-    /// Waits until a member is ready. One that joins may end because nobody answers it, and is
+    /// Waits until a member is ready. One that joins may end because it gets no answer, and is
     /// started again then.
     pub(super) async fn starts(&mut self, one: usize, joins: bool) -> anyhow::Result<()> {
         let began = Instant::now();
@@ -288,7 +289,7 @@ pub fn wipe(cluster: &Cluster, one: usize) -> anyhow::Result<()> {
     }
 }
 
-/// What `member add` prints for a new member with this name and URL.
+/// The settings that `member add` prints for a new member with this name and URL.
 fn initial_cluster(members: &[wire::Member], name: &str, url: &String) -> String {
     let entry = |member: &wire::Member| {
         let name = if member.peer_ur_ls.contains(url) { name } else { &member.name };

@@ -1,4 +1,4 @@
-//! The data of a majority is destroyed, and the member that is left goes on alone with
+//! The data of a majority is destroyed, and the member that is left continues alone with
 //! `--force-new-cluster`. Then others join it.
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::supervisor::probe;
 use crate::testbed::MEMBERS;
 
 pub const FLAG: &str = "--force-new-cluster";
-/// How long a member may take to notice that it has no majority, and to say so.
+/// How long a member may take to notice that it has no majority, and to report that.
 const NOTICE_MAX: Duration = Duration::from_secs(15);
 
 impl Nemesis {

@@ -20,7 +20,7 @@ pub const LOST_ITS_DATA: [&str; 4] = [
     "has already been bootstrapped",
     // Its first flags do not fit any more, since it has moved.
     "make them equal",
-    // The others have moved, too, so that its flags lead to nobody.
+    // The others have moved, too, so that its flags reach no member.
     "none of the other members in --initial-cluster answers",
 ];
 pub const WAS_REMOVED: [&str; 2] = ["was removed from the cluster", "removed from the cluster"];

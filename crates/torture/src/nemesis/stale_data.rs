@@ -19,8 +19,8 @@ use super::{Nemesis, SOME_WRITES};
 use crate::damage::{copy_directory, sync_below};
 use crate::fault::Fault;
 
-/// Members note each other's progress several times a second. They get so many rounds of writes for
-/// it, with this time after each.
+/// Members note each other's progress several times a second. They get this many rounds of writes
+/// for it, with this time after each.
 const CONTACT_ROUNDS: usize = 3;
 const CONTACT_TIME: Duration = Duration::from_millis(1_200);
 /// How long the member with the last writes stays down after an outage: enough for elections.
@@ -62,7 +62,7 @@ impl Nemesis {
         self.keep_in_contact().await?;
         let lagging = self.kill_all_with_one_behind(one).await?;
         wipe(&self.cluster, one)?;
-        // With a leftover `--force-new-cluster` the operator would be asking for another cluster.
+        // With a leftover `--force-new-cluster` the operator would request another cluster.
         self.cluster.members[one].arguments.clear();
         self.comes_back_stale(one, Some(lagging), &LOST_ITS_DATA).await?;
         self.shared.count("wiped disks refused");
@@ -112,7 +112,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Pauses a member and waits until its files stand still, as in a snapshot of a virtual disk.
+    /// Pauses a member and waits until its files stop changing, as in a snapshot of a virtual disk.
     async fn freeze(&mut self, one: usize) -> anyhow::Result<()> {
         self.cluster.members[one].pause()?;
         let began = Instant::now();

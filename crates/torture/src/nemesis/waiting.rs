@@ -28,7 +28,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Waits until clients have seen so many more revisions.
+    /// Waits until clients have seen this many more revisions.
     pub(super) async fn wait_for_writes(&mut self, count: u64) -> anyhow::Result<()> {
         let (goal, began) = (self.shared.journal().latest_revision + count, Instant::now());
         while self.shared.journal().latest_revision < goal {

@@ -21,7 +21,7 @@ pub struct Chatter {
 pub struct Word(pub u64);
 
 impl fmt::Debug for Word {
-    /// Only the timestamp beside it matters.
+    /// The message has no content, since only its timestamp matters.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("word")
     }

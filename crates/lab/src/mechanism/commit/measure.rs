@@ -1,5 +1,5 @@
-//! Measures one transaction of any protocol: its costs where nothing fails, and what the others do
-//! when some nodes lose power for a while.
+//! Measures one transaction of any protocol: its costs where nothing fails, and the behaviour of
+//! the others when some nodes lose power for a while.
 
 use std::time::Duration;
 

@@ -37,7 +37,7 @@ properties! {
 /// The faults that both protocols survive.
 pub const ASYNCHRONY: &str = "any delay and any order of messages; pauses of any length";
 
-/// The workload of a run that is to be read: inputs in turn, and all begin at once.
+/// The workload of a run for people to read: inputs in turn, and all begin at once.
 pub(super) const STORY: u64 = 0xaaaa_aaaa_aaaa_aa00;
 
 /// All processes of a run, with a client each.

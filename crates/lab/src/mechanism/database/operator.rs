@@ -26,8 +26,8 @@ pub const VOTERS_MIN: u64 = 3;
 const NODES_MIN: u64 = 5;
 /// How long the operator waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How often a change is refused before the operator gives up. Going on to the next one could leave
-/// too few voters.
+/// How often a change is refused before the operator gives up. Continuing with the next one could
+/// leave too few voters.
 const REFUSALS_MAX: u32 = 40;
 
 /// Changes the members of the group.
@@ -103,7 +103,7 @@ impl Operator {
         raft::Configuration::of(self.founders.keys().copied())
     }
 
-    /// Adds every node that is no member yet, and removes members while enough are left.
+    /// Adds every node that is not a member yet, and removes members while enough are left.
     fn draw_tasks(&mut self, nodes: u64, draw: &mut Stream) {
         let mut members = self.members.clone();
         let mut outside = (members.len() as u64 + 1..=nodes).map(NodeId);

@@ -1,7 +1,7 @@
 //! The operations of clients, drawn by the run's mix. There are few keys, so that operations
 //! conflict.
 //!
-//! Every value is written only once in a run, so that a read tells which write it saw.
+//! Every value is written only once in a run, so that a read identifies the write that it saw.
 
 use bytes::Bytes;
 use synod_database::{Command, Consistency, Query};

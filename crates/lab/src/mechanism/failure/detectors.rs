@@ -107,11 +107,11 @@ impl<D: Detector> Ensemble for Detectors<D> {
     }
 }
 
-/// Messages of a network that counts as timely take at most so long.
+/// Messages of a network that counts as timely take at most this long.
 const TIMELY: Duration = ms(10);
 
 /// Whether every message to a process that is up arrives soon: none is lost, and faults only end
-/// processes, or concern what heartbeats do not use.
+/// processes, or affect parts that heartbeats do not use.
 fn is_timely(plan: &Plan) -> bool {
     let network = &plan.network;
     let harmless = |fault: &Fault| {

@@ -3,7 +3,7 @@
 //!
 //! The rules for losing interest are those of the mechanism (`protocols::gossip::rumor`). There is
 //! no network: in each cycle all sites act at once, on the state at the start of the cycle. A site
-//! takes one byte, eight more while it is infective, and two more while it is asked.
+//! takes one byte, eight more while it is infective, and two more while it is contacted.
 
 use synod_protocols::gossip::rumor::{Direction, Interest, Policy, Removal};
 use synod_sim::Stream;
@@ -110,8 +110,8 @@ impl Rumor<'_> {
         self.contacted(monger, needed)
     }
 
-    /// Every site asks a random other one, and with push and pull also sends its own update. A site
-    /// that is asked by several others counts this as one contact.
+    /// Every site pulls from a random other one, and with push and pull also sends its own update.
+    /// A site that is contacted by several others counts this as one contact.
     fn meet(&mut self, mongers: &mut Vec<Monger>) {
         let pushes = self.policy.direction.pushes();
         let sites = self.states.len();

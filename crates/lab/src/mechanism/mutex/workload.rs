@@ -18,7 +18,7 @@ const ASK: u64 = 0;
 const LEAVE: u64 = 1;
 const ASK_AGAIN: u64 = 2;
 
-/// A client asks again after this time without an answer, if processes may crash.
+/// A client repeats its request after this time without an answer, if processes may crash.
 const ANSWER_MAX: Duration = ms(200);
 
 /// The clients.

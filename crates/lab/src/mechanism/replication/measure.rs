@@ -1,4 +1,5 @@
-//! Measures what primary-backup and chain replication cost, and what an asynchronous primary loses.
+//! Measures the cost of primary-backup and chain replication, and the writes that an asynchronous
+//! primary loses.
 
 use std::time::Duration;
 

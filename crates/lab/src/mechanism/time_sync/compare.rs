@@ -117,7 +117,7 @@ fn plan(seed: u64, settings: &Settings) -> Plan {
         faults += &format!("at {}s partition n{NODES} | n1 n2 n3\n", at.as_secs_f64());
     }
     set_faults(&mut plan, &faults);
-    // A server that is wrong breaks what the mechanisms need.
+    // A wrong server violates the needs of the mechanisms.
     plan.break_assumptions = true;
     plan
 }

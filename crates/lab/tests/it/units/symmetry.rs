@@ -1,4 +1,5 @@
-//! Checks that interchangeable nodes are, and that symmetry does not change verdicts.
+//! Checks that the declared nodes are really interchangeable, and that symmetry does not change
+//! verdicts.
 
 use synod_lab::entry::{Parameter, Settings};
 use synod_lab::mechanism::commit::two_phase::explore::{self as two_phase, transaction};

@@ -8,7 +8,7 @@
 //! states, the least fingerprint of all renamed states stands for the orbit. Its size is counted
 //! too, so that a report can say how many states there are without the reduction.
 //!
-//! This is sound if nothing tells the nodes apart:
+//! This is sound if nothing distinguishes the nodes:
 //! - they get no client commands, and the commands of other nodes name either all of them or none
 //!   (checked);
 //! - the initial states are the same under other names (checked);
@@ -199,7 +199,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
     }
 
     /// # Panics
-    /// When client commands or initial states tell interchangeable nodes apart.
+    /// When client commands or initial states distinguish interchangeable nodes.
     pub(super) fn assert_symmetric_start(&self) {
         if let Some(symmetry) = &self.symmetry
             && let Err(why) = self.check_start(symmetry)

@@ -6,7 +6,7 @@ use synod_sim::explore::{Budgets, Explore, Report, SmallWorld};
 
 const ASKER: NodeId = NodeId(1);
 
-/// n1 asks the other nodes for their votes, and records who gave one. Each gives one.
+/// n1 requests the other nodes' votes, and records who gave one. Each gives one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Voter {
     others: Vec<NodeId>,

@@ -1,5 +1,5 @@
-//! A small subject that uses the whole contract: each node keeps a durable total, tells its peers
-//! of each addition once that is durable, sends heartbeats, and has a worker.
+//! A small subject that uses the whole contract: each node keeps a durable total, notifies its
+//! peers of each addition once that is durable, sends heartbeats, and has a worker.
 #![allow(dead_code)]
 
 use std::collections::{BTreeMap, BTreeSet};

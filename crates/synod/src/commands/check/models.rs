@@ -12,7 +12,7 @@ pub enum ModelArgument {
     One(Model),
 }
 
-/// Parses a value of `--model`. Some models take a parameter, so this is no list of possible
+/// Parses a value of `--model`. Some models take a parameter, so this is not a list of possible
 /// values. Shells complete the models without one.
 #[derive(Clone, Copy, Debug)]
 pub struct ModelParser;

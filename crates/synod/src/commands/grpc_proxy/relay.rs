@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const HEAD_BYTES_MAX: u64 = 64 << 10;
 const HTTP2_FIRST_LINE: &str = "PRI * HTTP/2.0\r\n";
 
-/// What a listener does with its connections.
+/// The handler of a listener's connections.
 #[derive(Clone)]
 pub struct Relay {
     pub members: Arc<Members>,
@@ -89,7 +89,7 @@ async fn read_head(client: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result
     Ok(head)
 }
 
-/// The path and query to ask a member for, if the request is for metrics or health.
+/// The path and query to request from a member, if the request is for metrics or health.
 fn permitted_target(head: &str) -> Option<&str> {
     let target = head.strip_prefix("GET ")?.split_ascii_whitespace().next()?;
     match target.split('?').next()? {

@@ -22,7 +22,8 @@ const VARIABLES: &[&str] = &[
     "ETCD_INITIAL_CLUSTER_TOKEN",
     "ETCD_INITIAL_ADVERTISE_PEER_URLS",
 ];
-/// These name the places of the member that is configured, not of one with another `--data-dir`.
+/// These name the directories of the member that is configured, not of one with another
+/// `--data-dir`.
 const PLACE_VARIABLES: &[&str] = &["ETCD_WAL_DIR", "ETCD_CONFIG_FILE"];
 
 #[derive(Clone, Debug, clap::Args)]

@@ -1,8 +1,8 @@
 //! The flags of etcd 3.4 to 3.6 that are not supported, with their neutral values and the reasons.
 //!
 //! A neutral value requests nothing; etcd's default is always one. Other values are refused if the
-//! member would not do what its operator relies on. Where they only tune a part that Synod does not
-//! have, or ask for what is always so, they are ignored with a note.
+//! member would lack a behaviour that its operator relies on. Where they only tune a part that
+//! Synod does not have, or request behaviour that is always on, they are ignored with a note.
 
 use super::{Kind, RefusedFlag};
 

@@ -1,5 +1,5 @@
-//! Measures the cost of a transaction, and what the participants do without the leader and some of
-//! the acceptors.
+//! Measures the cost of a transaction, and the participants' behaviour without the leader and some
+//! of the acceptors.
 
 use synod_machine::NodeId;
 use synod_protocols::commit::paxos_commit::Config;

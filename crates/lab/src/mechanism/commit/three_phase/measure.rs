@@ -1,4 +1,4 @@
-//! Measures the cost of a transaction, and what the participants do without their coordinator.
+//! Measures the cost of a transaction, and the participants' behaviour without their coordinator.
 
 use synod_machine::NodeId;
 use synod_protocols::commit::Operation;

@@ -1,4 +1,4 @@
-//! Measures how many rounds a decision takes.
+//! Measures the number of rounds that a decision takes.
 
 use synod_machine::Describe;
 use synod_protocols::consensus::ben_or::{Process, cost};

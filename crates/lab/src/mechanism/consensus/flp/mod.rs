@@ -55,7 +55,7 @@ fn begin_at_once(plan: &mut Plan) {
     set_delay(plan, Delay::Constant(ms(3)));
 }
 
-/// All begin at once, and n1 crashes while its first message is under way.
+/// All begin at once, and n1 crashes while its first message is in flight.
 fn crash_in_the_middle(plan: &mut Plan) {
     begin_at_once(plan);
     plan.tolerance = Tolerance { wipes_max: 0, lost_max: 1 };

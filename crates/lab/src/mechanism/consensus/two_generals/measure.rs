@@ -1,4 +1,4 @@
-//! Measures how certain messengers make an attack.
+//! Measures how the messengers affect the certainty of an attack.
 
 use std::time::Duration;
 

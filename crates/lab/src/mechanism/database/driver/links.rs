@@ -66,7 +66,7 @@ impl Driver {
         true
     }
 
-    /// A node that is no member yet joins the cluster of a member that expects it.
+    /// A node that is not a member yet joins the cluster of a member that expects it.
     fn introduce(&mut self, node: NodeId, member: NodeId) {
         if !self.has_joined(node) && self.is_current(member) && self.is_peer(member, node) {
             let (cluster, epoch) = (self.directories[&member].cluster, self.epoch);

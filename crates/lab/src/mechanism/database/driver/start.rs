@@ -16,17 +16,17 @@ use crate::mechanism::database::operator::listed;
 
 /// The circumstances of a start.
 pub enum Start {
-    /// On the directory as the crash left it.
+    /// The node starts on the directory as the crash left it.
     Ordinary,
-    /// On an empty disk, under the old name.
+    /// The node starts on an empty disk, under the old name.
     Wiped,
-    /// On an older copy of the directory.
+    /// The node starts on an older copy of the directory.
     Copied(DirectoryCopy),
     /// The member starts with a store whose keys have gone back to their values in this copy.
     Damaged(DirectoryCopy),
     /// The member starts as the only member of a new cluster.
     Forced,
-    /// On a directory that is made from a backup, for a new cluster with these members.
+    /// The node starts on a directory made from a backup, for a new cluster with these members.
     Restored(Backup, Configuration),
 }
 

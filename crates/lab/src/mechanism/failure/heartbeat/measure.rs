@@ -118,7 +118,7 @@ fn quality(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     ])
 }
 
-/// Where the tail of delays is cut, in mean delays.
+/// The cut-off of the tail of delays, in mean delays.
 const DELAY_MOST: u32 = 30;
 /// Heartbeats until estimates are good.
 const WARM_UP: u32 = 50;

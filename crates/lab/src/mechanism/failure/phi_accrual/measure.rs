@@ -1,4 +1,4 @@
-//! Computes φ for known gaps, and measures what a threshold costs in time and in mistakes.
+//! Computes φ for known gaps, and measures the cost of a threshold in time and in mistakes.
 
 use std::time::Duration;
 
@@ -170,7 +170,7 @@ fn thresholds(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     Ok(figures)
 }
 
-/// Where the tail of delays is cut, in median delays.
+/// The cut-off of the tail of delays, in median delays.
 const DELAY_MOST: u32 = 100;
 /// Intervals after which the highest threshold is reached, by each fit.
 const PATIENCE: u32 = 100;

@@ -1,9 +1,9 @@
 //! Measures false positives and detection times with each part of Lifeguard (Lifeguard, section V).
 //!
-//! Some members are blocked for a while, over and over: they cannot send, and do not see what
-//! arrives. A blocked member does not go on probing, because its probe waits in a send. But its
-//! suspicions time out, and the refutations wait unread. So nearly all false positives are reported
-//! by the blocked members themselves.
+//! Some members are blocked for a while, over and over: they cannot send, and do not see arriving
+//! messages. A blocked member does not continue to probe, because its probe waits in a send. But
+//! its suspicions time out, and the refutations wait unread. So nearly all false positives are
+//! reported by the blocked members themselves.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -84,7 +84,7 @@ pub(super) const LIFEGUARD: Experiment = Experiment {
                 ),
             ],
         },
-        // Short timeouts use up what Lifeguard gains.
+        // Short timeouts cancel the gains of Lifeguard.
         Row {
             settings: &[("alpha", "2"), ("beta", "2")],
             expected: &[Expected::is(

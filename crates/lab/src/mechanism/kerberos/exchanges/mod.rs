@@ -41,7 +41,7 @@ impl Mechanism for Exchanges {
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        // Long enough to repeat what the adversary loses.
+        // Long enough to repeat the packets that the adversary drops.
         plan.safety = secs(2);
     }
 }

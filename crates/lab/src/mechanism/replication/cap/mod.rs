@@ -44,7 +44,7 @@
 //! # What is left out
 //!
 //! Stores that elect another sequencer on the larger side, as Raft does. They refuse on the smaller
-//! side all the same.
+//! side too.
 
 use synod_check::model::Model;
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level};

@@ -55,7 +55,7 @@ pub struct Memories {
     workload: Workload,
     demand: Demand,
     histories: Vec<StoreHistory>,
-    /// Commands on their way to a node.
+    /// Commands in flight to a node.
     asked: BTreeMap<RequestId, Command>,
     values: Value,
     healed: Option<Mono>,
@@ -69,7 +69,7 @@ pub struct Memories {
 
 /// Commands that were sent before the heal have arrived after this time.
 const COMMANDS_ARRIVE: Duration = ms(100);
-/// Reads of each key at each node, about, that must agree in the end.
+/// The approximate number of reads of each key at each node that must agree in the end.
 const LAST_READS: u64 = 3;
 
 impl Memories {
@@ -159,8 +159,8 @@ impl Ensemble for Memories {
             Workload::Drawn { keys, think } => {
                 let command = self.drawn(keys, clients);
                 self.send(token, command, clients);
-                // Half of the time a client goes on at once, before its last write has reached the
-                // others.
+                // Half of the time a client continues at once, before its last write has reached
+                // the others.
                 let longest = if clients.draw.below(2) == 0 { think } else { think / 50 };
                 let pause = clients.draw.duration(Duration::ZERO, longest).max(PAUSE_MIN);
                 clients.after(pause, token);

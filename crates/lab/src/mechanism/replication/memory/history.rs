@@ -74,7 +74,8 @@ impl StoreHistory {
         self.sessions.values().all(|session| session.current.is_none())
     }
 
-    /// A command has arrived at a node. As there, it waits until the one before is answered.
+    /// A command has arrived at a node. Like the node, the history lets it wait until the one
+    /// before is answered.
     pub(super) fn asks(&mut self, now: Moment, id: RequestId, command: Command) {
         let session = self.sessions.entry(now.node).or_default();
         if session.current.is_none() {

@@ -23,7 +23,7 @@ parameters! {
     pub(super) const THINK = duration("think", ms(50), ms(0)..=secs(1));
 }
 
-/// An operation of a written scene: when, at which node, and what.
+/// An operation of a written scene: its time, its node and its command.
 pub(super) type Step = (Duration, u64, Command);
 
 /// A short run that is written out, for people to read.

@@ -7,8 +7,8 @@ use std::fmt;
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, Scope, Ticket, View};
 use synod_protocols::replication::shared_memory::{self as memory, Command, Config, Level, Replica, Reply};
 
-/// The operations that a client keeps for a store that has not answered the one before. It does not
-/// ask for more.
+/// The operations that a client keeps for a store that has not answered the one before. It issues
+/// no more than that.
 pub(super) const BACKLOG_MAX: usize = 4;
 
 /// A node of all stores.
@@ -28,7 +28,7 @@ struct Store {
 /// A message of one of the stores.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// The store; none if there is but one.
+    /// The store; `None` if there is only one.
     store: Option<Level>,
     pub(super) message: memory::Message,
 }
@@ -43,7 +43,7 @@ pub struct Timer {
 /// The answer of the stores of these levels to an operation.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// The levels; none if there is but one store.
+    /// The levels; empty if there is only one store.
     stores: Vec<Level>,
     /// Whether the message or the timer that led to it names the store already.
     is_evident: bool,
@@ -127,7 +127,7 @@ impl Scope<Replica, SideBySide> for Part<'_> {
         match job {}
     }
 
-    /// Answers are kept until all stores have made their step, and equal ones are one.
+    /// Answers are kept until all stores have made their step, and equal ones are merged.
     fn reply(&mut self, id: RequestId, reply: Reply, _: &mut Effects<'_, SideBySide>) {
         self.is_answered = true;
         let is_evident = self.is_evident;

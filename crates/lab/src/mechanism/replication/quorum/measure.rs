@@ -271,7 +271,8 @@ impl Wars {
         let mut answers: Vec<(f64, f64)> =
             drawn.iter().map(|[w, _, r, s]| (r + s, w - r - complete)).collect();
         answers.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-        // A read uses the first answers. One copy that had the write when it was asked is enough.
+        // A read uses the first answers. One copy that had the write when the request arrived is
+        // enough.
         let first = &answers[..self.read];
         let needed = first.iter().map(|(_, needed)| *needed).fold(f64::INFINITY, f64::min).max(0.0);
         Drawn { needed, read: first[self.read - 1].0, write: complete }

@@ -12,7 +12,7 @@ use crate::lean_driver::{LeanDriver, Monitor};
 
 const PAPER: &str = "Stoica et al. 2001, section 6.5: about 3 %, or slightly worse";
 
-/// Between nodes in a wide area.
+/// The delay between nodes in a wide area.
 const DELAY: Delay = Delay::micros(10_000, 90_000);
 const ANSWER_TIMEOUT: Duration = ms(500);
 /// The number of members that a joining node knows.
@@ -156,7 +156,7 @@ struct Lookups {
     lost: u64,
     /// Lookups that named another node than the owner.
     wrong: u64,
-    /// Lookups that asked a failed node, or named another node than the owner.
+    /// Lookups that contacted a failed node, or named another node than the owner.
     disturbed: u64,
     hops: u64,
     timeouts: u64,
