@@ -116,7 +116,7 @@ static ABOUT: About = About {
     ],
     weaknesses: explained![
         /// All sites lose interest before the rumor has reached every site. Without anti-entropy, a
-        /// residue stays forever.
+        /// residue stays for ever.
         Weakness::known("rumors-alone", "Demers et al. 1987, section 1.4", &["liveness"])
             .settings(&[("anti-entropy", "none"), ("k", "1")]),
         /// A death certificate is dropped everywhere before the last site has learned of the

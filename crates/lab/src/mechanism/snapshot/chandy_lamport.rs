@@ -123,7 +123,7 @@ static ABOUT: About = About {
                 set_delay(plan, Delay::micros(100, 30_000));
             }
         ),
-        /// Money is lost, or a marker is lost and its receiver waits forever.
+        /// Money is lost, or a marker is lost and its receiver waits for ever.
         Weakness::need("lost-message", "reliable", &["channel state", "conservation", "liveness"])
             .plan(|plan| set_faults(plan, "at 0.04s drop * n1 -> n2 x2")),
         /// A process crashes, and forgets its part of the snapshot, or its money.

@@ -183,7 +183,7 @@ static WEAKNESSES: &[Weakness] = explained![
         plan.safety = secs(6);
     }),
     /// A refutation with the same incarnation has no effect, so a member that was suspected once is
-    /// lost forever.
+    /// lost for ever.
     Weakness::known("no-incarnations", "SWIM 2002, 4.2", &["liveness", "accuracy"])
         .settings(&[("incarnations", "false")]),
     /// Without suspicion, a few lost messages in one period make a live member count as failed.

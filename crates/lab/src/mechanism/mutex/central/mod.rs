@@ -66,7 +66,7 @@ static ABOUT: About = About {
         "Tanenbaum, van Steen: Distributed Systems. Section on mutual exclusion, a centralized algorithm",
     ],
     weaknesses: explained![
-        /// A release is lost, and the coordinator waits for it forever.
+        /// A release is lost, and the coordinator waits for it for ever.
         Weakness::need("lost-message", "reliable", &["liveness"])
             .plan(|plan| set_faults(plan, "at 0.2s drop release n2 -> n1 x1")),
         /// The coordinator restarts without its state while a process is inside, and admits
@@ -79,7 +79,7 @@ static ABOUT: About = About {
     explorations: explained![
         /// Each process, including the coordinator, enters and leaves.
         Exploration::new("small", PARAMETERS, explorer!(|settings| with(settings, Budgets::NONE))),
-        /// One message may be lost, and then a process waits forever.
+        /// One message may be lost, and then a process waits for ever.
         Exploration::new("lost-message", PARAMETERS, explorer!(|settings| with(settings, LOSS)))
             .violates("liveness"),
         /// One process may restart without its state, and then two processes can be inside.

@@ -70,7 +70,7 @@ static ABOUT: About = About {
         /// An acknowledgement overtakes the request that was sent before it, and two processes
         /// enter.
         Weakness::need("no-fifo", "fifo", &["exclusion", "order"]).plan(reorder),
-        /// A request is lost. Its receiver enters out of turn, or all processes wait forever.
+        /// A request is lost. Its receiver enters out of turn, or all processes wait for ever.
         Weakness::need("lost-message", "reliable", &["exclusion", "order", "liveness"])
             .plan(|plan| set_faults(plan, "at 0.2s drop request n1 -> n2 x1")),
     ],

@@ -17,7 +17,7 @@ pub(super) const EXPLORATIONS: &[Exploration] = explained![
     Exploration::new("no-fifo", &[], explorer!(|_| world(2, 3, FULL).unordered())).violates("no deadlock"),
     /// One message arrives twice. A process returns a grant that it does not need any more.
     Exploration::new("repeated-message", PARAMETERS, explorer!(|s| set(s, FULL).budgets(DUPLICATE))),
-    /// One message is lost, and a process waits forever.
+    /// One message is lost, and a process waits for ever.
     Exploration::new("lost-message", PARAMETERS, explorer!(|settings| set(settings, FULL).budgets(LOSS)))
         .violates("no deadlock"),
 ];

@@ -123,7 +123,7 @@ const PROPERTIES: &[Property] = properties![
 const WEAKNESSES: &[Weakness] = explained![
     /// Arbiters only queue requests, and processes that hold each other's grants wait in a circle.
     Weakness::known("no-handling", SECTION_3_2, STUCK).settings(&[("handling", "none")]),
-    /// A request that is overtaken in a queue receives no FAILED, so it keeps its grants forever.
+    /// A request that is overtaken in a queue receives no FAILED, so it keeps its grants for ever.
     Weakness::known("as-published", "Sanders 1987", STUCK)
         .settings(&[("handling", "as-published"), ("think", "0s")]),
     /// An INQUIRE overtakes its GRANT and is ignored, which leads to a circular wait.
@@ -135,7 +135,7 @@ const WEAKNESSES: &[Weakness] = explained![
             set_delay(plan, Delay::micros(100, 10_000));
         }
     ),
-    /// One message is lost, and the processes that share its arbiter wait forever.
+    /// One message is lost, and the processes that share its arbiter wait for ever.
     Weakness::need("lost-message", "reliable", STUCK)
         .plan(|plan| set_faults(plan, "at 0.2s drop * n1 -> n2 x1")),
     /// A process restarts without its state. It loses its queue, and grants its permission twice.

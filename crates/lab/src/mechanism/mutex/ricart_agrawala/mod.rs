@@ -122,10 +122,11 @@ static ABOUT: About = About {
     ],
     figures: &[figure!("5.2 P1 and P3 ask at once", "ricart_agrawala/scripts/figure_5_2")],
     weaknesses: explained![
-        /// A request is lost. Its process waits forever, and soon all others wait for that process.
+        /// A request is lost. Its process waits for ever, and soon all others wait for that
+        /// process.
         Weakness::need("lost-message", "reliable", &["liveness"])
             .plan(|plan| set_faults(plan, "at 0.2s drop request n1 -> n2 x1")),
-        /// A process crashes, and all others wait for its reply forever.
+        /// A process crashes, and all others wait for its reply for ever.
         Weakness::known("crash", "Ricart and Agrawala 1981: a failed node must be detected", &["liveness"])
             .plan(|plan| set_faults(plan, "at 0.2s crash n2")),
         /// A process that is inside is only slow. The others suspect it, and one of them enters.
