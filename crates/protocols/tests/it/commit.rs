@@ -13,19 +13,20 @@ use synod_protocols::commit::{Accounts, Command, Operation, Outcome, Reply};
 use synod_protocols::fields::Fields;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Extras, Script, run_all};
+use crate::steered::{Stage, run_scripts};
 
+#[derive(Default)]
 struct Uncooperative;
 
-impl Extras<TwoPhase<Accounts>> for Uncooperative {
+impl Stage<TwoPhase<Accounts>> for Uncooperative {
     const OPTIONS: &str = "cooperative=no";
 }
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<TwoPhase<Accounts>, Uncooperative>>>("two_phase/scripts", 9);
-    run_all::<Script<Described<ThreePhase<Accounts>>>>("three_phase/scripts", 8);
-    run_all::<Script<Described<PaxosCommit<Accounts>>>>("paxos_commit/scripts", 6);
+    run_scripts::<TwoPhase<Accounts>, Uncooperative>("two_phase/scripts", 9);
+    run_scripts::<ThreePhase<Accounts>, ()>("three_phase/scripts", 8);
+    run_scripts::<PaxosCommit<Accounts>, ()>("paxos_commit/scripts", 6);
 }
 
 /// The laboratory's experiments compare the formulas with counted messages and writes.

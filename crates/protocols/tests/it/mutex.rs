@@ -9,24 +9,26 @@ use synod_protocols::mutex::{
 };
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, run_all};
+use crate::steered::{self, Outcome, Stage, run_scripts};
 
+#[derive(Default)]
 struct Suspicions;
 
-impl Extras<ricart_agrawala::Process> for Suspicions {
+impl Stage<ricart_agrawala::Process> for Suspicions {
     const NOTES: Option<&[&str]> = Some(&["mutex.suspected"]);
 }
 
+#[derive(Default)]
 struct Ring;
 
-impl Extras<token_ring::Process> for Ring {
+impl Stage<token_ring::Process> for Ring {
     const OPTIONS: &str = "attempts=2";
     const NOTES: Option<&[&str]> = Some(&["token_ring.refused", "token_ring.regenerated", "mutex.entered"]);
     const COMMANDS: &[&str] = &["first-token"];
 
     /// `first-token`: the silence ends, and n1 makes the first token, which is then on its way to n2.
     fn run(
-        world: &mut steered::World<Described<token_ring::Process, Ring>>,
+        world: &mut steered::World<token_ring::Process, Ring>,
         _: &str,
         _: &Arguments<'_>,
     ) -> Outcome<String> {
@@ -44,9 +46,9 @@ impl Extras<token_ring::Process> for Ring {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<maekawa::Maekawa>>>("maekawa/scripts", 7);
-    run_all::<Script<Described<ricart_agrawala::Process, Suspicions>>>("ricart_agrawala/scripts", 7);
-    run_all::<Script<Described<token_ring::Process, Ring>>>("token_ring/scripts", 10);
+    run_scripts::<maekawa::Maekawa, ()>("maekawa/scripts", 7);
+    run_scripts::<ricart_agrawala::Process, Suspicions>("ricart_agrawala/scripts", 7);
+    run_scripts::<token_ring::Process, Ring>("token_ring/scripts", 10);
 }
 
 /// The paper's network may reorder messages, but neither loses nor repeats them.

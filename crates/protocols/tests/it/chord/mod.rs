@@ -9,11 +9,12 @@ use synod_protocols::routing::chord::*;
 use synod_sim::manual::{Cluster, Environment};
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, boot, run_all};
+use crate::steered::{self, Outcome, Stage, boot, run_scripts};
 
 /// Nodes whose numbers are their identifiers: `n14` is at 14.
+#[derive(Default)]
 struct Numbered;
-type Nodes = steered::World<Described<Chord, Numbered>>;
+type Nodes = steered::World<Chord, Numbered>;
 
 fn peer(id: u64) -> Peer {
     Peer { id: Identifier(id), node: NodeId(id) }
@@ -23,7 +24,7 @@ fn members(nodes: &Cluster<Chord, impl Environment<Chord>>) -> Members<'_> {
     Members::of(nodes.machines().map(|(_, chord)| chord))
 }
 
-impl Extras<Chord> for Numbered {
+impl Stage<Chord> for Numbered {
     const OPTIONS: &str = "ids=numbers";
     const COMMANDS: &[&str] = &["start", "ideal", "fingers"];
 
@@ -58,7 +59,7 @@ fn fingers(chord: &Chord) -> String {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Chord, Numbered>>>("chord/scripts", 1);
+    run_scripts::<Chord, Numbered>("chord/scripts", 1);
 }
 
 fn operate(world: &mut World<Chord>, number: u64) {

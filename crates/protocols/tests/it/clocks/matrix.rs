@@ -12,8 +12,8 @@ use synod_protocols::clocks::matrix::invariants::{claims_are_true, nothing_is_ke
 use synod_protocols::clocks::matrix::{Matrix, Update};
 use synod_protocols::clocks::*;
 
-use crate::clocks::scripts::{Outcome, parse, shown};
-use crate::steered::run_all;
+use crate::clocks::scripts::{parse, shown};
+use crate::steered::{Outcome, run_all};
 
 type Log = ReplicatedLog<String>;
 
@@ -98,7 +98,7 @@ fn matrix(rows: &Matrix) -> String {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script>("clocks/matrix_scripts", 2);
+    run_all("clocks/matrix_scripts", 2, Script::default);
 }
 
 /// A matrix that names impossible numbers changes nothing but the count of events.

@@ -6,14 +6,13 @@
 //! `m1.got`. `compare a m1.got` prints the real order of two events, and their order by each clock.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::{Command, Context};
 use synod_machine::NodeId;
 use synod_protocols::clocks::*;
 
-pub type Outcome<T> = Result<T, Box<dyn Error>>;
+use crate::steered::{Outcome, run_all};
 
 struct Process {
     lamport: LamportClock,
@@ -164,5 +163,5 @@ pub fn shown(id: NodeId) -> String {
 
 #[test]
 fn scripts_read_as_they_did() {
-    crate::steered::run_all::<Script>("clocks/scripts", 3);
+    run_all("clocks/scripts", 3, Script::default);
 }

@@ -11,27 +11,24 @@ use synod_protocols::failure::heartbeat::{Detector as Heartbeats, State};
 use synod_protocols::failure::phi_accrual::Detector as Accrual;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, run_all};
+use crate::steered::{self, Outcome, Stage, run_scripts};
 
 /// Processes that send a heartbeat every second.
+#[derive(Default)]
 struct EverySecond;
 
-impl Extras<Heartbeats> for EverySecond {
+impl Stage<Heartbeats> for EverySecond {
     // The origin is the time at which scripts begin, so that the first heartbeat has the number 1.
     const OPTIONS: &str = "interval=1s shift=1s origin=1000000s";
     const NOTES: Option<&[&str]> = Some(&["failure.stale", "failure.nonsense"]);
 }
 
-impl Extras<Accrual> for EverySecond {
+impl Stage<Accrual> for EverySecond {
     const OPTIONS: &str = "interval=1s deviation-min=100ms";
     const COMMANDS: &[&str] = &["phi"];
 
     /// `phi n1 n2`: the level that n1 has for n2.
-    fn run(
-        world: &mut steered::World<Described<Accrual, Self>>,
-        _: &str,
-        args: &Arguments<'_>,
-    ) -> Outcome<String> {
+    fn run(world: &mut steered::World<Accrual, Self>, _: &str, args: &Arguments<'_>) -> Outcome<String> {
         let detector = world.machine(args.at(0)?).ok_or("the node is down")?;
         Ok(format!("{:.1}\n", detector.phi(args.at(1)?, world.now).ok_or("the node is not watched")?))
     }
@@ -39,8 +36,8 @@ impl Extras<Accrual> for EverySecond {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Heartbeats, EverySecond>>>("detectors/heartbeat_scripts", 5);
-    run_all::<Script<Described<Accrual, EverySecond>>>("detectors/phi_accrual_scripts", 4);
+    run_scripts::<Heartbeats, EverySecond>("detectors/heartbeat_scripts", 5);
+    run_scripts::<Accrual, EverySecond>("detectors/phi_accrual_scripts", 4);
 }
 
 /// A process that never starts, so that the others have a process to suspect.

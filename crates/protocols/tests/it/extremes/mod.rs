@@ -1,5 +1,5 @@
-//! Steps every mechanism with messages whose fields have extreme values. Whatever one field of a
-//! message says, no node panics or adopts an impossible value, and honest work goes on.
+//! Steps every mechanism with messages whose fields have extreme values. With any value in one
+//! field of a message, no node panics or adopts an impossible value, and honest work goes on.
 //!
 //! A mechanism names the fields of its messages with `fields!` in its description, and declares its
 //! honest work with [`trials!`](crate::trials) beside its scripts.

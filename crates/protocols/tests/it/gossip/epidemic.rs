@@ -5,7 +5,7 @@ use synod_protocols::gossip::epidemic::*;
 use synod_sim::manual::Cluster;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, run_all};
+use crate::steered::{self, Outcome, Stage, run_scripts};
 
 type Site = Epidemic<u8, u64>;
 
@@ -13,18 +13,15 @@ fn site(node: NodeId) -> Site {
     Site::boot(&Site::default_config(&[1, 2, 3].map(NodeId)), node)
 }
 
+#[derive(Default)]
 struct Partners;
 
-impl Extras<Site> for Partners {
+impl Stage<Site> for Partners {
     const OPTIONS: &str = "redistribute=false";
     const COMMANDS: &[&str] = &["cycle", "compare"];
 
     /// `cycle n1 n2`, `compare n1 n2`: n1 spreads its rumors, or compares replicas, with n2.
-    fn run(
-        world: &mut steered::World<Described<Site, Self>>,
-        name: &str,
-        args: &Arguments<'_>,
-    ) -> Outcome<String> {
+    fn run(world: &mut steered::World<Site, Self>, name: &str, args: &Arguments<'_>) -> Outcome<String> {
         let (site, partner): (NodeId, NodeId) = (args.at(0)?, args.at(1)?);
         let index = world.nodes.keys().filter(|peer| **peer != site).position(|peer| *peer == partner);
         world.choices.push_back(index.ok_or("no such partner")? as u32);
@@ -39,7 +36,7 @@ impl Extras<Site> for Partners {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Site, Partners>>>("gossip/scripts", 3);
+    run_scripts::<Site, Partners>("gossip/scripts", 3);
 }
 
 /// Sites write the time to 20 keys and delete some, until most keys are new at all sites.

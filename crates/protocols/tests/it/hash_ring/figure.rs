@@ -1,17 +1,16 @@
 //! A script of three servers with six virtual nodes, and of the keys that a change moves.
 
-use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::Command as Line;
 use synod_machine::NodeId;
 use synod_protocols::routing::hash_ring::*;
 
+use crate::steered::Outcome;
+
 struct Script {
     ring: HashRing,
 }
-
-type Outcome<T> = Result<T, Box<dyn Error>>;
 
 impl goldenscript::Runner for Script {
     type Command = Line;

@@ -26,7 +26,7 @@ proptest! {
     fn changes_move_only_what_must(before in members(), after in members(), seed: u64, places: [u64; 8]) {
         let (before, after) = (ring(5, seed, &before), ring(5, seed, &after));
         invariants::minimal_movement(&before, &after).map_err(TestCaseError::fail)?;
-        // What `moves_to` says is what `owner` does.
+        // `moves_to` agrees with `owner`.
         let moves = before.moves_to(&after);
         for position in places {
             let found = moves.iter().find(|moved| moved.covers(position));

@@ -9,19 +9,20 @@ use synod_protocols::consensus::two_generals::{self, General};
 use synod_protocols::consensus::{ben_or, flp};
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Extras, Script, run_all};
+use crate::steered::{Stage, run_scripts, world};
 
+#[derive(Default)]
 struct Coins;
 
-impl Extras<ben_or::Process> for Coins {
+impl Stage<ben_or::Process> for Coins {
     const NOTES: Option<&[&str]> = Some(&["ben-or.coin", "ben-or.nonsense"]);
 }
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<ben_or::Process, Coins>>>("impossibilities/ben_or_scripts", 6);
-    run_all::<Script<Described<flp::Process>>>("impossibilities/flp_scripts", 3);
-    run_all::<Script<Described<General>>>("impossibilities/two_generals_scripts", 3);
+    run_scripts::<ben_or::Process, Coins>("impossibilities/ben_or_scripts", 6);
+    run_scripts::<flp::Process, ()>("impossibilities/flp_scripts", 3);
+    run_scripts::<General, ()>("impossibilities/two_generals_scripts", 3);
 }
 
 #[test]
@@ -35,7 +36,7 @@ fn ben_or_refuses_a_group_of_which_half_may_crash() {
 fn the_initial_clique_takes_as_many_messages_as_the_formula_says() {
     for size in 1..=7 {
         let nodes: Vec<NodeId> = (1..=size).map(NodeId).collect();
-        let mut world = Described::<flp::Process>::world(nodes.clone(), nodes.clone());
+        let mut world = world::<flp::Process, ()>(nodes.clone(), &nodes);
         for node in nodes {
             world.command(node, Command::Propose(Bit::of(node.0)));
         }

@@ -4,19 +4,20 @@ use synod_machine::{Mono, NodeId};
 use synod_protocols::kerberos::exchanges::{Command, Party, Principal, Reply};
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Extras, Script, run_all};
+use crate::steered::{Stage, run_scripts};
 
 /// A user, the key distribution centre and two services.
+#[derive(Default)]
 struct Office;
 
-impl Extras<Party> for Office {
+impl Stage<Party> for Office {
     const OPTIONS: &str = "clients=n1 centre=n2 services=n3..n4 attempts=3 retry-spread=0";
     const NOTES: Option<&[&str]> = None;
 }
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Party, Office>>>("kerberos/scripts", 9);
+    run_scripts::<Party, Office>("kerberos/scripts", 9);
 }
 
 fn access(world: &mut World<Party>, _: u64) {

@@ -5,21 +5,21 @@ use synod_machine::*;
 use synod_protocols::consensus::multi_paxos::*;
 
 use crate::extremes::{self, Trial};
-use crate::steered::{self, Described, Extras, Outcome, Script, World, configured, run_all};
+use crate::steered::{self, Outcome, Stage, World, configured, deliver_all, run_scripts};
 
-/// The stage of all tests of Multi-Paxos.
-pub type Nodes = Described<MultiPaxos, Fill>;
+type Nodes = World<MultiPaxos, Fill>;
 
 /// `fill n1 134`: the leader has this many commands chosen, one after the other.
-pub struct Fill;
+#[derive(Default)]
+struct Fill;
 
-impl Extras<MultiPaxos> for Fill {
+impl Stage<MultiPaxos> for Fill {
     const OPTIONS: &str = "retry=100ms";
     const NOTES: Option<&[&str]> =
         Some(&["multi_paxos.promise_withheld", "multi_paxos.majority_lost", "multi_paxos.removed"]);
     const COMMANDS: &[&str] = &["fill"];
 
-    fn run(world: &mut World<Nodes>, _: &str, args: &Arguments<'_>) -> Outcome<String> {
+    fn run(world: &mut Nodes, _: &str, args: &Arguments<'_>) -> Outcome<String> {
         for number in 1..=args.at::<u64>(1)? {
             world.command(args.at(0)?, Command::Propose(format!("c{number}").into()));
             deliver_all(world);
@@ -28,27 +28,15 @@ impl Extras<MultiPaxos> for Fill {
     }
 }
 
-/// A group of nodes with these options.
-pub fn world(nodes: &[NodeId], options: &str) -> World<Nodes> {
-    let mut stage = Nodes::default();
-    stage.0 = Group::new(configured::<MultiPaxos>(nodes, options));
-    steered::world(stage, nodes.iter().copied())
-}
-
-fn deliver_all(world: &mut World<Nodes>) {
-    while !world.network.is_empty() {
-        world.deliver(0);
-    }
-}
-
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Nodes>>("multi_paxos/scripts", 9);
+    run_scripts::<MultiPaxos, Fill>("multi_paxos/scripts", 9);
 }
 
 /// A group of `n` nodes in which n1 leads.
-fn led(n: u64, options: &str) -> World<Nodes> {
-    let mut world = world(&(1..=n).map(NodeId).collect::<Vec<_>>(), options);
+fn led(n: u64, options: &str) -> Nodes {
+    let nodes: Vec<_> = (1..=n).map(NodeId).collect();
+    let mut world = steered::world(configured::<MultiPaxos>(&nodes, options), &nodes);
     let read = world.command(NodeId(1), Command::Read);
     assert_eq!(world.reply(read), Some(&Reply::Refused(Refusal::NotLeader(None))));
     assert!(world.fire(NodeId(1), Timer::Election), "n1 waits for a leader");
@@ -57,7 +45,7 @@ fn led(n: u64, options: &str) -> World<Nodes> {
 }
 
 /// Proposes commands at once, and returns the slot of each.
-fn choose(world: &mut World<Nodes>, count: usize) -> Vec<u64> {
+fn choose(world: &mut Nodes, count: usize) -> Vec<u64> {
     let requests: Vec<_> =
         (0..count).map(|_| world.command(NodeId(1), Command::Propose("X".into()))).collect();
     deliver_all(world);

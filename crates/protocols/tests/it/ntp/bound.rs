@@ -31,7 +31,7 @@ fn at(node: NodeId, time: Duration) -> Context<'static> {
     Context { wall, ..Context::at(node, Mono::from_start(time)) }
 }
 
-/// Asks all servers in turn, and looks at the clock after each answer. Whether it was ever
+/// Polls all servers in turn, and checks the clock after each answer. Whether it was ever
 /// synchronized.
 fn ask(servers: &[Server]) -> Result<bool, String> {
     const ROUNDS: usize = 12;
@@ -52,7 +52,7 @@ fn ask(servers: &[Server]) -> Result<bool, String> {
         let question = question.expect("a poll asks");
         let shown = Timestamp::since_epoch(at(me, now + WAY).wall.since_epoch)
             + Offset::from_nanoseconds(server.ahead_micros * 1_000);
-        // The way there and back adds to what the server says of itself.
+        // The round trip adds to the error that the server states.
         let root_dispersion = Duration::from_micros(server.distance_micros.saturating_sub(60));
         let answer = Packet {
             mode: Mode::Server,

@@ -11,13 +11,14 @@ use synod_sim::Delay;
 use synod_sim::manual::Deadline;
 
 use super::true_time;
-use crate::steered::{Described, Extras, Outcome, Script, World, run_all};
+use crate::steered::{Outcome, Stage, World, run_scripts};
 
 /// Nodes that the script adds one by one, each with its own servers.
+#[derive(Default)]
 struct Hierarchy;
-type Nodes = World<Described<Ntp, Hierarchy>>;
+type Nodes = World<Ntp, Hierarchy>;
 
-impl Extras<Ntp> for Hierarchy {
+impl Stage<Ntp> for Hierarchy {
     const COMMANDS: &[&str] = &["primary", "secondary", "path", "pass", "status", "exchange", "marzullo"];
 
     fn run(nodes: &mut Nodes, name: &str, args: &Arguments<'_>) -> Outcome<String> {
@@ -120,5 +121,5 @@ fn intersection(args: &Arguments<'_>) -> Outcome<String> {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Ntp, Hierarchy>>>("ntp/scripts", 5);
+    run_scripts::<Ntp, Hierarchy>("ntp/scripts", 5);
 }

@@ -7,7 +7,7 @@ use synod_machine::*;
 use synod_protocols::consensus::paxos::*;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Script, run_all};
+use crate::steered::{deliver_all, run_scripts, world};
 
 fn n(numbers: impl IntoIterator<Item = u64>) -> Vec<NodeId> {
     numbers.into_iter().map(NodeId).collect()
@@ -15,7 +15,7 @@ fn n(numbers: impl IntoIterator<Item = u64>) -> Vec<NodeId> {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Paxos<char>>>>("paxos/scripts", 9);
+    run_scripts::<Paxos<char>, ()>("paxos/scripts", 9);
 }
 
 #[test]
@@ -26,11 +26,10 @@ fn messages_and_writes_are_as_the_formulas_say() {
             let together = Config::colocated(n(1..=acceptors));
             for config in [separate(n([])), separate(n(20..23)), separate(n(2..2 + acceptors)), together] {
                 let config = Config { announce, ..config };
-                let mut world = Described::<Paxos<char>>::world(Arc::new(config.clone()), n(1..23));
+                let mut world =
+                    world::<Paxos<char>, ()>(Arc::new(config.clone()), &Vec::from_iter((1..23).map(NodeId)));
                 world.command(NodeId(1), Command::Propose('X'));
-                while !world.network.is_empty() {
-                    world.deliver(0);
-                }
+                deliver_all(&mut world);
                 assert_eq!(world.machine(NodeId(1)).and_then(Paxos::learned), Some(&'X'), "{config:?}");
                 assert_eq!(world.sent, cost::messages(&config), "messages of {config:?}");
                 assert_eq!(world.environment.written, cost::forced_writes(&config), "writes of {config:?}");

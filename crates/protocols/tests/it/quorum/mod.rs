@@ -7,11 +7,11 @@ use synod_machine::{Mono, NodeId};
 use synod_protocols::replication::quorum::{Command, Key, Quorum, Reply};
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Script, run_all};
+use crate::steered::run_scripts;
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Quorum>>>("quorum/scripts", 6);
+    run_scripts::<Quorum, ()>("quorum/scripts", 6);
 }
 
 const KEY: Key = Key(1);

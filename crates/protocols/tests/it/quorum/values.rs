@@ -12,7 +12,7 @@ fn tagged() -> impl Strategy<Value = VersionedValue> {
     })
 }
 
-/// Copies that three nodes came to by writes and exchanges.
+/// The copies of three nodes after some writes and exchanges.
 fn siblings() -> impl Strategy<Value = Vec<VersionedValue>> {
     prop::collection::vec((0..3_usize, 0..3_usize, any::<bool>()), 0..12).prop_map(|steps| {
         let mut all = vec![Siblings::default(); 3];

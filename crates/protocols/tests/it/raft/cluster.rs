@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_machine::*;
 use synod_protocols::consensus::raft::*;
-use synod_protocols::consensus::replicated_log::Slot;
 
 use crate::steered::{self, World, boot, configured};
 
-pub type Cluster = World<Replicas>;
+pub type Cluster = World<Raft, Replicas>;
 
 /// A state machine that keeps all commands.
 #[derive(Clone, Default)]
@@ -32,9 +31,8 @@ pub struct Replica {
     pub spoils_next: bool,
 }
 
-/// The state machines of all nodes, and the invariants of the group.
+/// The state machines of all nodes.
 pub struct Replicas {
-    pub group: Group<Raft>,
     pub replicas: BTreeMap<NodeId, Replica>,
     /// The number of commands in a chunk of a snapshot.
     pub chunk_commands: usize,
@@ -42,18 +40,13 @@ pub struct Replicas {
 
 impl Default for Replicas {
     fn default() -> Self {
-        Replicas {
-            group: Group::new(Raft::default_config(&[])),
-            replicas: BTreeMap::new(),
-            chunk_commands: 2,
-        }
+        Replicas { replicas: BTreeMap::new(), chunk_commands: 2 }
     }
 }
 
 /// A group of nodes with these options.
 pub fn world(nodes: &[NodeId], options: &str) -> Cluster {
-    let group = Group::new(configured::<Raft>(nodes, options));
-    steered::world(Replicas { group, ..Replicas::default() }, nodes.iter().copied())
+    steered::world(configured::<Raft>(nodes, options), nodes)
 }
 
 /// The leader of the highest term.
@@ -86,19 +79,6 @@ impl Replicas {
         self.replicas.entry(id).or_default()
     }
 
-    /// The machine of a node that starts with the state that it has persisted.
-    pub fn raft(&mut self, id: NodeId) -> Raft {
-        let first = self.group.reboot(id, false);
-        let mut persisted = std::mem::take(&mut self.replica(id).persisted);
-        if persisted.point.index == Index(0) {
-            persisted.point = first.log().base_meta();
-        }
-        let point = persisted.point.clone();
-        *self.replica(id) = Replica { machine: persisted.clone(), persisted, ..Replica::default() };
-        self.group.history.log.started(id, Slot(point.index.0));
-        Raft::new(id, first.config().clone(), point)
-    }
-
     /// Makes the present state of a state machine durable.
     pub fn persist(&mut self, id: NodeId) -> SnapshotMeta {
         let replica = self.replica(id);
@@ -108,6 +88,16 @@ impl Replicas {
 }
 
 impl Replica {
+    /// Goes back to the persisted state, or to the base of a new machine's log, and returns its point.
+    pub fn restart(&mut self, first: &Raft) -> SnapshotMeta {
+        let mut persisted = std::mem::take(&mut self.persisted);
+        if persisted.point.index == Index(0) {
+            persisted.point = first.log().base_meta();
+        }
+        *self = Replica { machine: persisted.clone(), persisted, ..Replica::default() };
+        self.machine.point.clone()
+    }
+
     pub fn apply(&mut self, entries: &[Entry]) {
         let StateMachine { point, commands } = &mut self.machine;
         for entry in entries {

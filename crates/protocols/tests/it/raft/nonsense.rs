@@ -67,8 +67,8 @@ fn in_term(term: Term) -> Vec<Message> {
     ]
 }
 
-/// Whatever term one message names, and to whom, at whatever moment: the group goes on, and there
-/// are terms left.
+/// One message with any term, to any node at any moment, neither stops the group nor uses up its
+/// terms.
 #[test]
 fn no_message_uses_up_the_terms() {
     let edges = [COUNT_MAX - 1, COUNT_MAX, COUNT_MAX + 1, COUNT_MAX + LEAP_MAX];

@@ -56,13 +56,13 @@ fn draw_config(draw: &mut Stream) -> Config {
 impl Run {
     fn new(seed: u64, flaws: Flaws) -> Run {
         let mut draw = Stream::named(seed, "raft");
-        let mut cluster = Cluster::default().seeded(seed);
+        let mut cluster = cluster::world(&[], "").seeded(seed);
         (cluster.sync_at_once, cluster.work_at_once, cluster.delay) =
             (false, false, Delay::micros(200, 8_200));
-        let stage = &mut cluster.environment.stage;
-        stage.chunk_commands = draw.between(5, 34) as usize;
-        stage.group.config.options = Config { flaws, ..draw_config(&mut draw) };
-        stage.group.config.members.extend(&NODES[..*draw.pick(&[3, 3, 3, 4, 5])]);
+        cluster.environment.stage.chunk_commands = draw.between(5, 34) as usize;
+        let config = &mut cluster.environment.group.config;
+        config.options = Config { flaws, ..draw_config(&mut draw) };
+        config.members.extend(&NODES[..*draw.pick(&[3, 3, 3, 4, 5])]);
         NODES.into_iter().for_each(|node| boot(&mut cluster, node));
         Run { cluster, draw, has_faults: true, losses_between: 4 + seed % 40, commands: 0, reads_served: 0 }
     }
@@ -81,7 +81,7 @@ impl Run {
                 boot(&mut self.cluster, node);
             }
         }
-        let goal = self.cluster.environment.stage.group.history.log.chosen().0;
+        let goal = self.cluster.environment.group.history.log.chosen().0;
         for _ in 0..CALM_EVENTS_MAX {
             self.event()?;
             let has_passed = |id| self.cluster.machine(id).is_some_and(|raft| raft.commit().0 > goal);
@@ -127,7 +127,7 @@ impl Run {
             }
             _ => self.pass_time(),
         }
-        let history = &mut self.cluster.environment.stage.group.history.log;
+        let history = &mut self.cluster.environment.group.history.log;
         for (_, node, id, reply) in self.cluster.replies.drain(..) {
             let Reply::ReadAt(index) = reply else { continue };
             self.reads_served += 1;
@@ -165,9 +165,9 @@ impl Run {
             1 | 2 => Command::ReadIndex,
             _ => Command::Propose(text(0)),
         };
-        let chosen = self.cluster.environment.stage.group.history.log.chosen();
+        let chosen = self.cluster.environment.group.history.log.chosen();
         let id = self.cluster.command(*self.draw.pick(&[node, leader, leader]), command);
-        self.cluster.environment.stage.group.history.log.asked(id, chosen);
+        self.cluster.environment.group.history.log.asked(id, chosen);
     }
 
     fn crash(&mut self, node: NodeId) {

@@ -1,19 +1,18 @@
 //! The scripts of Raft, which document how a group behaves, and the commands that only they have.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use goldenscript::ArgumentConsumer;
 use synod_machine::*;
 use synod_protocols::consensus::raft::*;
+use synod_protocols::consensus::replicated_log::Slot;
 use synod_protocols::words::text;
 
 use super::cluster::{Cluster, Replicas, compact, remember};
-use crate::steered::{Described, Outcome, Script, Stage, boot, configured, node, run_all};
+use crate::steered::{Outcome, Stage, boot, run_scripts};
 
-impl Stage for Replicas {
-    type Machine = Raft;
-    const NOTES: Option<&'static [&'static str]> = Some(&[
+impl Stage<Raft> for Replicas {
+    const OPTIONS: &str = "retained=0";
+    const NOTES: Option<&[&str]> = Some(&[
         "raft.resend",
         "raft.quiesced",
         "raft.woken",
@@ -25,19 +24,20 @@ impl Stage for Replicas {
         "raft.no_credit",
         "raft.overloaded",
     ]);
-
-    fn found(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Option<Vec<(NodeId, Raft)>>> {
-        if name != "nodes" {
-            return Ok(None);
-        }
-        let nodes: Vec<NodeId> = parse(args.next_pos().unwrap_or_default())?;
-        let mut config = configured::<Raft>(&nodes, "retained=0");
-        while let Some((option, value)) = args.next_key() {
-            Raft::set_option(&mut config, option, value)?;
-        }
-        *self = Replicas { group: Group::new(config), ..Replicas::default() };
-        Ok(Some(nodes.into_iter().map(|id| (id, self.raft(id))).collect()))
-    }
+    const COMMANDS: &[&str] = &[
+        "join",
+        "campaign",
+        "persist",
+        "compact",
+        "credit",
+        "pieces_of",
+        "spoil",
+        "renew",
+        "next_heartbeat",
+        "remember",
+        "disk",
+        "log",
+    ];
 
     /// The events of the first start are not shown.
     fn founded(cluster: &mut Cluster) -> Outcome<()> {
@@ -45,16 +45,15 @@ impl Stage for Replicas {
         Ok(())
     }
 
-    fn again(&mut self, node: NodeId) -> Raft {
-        self.raft(node)
-    }
-
-    fn command(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
-        Described::<Raft>::default().command(name, args)
+    /// A node starts with the state that it has persisted.
+    fn restore(&mut self, first: Raft, history: &mut <Raft as Describe>::History) -> Raft {
+        let point = self.replica(first.id()).restart(&first);
+        history.log.started(first.id(), Slot(point.index.0));
+        Raft::new(first.id(), first.config().clone(), point)
     }
 
     /// Scripts show the entries and cursors that the short text leaves out.
-    fn message(&self, message: &Message) -> (String, String) {
+    fn message(message: &Message) -> String {
         let short = format!("{message:?}")[message.name().len()..].trim_start_matches([',', ' ']).to_owned();
         let text = match message {
             Message::Append { term, previous, entries, commit } => {
@@ -66,10 +65,10 @@ impl Stage for Replicas {
             }
             _ => short,
         };
-        (message.name().to_owned(), text)
+        format!("{} {text}", message.name())
     }
 
-    fn event(&self, event: &Event) -> String {
+    fn event(_: &Raft, event: &Event) -> String {
         match event {
             Event::Committed(entries) => format!("commits {entries:?}"),
             Event::Configured(members) => format!("has the members ({members:?})"),
@@ -84,18 +83,12 @@ impl Stage for Replicas {
         commands.fold(raft.summary() + " |", |line, command| format!("{line} {}", text(command)))
     }
 
-    fn seen(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
+    fn apply(&mut self, node: NodeId, event: &Event) {
         match event {
             Event::Committed(entries) => self.replica(node).apply(entries),
             Event::Restored(point) => assert_eq!(*point, self.replica(node).machine.point),
             _ => {}
         }
-        self.group.observe(node, Observed::Event(event)).map_err(|broken| broken.to_string())
-    }
-
-    fn check(&mut self, machines: &BTreeMap<NodeId, &Raft>) -> Result<(), String> {
-        let observe = |(id, raft): (&NodeId, &&Raft)| self.group.observe(*id, Observed::Step(raft));
-        machines.iter().try_for_each(observe).map_err(|broken| broken.to_string())
     }
 
     fn work(&mut self, node: NodeId, job: Job) -> Option<Done> {
@@ -103,49 +96,48 @@ impl Stage for Replicas {
         self.replica(node).work(job, chunk_commands)
     }
 
-    fn steer(
-        cluster: &mut Cluster,
-        name: &str,
-        args: &mut ArgumentConsumer<'_>,
-        out: &mut String,
-    ) -> Outcome<bool> {
-        let stage = &mut cluster.environment.stage;
+    fn run(cluster: &mut Cluster, name: &str, args: &Arguments<'_>) -> Outcome<String> {
+        let (stage, mut out) = (&mut cluster.environment.stage, String::new());
         match name {
-            "join" => boot(cluster, node(args)?),
-            "campaign" => campaign(cluster, node(args)?)?,
-            "persist" => drop(stage.persist(node(args)?)),
-            "compact" => compact(cluster, node(args)?),
-            "credit" => cluster.credit = parse(args.next_pos().unwrap_or("0"))?,
-            "pieces_of" => stage.chunk_commands = parse(args.next_pos().unwrap_or_default())?,
-            "spoil" => stage.replica(node(args)?).spoils_next = true,
-            "renew" => cluster.call(node(args)?, |raft, _, fx| raft.renew(fx)),
+            "join" => boot(cluster, args.at(0)?),
+            "campaign" => campaign(cluster, args.at(0)?)?,
+            "persist" => drop(stage.persist(args.at(0)?)),
+            "compact" => compact(cluster, args.at(0)?),
+            "credit" => cluster.credit = args.at(0)?,
+            "pieces_of" => stage.chunk_commands = args.at(0)?,
+            "spoil" => stage.replica(args.at(0)?).spoils_next = true,
+            "renew" => cluster.call(args.at(0)?, |raft, _, fx| raft.renew(fx)),
             "next_heartbeat" => {
-                let (id, now) = (node(args)?, cluster.now);
+                let (id, now) = (args.at(0)?, cluster.now);
                 let deadline = cluster.node(id).timers.get(&Timer::Heartbeat).ok_or("it is not armed")?;
                 writeln!(out, "{id} has heartbeat due in {:?}", deadline.most.since(now))?;
             }
             "remember" => {
-                let (id, term) = (node(args)?, parse(args.take_key("term").unwrap_or_default())?);
+                let (id, term) = (args.at(0)?, args.get("term")?.ok_or("expected term=")?);
                 // As in the paper's figures, each digit is the term of one entry.
-                let digits = args.take_key("log").unwrap_or_default().bytes();
-                remember(cluster, id, &digits.map(|digit| u64::from(digit - b'0')).collect::<Vec<_>>(), term);
+                let digits: String = args.get("log")?.unwrap_or_default();
+                remember(
+                    cluster,
+                    id,
+                    &digits.bytes().map(|digit| u64::from(digit - b'0')).collect::<Vec<_>>(),
+                    term,
+                );
             }
             "disk" => {
-                for (ticket, write) in &cluster.node(node(args)?).log {
+                for (ticket, write) in &cluster.node(args.at(0)?).log {
                     writeln!(out, "{}: {write:?}", ticket.0)?;
                 }
             }
-            "log" => {
-                let only: Option<NodeId> = args.next_pos().map(parse).transpose()?;
+            _ => {
+                let only: Option<NodeId> = args.at(0).ok();
                 for (id, raft) in cluster.machines().filter(|(id, _)| only.is_none_or(|only| only == *id)) {
                     let (log, base) = (raft.log(), raft.log().base().index);
                     let entries: Vec<_> = log.range(base, log.last().index).collect();
                     writeln!(out, "{id} after {base:?}: {entries:?}")?;
                 }
             }
-            _ => return Ok(false),
         }
-        Ok(true)
+        Ok(out)
     }
 }
 
@@ -166,5 +158,5 @@ fn campaign(cluster: &mut Cluster, id: NodeId) -> Outcome<()> {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Replicas>>("raft/scripts", 15);
+    run_scripts::<Raft, Replicas>("raft/scripts", 15);
 }

@@ -9,49 +9,53 @@
 use std::time::Duration;
 
 use synod_machine::*;
+use synod_protocols::consensus::multi_paxos::MultiPaxos;
+use synod_protocols::consensus::raft::Raft;
 use synod_protocols::consensus::replicated_log::invariants::History;
 use synod_protocols::consensus::replicated_log::{Answer, ReplicatedLog, Slot, Value};
 
-use crate::multi_paxos::{self, Nodes};
-use crate::raft::cluster::{self, Replicas};
-use crate::steered::{Outcome, Stage, World, boot, run_all};
+use crate::raft::cluster::Replicas;
+use crate::steered::{self, Outcome, Stage, World, boot, configured, run_all};
 
-/// The stage of an implementation.
-trait LogStage: Stage<Machine: ReplicatedLog> {
-    fn start(nodes: &[NodeId], members: &str) -> World<Self>;
-    fn history(&self) -> &History;
+/// An implementation of the log.
+trait Log: Describe + ReplicatedLog {
+    type Stage: Stage<Self>;
+    const OPTIONS: &str;
+
+    fn history(group: &Group<Self>) -> &History;
     /// Makes a node's state machine durable, if the node does not store snapshots itself.
-    fn store_snapshot(&mut self, _: NodeId) {}
+    fn store_snapshot(_: &mut Self::Stage, _: NodeId) {}
 }
 
-impl LogStage for Nodes {
-    fn start(nodes: &[NodeId], members: &str) -> World<Self> {
-        multi_paxos::world(nodes, &format!("members={members} window=4 catch-up=3"))
-    }
+impl Log for MultiPaxos {
+    type Stage = ();
+    const OPTIONS: &str = "window=4 catch-up=3";
 
-    fn history(&self) -> &History {
-        &self.0.history.log
-    }
-}
-
-impl LogStage for Replicas {
-    fn start(nodes: &[NodeId], members: &str) -> World<Self> {
-        cluster::world(nodes, &format!("members={members} suspicion=none retained=0"))
-    }
-
-    fn history(&self) -> &History {
-        &self.group.history.log
-    }
-
-    fn store_snapshot(&mut self, node: NodeId) {
-        self.persist(node);
+    fn history(group: &Group<Self>) -> &History {
+        &group.history.log
     }
 }
 
-#[derive(Default)]
-struct Script<S: LogStage>(World<S>);
+impl Log for Raft {
+    type Stage = Replicas;
+    const OPTIONS: &str = "suspicion=none retained=0";
 
-impl<S: LogStage> goldenscript::Runner for Script<S> {
+    fn history(group: &Group<Self>) -> &History {
+        &group.history.log
+    }
+
+    fn store_snapshot(replicas: &mut Replicas, node: NodeId) {
+        replicas.persist(node);
+    }
+}
+
+fn start<L: Log>(nodes: &[NodeId], members: &str) -> World<L, L::Stage> {
+    steered::world(configured::<L>(nodes, &format!("members={members} {}", L::OPTIONS)), nodes)
+}
+
+struct Script<L: Log>(World<L, L::Stage>);
+
+impl<L: Log> goldenscript::Runner for Script<L> {
     type Command = goldenscript::Command;
 
     fn run(&mut self, line: &Self::Command, _: &goldenscript::Context) -> Outcome<String> {
@@ -60,25 +64,25 @@ impl<S: LogStage> goldenscript::Runner for Script<S> {
         let world = &mut self.0;
         let mut out = String::new();
         match line.name.as_str() {
-            "nodes" => *world = S::start(&parse::<Vec<_>>(first)?, args.take_key("members").unwrap_or(first)),
+            "nodes" => *world = start(&parse::<Vec<_>>(first)?, args.take_key("members").unwrap_or(first)),
             "crash" => world.crash(parse(first)?, 0),
             "restart" => boot(world, parse(first)?),
             "isolate" => world.isolate(parse(first)?),
             "cut" => drop(world.cut.insert((parse(first)?, parse(second)?))),
             "heal" => world.cut.clear(),
             "run" => world.run(parse(first)?, |_| ()),
-            "propose" => out = request(world, first, S::Machine::propose(second.to_owned().into()), second)?,
-            "read" => out = request(world, first, S::Machine::read(), "")?,
-            "members" => out = request(world, first, S::Machine::change_members(parse(second)?), "")?,
+            "propose" => out = request(world, first, L::propose(second.to_owned().into()), second)?,
+            "read" => out = request(world, first, L::read(), "")?,
+            "members" => out = request(world, first, L::change_members(parse(second)?), "")?,
             "compact" => {
-                let (node, stage) = (parse(first)?, &mut world.environment.stage);
-                stage.store_snapshot(node);
-                let slot = stage.history().reported(node);
+                let node = parse(first)?;
+                L::store_snapshot(&mut world.environment.stage, node);
+                let slot = L::history(&world.environment.group).reported(node);
                 let command = world.machine(node).and_then(|machine| machine.compact(slot, &"state".into()));
                 world.command(node, command.ok_or("the node has no such slot")?);
             }
             "logs" => {
-                let history = world.environment.stage.history();
+                let history = L::history(&world.environment.group);
                 let log = |(node, _)| format!("{node}: {}\n", commands(history, history.reported(node)));
                 out = world.machines().map(log).collect();
             }
@@ -93,18 +97,18 @@ impl<S: LogStage> goldenscript::Runner for Script<S> {
 }
 
 /// Makes a request, and returns its outcome. Only the log shows whether Raft has chosen a proposal.
-fn request<S: LogStage>(
-    world: &mut World<S>,
+fn request<L: Log>(
+    world: &mut World<L, L::Stage>,
     node: &str,
-    command: <S::Machine as Machine>::Command,
+    command: L::Command,
     proposed: &str,
 ) -> Outcome<String> {
     let request = world.command(parse(node)?, command);
     world.run(Duration::from_secs(2), |_| ());
-    let history = world.environment.stage.history();
+    let history = L::history(&world.environment.group);
     let proposed = Value::Commands(vec![proposed.to_owned().into()]);
     let is_chosen = |slot| history.log().get(&slot).is_some_and(|(_, value)| *value == proposed);
-    let outcome = match world.reply(request).map(S::Machine::answer) {
+    let outcome = match world.reply(request).map(L::answer) {
         Some(Answer::Proposed { slot, .. }) if is_chosen(slot) => "chosen",
         Some(Answer::Chosen(_) | Answer::Done) => "chosen",
         Some(Answer::ReadAt(slot)) => &format!("reads {}", commands(history, slot)),
@@ -126,10 +130,10 @@ fn commands(history: &History, to: Slot) -> String {
 
 #[test]
 fn multi_paxos_follows_the_scripts() {
-    run_all::<Script<Nodes>>("replicated_log/scripts", 5);
+    run_all("replicated_log/scripts", 5, || Script::<MultiPaxos>(start(&[], "")));
 }
 
 #[test]
 fn raft_follows_the_scripts() {
-    run_all::<Script<Replicas>>("replicated_log/scripts", 5);
+    run_all("replicated_log/scripts", 5, || Script::<Raft>(start(&[], "")));
 }

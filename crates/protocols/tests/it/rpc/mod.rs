@@ -7,11 +7,12 @@ use synod_protocols::rpc::call::ledger::{Ledger, POST};
 use synod_protocols::rpc::call::*;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Extras, Script, run_all};
+use crate::steered::{Stage, run_scripts};
 
+#[derive(Default)]
 struct Stubs;
 
-impl Extras<Party<Ledger>> for Stubs {
+impl Stage<Party<Ledger>> for Stubs {
     const OPTIONS: &str = "binder=n3 attempts=3 spread=0";
     const NOTES: Option<&[&str]> = None;
 
@@ -26,7 +27,7 @@ impl Extras<Party<Ledger>> for Stubs {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Party<Ledger>, Stubs>>>("rpc/scripts", 9);
+    run_scripts::<Party<Ledger>, Stubs>("rpc/scripts", 9);
 }
 
 /// Calls of the three semantics that repeat requests, until 30 of them have returned.

@@ -7,11 +7,11 @@ use synod_protocols::replication::shared_memory::*;
 use synod_sim::Delay;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Script, run_all};
+use crate::steered::{run_scripts, world};
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Replica>>>("shared_memory/scripts", 11);
+    run_scripts::<Replica, ()>("shared_memory/scripts", 11);
 }
 
 const DELAY: Duration = Duration::from_millis(1);
@@ -20,7 +20,7 @@ const NODES: u64 = 4;
 /// The messages of these operations at the last node, and the time until the last is answered.
 fn count(config: &Config, commands: &[Command]) -> (u64, Duration) {
     let nodes: Vec<NodeId> = (1..=NODES).map(NodeId).collect();
-    let mut world = Described::<Replica>::world((nodes.clone(), config.clone()), nodes);
+    let mut world = world::<Replica, ()>((nodes.clone(), config.clone()), &nodes);
     world.delay = Delay::Constant(DELAY);
     let id = commands.iter().map(|command| world.command(NodeId(NODES), *command)).last();
     // The first exchange comes later.

@@ -10,9 +10,10 @@ use synod_protocols::snapshot::transfers::{Account, Pay, Transfer};
 use synod_protocols::snapshot::{Setup, WithColours, WithMarkers, money, stable_property};
 
 use crate::extremes::{Trial, World};
-use crate::steered::{Described, Extras, Script, run_all};
+use crate::steered::{Stage, run_scripts};
 
 /// Prints what the short texts only count: the content of reports and of global states.
+#[derive(Default)]
 struct InFull;
 
 fn event_text(event: &Event<Never, Account, Transfer>) -> String {
@@ -24,7 +25,7 @@ fn event_text(event: &Event<Never, Account, Transfer>) -> String {
     format!("completed {}: {balances}; in transit [{in_transit}]; together {}", state.id, kept + sent)
 }
 
-impl Extras<WithMarkers> for InFull {
+impl Stage<WithMarkers> for InFull {
     const NOTES: Option<&[&str]> = Some(&["snapshot.nonsense"]);
 
     fn reply(reply: &Reply<u64, Account, Transfer>) -> String {
@@ -42,7 +43,7 @@ impl Extras<WithMarkers> for InFull {
     }
 }
 
-impl Extras<WithColours> for InFull {
+impl Stage<WithColours> for InFull {
     const NOTES: Option<&[&str]> = Some(&["snapshot.nonsense"]);
 
     fn message(message: &Message<Transfer, Account>) -> String {
@@ -56,7 +57,7 @@ impl Extras<WithColours> for InFull {
     }
 
     fn reply(reply: &Reply<u64, Account, Transfer>) -> String {
-        <InFull as Extras<WithMarkers>>::reply(reply)
+        <InFull as Stage<WithMarkers>>::reply(reply)
     }
 
     fn event(_: &WithColours, event: &Event<Never, Account, Transfer>) -> String {
@@ -66,8 +67,8 @@ impl Extras<WithColours> for InFull {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<WithMarkers, InFull>>>("snapshot/scripts", 4);
-    run_all::<Script<Described<WithColours, InFull>>>("snapshot/lai_yang_scripts", 3);
+    run_scripts::<WithMarkers, InFull>("snapshot/scripts", 4);
+    run_scripts::<WithColours, InFull>("snapshot/lai_yang_scripts", 3);
 }
 
 /// Three nodes pay each other and take snapshots in turn, until one of them has all three parts.

@@ -6,16 +6,17 @@ use synod_machine::{Arguments, Mono, NodeId};
 use synod_protocols::failure::swim::*;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, boot, run_all};
+use crate::steered::{self, Outcome, Stage, boot, deliver_all, run_scripts};
 
 /// The most rounds of probes until the first announcements have spread.
 const ROUNDS_MAX: usize = 400;
 
 /// Members whose probes the script chooses.
+#[derive(Default)]
 struct Probes;
-type Group = steered::World<Described<Swim, Probes>>;
+type Group = steered::World<Swim, Probes>;
 
-impl Extras<Swim> for Probes {
+impl Stage<Swim> for Probes {
     const OPTIONS: &str = "order=random sync=never gossip=never lifeguard=none";
     const COMMANDS: &[&str] = &["probe", "join"];
 
@@ -25,7 +26,7 @@ impl Extras<Swim> for Probes {
         if name == "probe" {
             probe(group, node, other);
         } else {
-            group.environment.stage.0.config.seeds = vec![other];
+            group.environment.group.config.seeds = vec![other];
             boot(group, node);
         }
         Ok(String::new())
@@ -42,9 +43,7 @@ impl Extras<Swim> for Probes {
             }
             for (index, node) in all.iter().enumerate() {
                 probe(group, *node, all[(index + 1 + round % (all.len() - 1)) % all.len()]);
-                while !group.network.is_empty() {
-                    group.deliver(0);
-                }
+                deliver_all(group);
             }
         }
         Err("the first announcements never stop spreading".into())
@@ -59,7 +58,7 @@ fn probe(group: &mut Group, node: NodeId, target: NodeId) {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Swim, Probes>>>("swim/scripts", 12);
+    run_scripts::<Swim, Probes>("swim/scripts", 12);
 }
 
 /// The members take turns to announce the time as their metadata.

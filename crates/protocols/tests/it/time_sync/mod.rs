@@ -9,11 +9,12 @@ use synod_protocols::time_sync::cristian::{Cristian, estimate};
 use synod_protocols::time_sync::ntp::{Offset, Reading, Timestamp};
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, boot, run_all};
+use crate::steered::{self, Outcome, Stage, boot, run_scripts};
 
 /// Nodes whose clocks the script sets.
+#[derive(Default)]
 struct Clocks;
-type Nodes<M> = steered::World<Described<M, Clocks>>;
+type Nodes<M> = steered::World<M, Clocks>;
 
 /// The time of day on the wall clocks when a script begins: 13:46:40.
 const BEGIN: Duration = Duration::from_secs(49_600);
@@ -28,7 +29,7 @@ fn time_of_day(text: &str) -> Outcome<Duration> {
 /// `clocks n1="3:00" n2="3:25"`: restarts the nodes with clocks that show these times after `lead`.
 fn set_clocks<M: Describe>(nodes: &mut Nodes<M>, args: &Arguments<'_>, lead: Duration) -> Outcome<String>
 where
-    Clocks: Extras<M>,
+    Clocks: Stage<M>,
 {
     for (node, time) in &args.0 {
         let node = parse(node.ok_or("expected node=time")?)?;
@@ -39,18 +40,18 @@ where
     Ok(String::new())
 }
 
-impl Extras<Berkeley> for Clocks {
+impl Stage<Berkeley> for Clocks {
     const NOTES: Option<&[&str]> = Some(&["berkeley.late corrections"]);
     const COMMANDS: &[&str] = &["clocks"];
 
     /// The clocks show the given times in the first round, if the first election succeeds.
     fn run(nodes: &mut Nodes<Berkeley>, _: &str, args: &Arguments<'_>) -> Outcome<String> {
-        let config = &nodes.environment.stage.0.config;
+        let config = &nodes.environment.group.config;
         set_clocks(nodes, args, config.election_timeout * 2 + config.round_trip_max)
     }
 }
 
-impl Extras<Cristian> for Clocks {
+impl Stage<Cristian> for Clocks {
     const NOTES: Option<&[&str]> = Some(&["cristian.discarded", "cristian.strange answer"]);
     const COMMANDS: &[&str] = &["clocks", "reading"];
 
@@ -67,8 +68,8 @@ impl Extras<Cristian> for Clocks {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Berkeley, Clocks>>>("time_sync/berkeley_scripts", 4);
-    run_all::<Script<Described<Cristian, Clocks>>>("time_sync/cristian_scripts", 3);
+    run_scripts::<Berkeley, Clocks>("time_sync/berkeley_scripts", 4);
+    run_scripts::<Cristian, Clocks>("time_sync/cristian_scripts", 3);
 }
 
 /// Three nodes that synchronize by themselves. n2 and n3 begin 1 s and 2 s behind.

@@ -7,13 +7,14 @@ use synod_machine::{Arguments, Mono, NodeId};
 use synod_protocols::replication::view_service::*;
 
 use crate::extremes::{Trial, World};
-use crate::steered::{self, Described, Extras, Outcome, Script, run_all, run_for};
+use crate::steered::{self, Outcome, Stage, run_for, run_scripts};
 
 /// Servers whose first view has begun.
+#[derive(Default)]
 struct Serving;
-type Servers = steered::World<Described<Node, Serving>>;
+type Servers = steered::World<Node, Serving>;
 
-impl Extras<Node> for Serving {
+impl Stage<Node> for Serving {
     const COMMANDS: &[&str] = &["fill"];
 
     /// `fill n2 41`: a client makes this many updates, which are not shown.
@@ -26,7 +27,7 @@ impl Extras<Node> for Serving {
     }
 
     fn founded(servers: &mut Servers) -> Outcome<()> {
-        run_for(servers, Duration::ZERO)?;
+        run_for(servers, Duration::ZERO);
         servers.sent = 0;
         Ok(())
     }
@@ -39,8 +40,8 @@ impl Extras<Node> for Serving {
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_all::<Script<Described<Node, Serving>>>("view_service/primary_backup", 5);
-    run_all::<Script<Described<Node, Serving>>>("view_service/chain", 5);
+    run_scripts::<Node, Serving>("view_service/primary_backup", 5);
+    run_scripts::<Node, Serving>("view_service/chain", 5);
 }
 
 fn trial(options: &str) -> Trial<Node> {
