@@ -12,7 +12,7 @@ use synod_machine::{Mono, NodeId, RequestId};
 
 use crate::clocks::VersionVector;
 
-/// Sees every field of a value, and says what it becomes.
+/// Visits every field of a value, and returns its replacement.
 pub trait Visitor {
     /// A number of a type that ends at `most`.
     fn number(&mut self, number: u64, most: u64) -> u64;
@@ -24,7 +24,7 @@ pub trait Visitor {
 
 /// A value that is made of numbers and lists.
 pub trait Fields {
-    /// Shows each field to the visitor, in order, and takes over what it says.
+    /// Replaces each field, in order, with the value that the visitor returns for it.
     fn visit(&mut self, to: &mut dyn Visitor);
 }
 
@@ -62,7 +62,7 @@ macro_rules! numbers {
     ($($type:ty)*) => {
         $(impl Fields for $type {
             fn visit(&mut self, to: &mut dyn Visitor) {
-                // Negative ones as the bits that they are.
+                // A negative number is passed as its bits.
                 let most = u64::from_le_bytes((-1_i64).to_le_bytes()) >> (64 - <$type>::BITS);
                 *self = to.number(*self as u64 & most, most) as $type;
             }
@@ -147,15 +147,8 @@ impl Fields for BTreeSet<NodeId> {
     fn visit(&mut self, to: &mut dyn Visitor) {
         let length = to.length(self.len());
         let more = (1_000..).map(NodeId);
-        *self = self.iter().copied().chain(more).take(length).collect();
-        let members: Vec<NodeId> = self.iter().copied().collect();
-        *self = members
-            .into_iter()
-            .map(|mut node| {
-                node.visit(to);
-                node
-            })
-            .collect();
+        let members: Self = self.iter().copied().chain(more).take(length).collect();
+        *self = members.into_iter().map(|node| to.name(node)).collect();
     }
 }
 

@@ -102,7 +102,8 @@ impl Range {
             .map(move |child| Range { level: self.level + 1, prefix: (self.prefix << LEVEL_BITS) | child })
     }
 
-    /// Whether this is a valid range in a tree with so many levels. For ranges that a peer sent.
+    /// Whether this is a valid range in a tree with so many levels. This checks ranges that a peer
+    /// sent.
     pub fn is_sound(self, levels: u8) -> bool {
         self.level <= levels
             && (self.level == LEVELS_MAX || self.prefix >> (u32::from(self.level) * LEVEL_BITS) == 0)

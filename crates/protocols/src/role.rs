@@ -5,8 +5,7 @@
 //! contain them all and step the one that it is. [`Same`] passes their effects on, and [`input`]
 //! converts their inputs.
 
-use synod_machine::NodeId;
-use synod_machine::{Effects, Input, Machine, RequestId, Scope, Ticket};
+use synod_machine::{Effects, Input, Machine, NodeId, RequestId, Scope, Ticket};
 
 /// Passes the effects of a role on unchanged.
 #[derive(Clone, Copy, Debug, Default)]

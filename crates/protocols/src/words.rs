@@ -10,8 +10,8 @@ where
 {
     fmt::from_fn(move |f| {
         let mut items = items.clone().into_iter();
-        for (place, item) in items.by_ref().take(shown_max).enumerate() {
-            write!(f, "{}{item:?}", if place == 0 { "" } else { " " })?;
+        for (index, item) in items.by_ref().take(shown_max).enumerate() {
+            write!(f, "{}{item:?}", if index == 0 { "" } else { " " })?;
         }
         match items.count() {
             0 => Ok(()),

@@ -22,9 +22,9 @@ pub struct Round {
     pub ballot: Ballot,
     /// The highest ballot that an acceptor named in a rejection.
     pub seen: Ballot,
-    /// Phase 1: what the acceptors reported under this ballot.
+    /// Phase 1: the acceptors' reports under this ballot.
     pub promises: BTreeMap<NodeId, Accepted>,
-    /// Phase 2: what each acceptor accepted last.
+    /// Phase 2: the last vote of each acceptor.
     pub accepted: BTreeMap<NodeId, (Ballot, Votes)>,
     /// Ballots that this node has begun.
     pub attempts: u32,

@@ -257,7 +257,6 @@ impl<R: Resource> Machine for PaxosCommit<R> {
                 self.journal.confirm(ticket);
                 durable = Some(ticket);
             }
-            Input::Done(never) => match never {},
             Input::Link { .. } => {}
         }
         while let Some(local) = self.journal.next_local(durable) {

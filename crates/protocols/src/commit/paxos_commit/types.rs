@@ -103,7 +103,7 @@ pub enum Record<R: Resource> {
 pub struct LogState<R: Resource> {
     /// Participant: its data, promises and outcomes.
     pub participant: ParticipantState<R>,
-    /// Acceptor: what it has promised and accepted.
+    /// Acceptor: its promises and votes.
     pub pledges: BTreeMap<TransactionId, Pledge>,
 }
 

@@ -330,7 +330,6 @@ impl<R: Resource> Machine for ThreePhase<R> {
                 self.journal.confirm(ticket);
                 durable = Some(ticket);
             }
-            Input::Done(never) => match never {},
             Input::Link { .. } => {}
         }
         while let Some(local) = self.journal.next_local(durable) {

@@ -103,35 +103,22 @@
 //! # Example
 //!
 //! ```
-//! use std::{collections::{BTreeMap, VecDeque}, sync::Arc};
-//! use synod_machine::*;
+//! use std::{collections::BTreeMap, sync::Arc, time::Duration};
+//! use synod_machine::NodeId;
 //! use synod_protocols::commit::two_phase::*;
 //!
-//! let names = [NodeId(1), NodeId(2), NodeId(3)];
-//! let config = Arc::new(Config::default());
-//! let mut nodes =
-//!     names.map(|me| (TwoPhase::<Accounts>::new(me, config.clone()), Buffer::new(First, Ticket(1))));
-//! // Add 5 to an account at n2 and 7 to one at n3, or neither; n1 coordinates.
-//! let work = BTreeMap::from([(names[1], vec![Operation::Add('a', 5)]), (names[2], vec![Operation::Add('b', 7)])]);
-//! let ask = Input::Command { id: RequestId(1), command: Command::Commit { number: 1, work } };
-//! let mut inputs = VecDeque::from([(names[0], ask)]);
-//! let mut answers = Vec::new();
-//! while let Some((me, input)) = inputs.pop_front() {
-//!     let (node, buffer) = &mut nodes[me.0 as usize - 1];
-//!     node.step(&Context::at(me, Mono::ZERO), input, &mut buffer.effects());
-//!     for effect in buffer.effects.drain(..) {
-//!         match effect {
-//!             // A fast disk: a record is durable before the next message arrives anywhere.
-//!             Effect::Write { ticket, .. } => inputs.push_front((me, Input::Durable(ticket))),
-//!             Effect::Send { to, message, .. } => inputs.push_back((to, Input::Receive { from: me, message })),
-//!             Effect::Reply { reply, .. } => answers.push(reply),
-//!             _ => {}
-//!         }
-//!     }
+//! let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+//! let mut group = synod_sim::manual::Cluster::new();
+//! for me in [n1, n2, n3] {
+//!     group.start(me, TwoPhase::<Accounts>::new(me, Arc::new(Config::default())));
 //! }
-//! assert_eq!(answers, [Reply::Decided(Outcome::Commit)]);
-//! assert_eq!(nodes[1].0.log_state().resource.balances[&'a'], 5);
-//! assert_eq!(nodes[2].0.log_state().resource.balances[&'b'], 7);
+//! // Add 5 to an account at n2 and 7 to one at n3, or neither; n1 coordinates.
+//! let work = BTreeMap::from([(n2, vec![Operation::Add('a', 5)]), (n3, vec![Operation::Add('b', 7)])]);
+//! let request = group.command(n1, Command::Commit { number: 1, work });
+//! group.run(Duration::ZERO, |_| {});
+//! assert_eq!(group.reply(request), Some(&Reply::Decided(Outcome::Commit)));
+//! let balance = |node, account| group.machine(node).unwrap().log_state().resource.balances[&account];
+//! assert_eq!((balance(n2, 'a'), balance(n3, 'b')), (5, 7));
 //! ```
 
 mod config;
@@ -349,7 +336,6 @@ impl<R: Resource> Machine for TwoPhase<R> {
             Input::Fire(Timer::Acks(transaction)) => self.resend_decision(transaction, fx),
             Input::Fire(Timer::InDoubt(transaction)) => self.on_doubt_timer(transaction, fx),
             Input::Durable(ticket) => durable = Some(ticket),
-            Input::Done(never) => match never {},
             Input::Link { .. } => {}
         }
         if let Some(durable) = durable {

@@ -50,7 +50,7 @@ pub enum Message<W> {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Record<R: Resource> {
     /// Coordinator, presumed commit only: written before the first message, with the participants
-    /// that may come to be in doubt.
+    /// that may later be in doubt.
     Collecting {
         /// The transaction.
         transaction: TransactionId,

@@ -20,7 +20,7 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// Where the random bits come from.
+/// The source of the random bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Coin {
     /// Each process flips its own.

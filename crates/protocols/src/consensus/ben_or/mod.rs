@@ -322,7 +322,6 @@ impl Machine for Process {
             Input::Command { id, command } => self.command(id, command, fx),
             Input::Receive { from, message } => self.receive(from, message, fx),
             Input::Start { .. } | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Fire(never) | Input::Done(never) => match never {},
         }
     }
 

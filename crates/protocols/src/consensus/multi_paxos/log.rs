@@ -1,8 +1,8 @@
 //! The state that survives crashes: a node's promise, its votes and the chosen values.
 //!
 //! Each change is a [`Write`] that is applied here and written to disk. A restart applies the same
-//! writes again, so it cannot come to another state. The news that votes are chosen needs no write
-//! of its own, since it can be learned again. The next write of values includes it.
+//! writes again, so it reaches the same state. The news that votes are chosen needs no write of its
+//! own, since it can be learned again. The next write of values includes it.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;

@@ -367,7 +367,6 @@ impl Machine for MultiPaxos {
                 self.disk.confirm(ticket);
                 durable = Some(ticket);
             }
-            Input::Done(never) => match never {},
             Input::Link { .. } => {}
         }
         self.deliver_own(cx, durable, fx);

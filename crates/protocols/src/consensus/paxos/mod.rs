@@ -350,7 +350,6 @@ impl<V: Value> Machine for Paxos<V> {
                 self.acceptor.confirm(ticket);
                 durable = Some(ticket);
             }
-            Input::Done(never) => match never {},
             Input::Link { .. } => {}
         }
         self.deliver_local(durable, fx);

@@ -94,7 +94,7 @@ impl Raft {
         }
         if term > self.term {
             return match message {
-                // A pre-vote and the promise of a vote name a term that nobody has entered yet.
+                // A pre-vote and the promise of a vote name a term that no node has entered yet.
                 Message::Vote { pre: true, .. } | Message::Voted { pre: true, granted: true, .. } => true,
                 Message::Vote { transfer: false, .. } if self.withholds_votes(cx) => {
                     fx.note("raft.vote_withheld", 1);

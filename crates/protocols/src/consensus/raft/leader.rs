@@ -102,7 +102,7 @@ impl Raft {
 
     pub(super) fn arm_leader_timers(&mut self, fx: &mut Fx) {
         let Some(leader) = self.as_leader() else { return };
-        // Without followers there is nobody to send heartbeats to.
+        // A leader without followers sends no heartbeats.
         if leader.progress.is_empty() {
             fx.disarm(Timer::Heartbeat);
             fx.disarm(Timer::CheckQuorum);

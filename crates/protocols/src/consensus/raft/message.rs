@@ -125,7 +125,8 @@ pub enum Message {
         term: Term,
         /// Index of the last entry that the snapshot includes.
         index: Index,
-        /// Where the next chunk must begin. `None`: the snapshot is complete and durable.
+        /// The cursor at which the next chunk must begin. `None`: the snapshot is complete and
+        /// durable.
         next: Option<Bytes>,
     },
     /// The leader makes its successor start an election at once (thesis, section 3.10).

@@ -65,7 +65,7 @@ pub struct Window {
 pub struct Transfer {
     /// The metadata of the snapshot, known once the first chunk was read.
     pub point: Option<SnapshotMeta>,
-    /// Where the next chunk begins.
+    /// The cursor of the next chunk.
     pub cursor: Bytes,
     /// Whether the worker is reading that chunk.
     pub reading: bool,

@@ -30,7 +30,7 @@ pub(super) struct SnapshotInstall {
     /// them out differently, so chunks of two leaders do not fit together.
     term: Term,
     point: SnapshotMeta,
-    /// Where the next chunk must begin.
+    /// The cursor at which the next chunk must begin.
     expected: Bytes,
     /// Set while the worker installs a chunk; `Some(true)` for the last one.
     busy: Option<bool>,
@@ -93,8 +93,9 @@ impl Raft {
         transfer.reading = false;
         if point.index < base || transfer.point.as_ref().is_some_and(|known| *known != point) {
             // Either the entries after this snapshot are gone, so that it would only lead to
-            // another one. Or the worker began another snapshot, for an earlier term in which this
-            // node led, and the chunks do not fit together. The next retry begins a new snapshot.
+            // another one. It is also possible that the worker began another snapshot, for an
+            // earlier term in which this node led, and the chunks do not fit together. The next
+            // retry begins a new snapshot.
             *transfer = Transfer::default();
             return;
         }

@@ -83,9 +83,9 @@ pub type SnapshotPoint = SnapshotMeta;
 /// reads it. It is empty at the beginning.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Chunk {
-    /// Where this chunk begins.
+    /// The cursor of this chunk.
     pub cursor: Bytes,
-    /// Where the next chunk begins; `None` if this is the last.
+    /// The cursor of the next chunk; `None` if this is the last.
     pub next: Option<Bytes>,
     /// The bytes, which Raft does not interpret.
     pub data: Bytes,
@@ -98,14 +98,14 @@ pub enum Command {
     Propose(Bytes),
     /// Append several commands in one write. All or none are accepted.
     ProposeBatch(Vec<Bytes>),
-    /// Append only if this node leads in exactly this term. For decisions that depend on being the
-    /// leader, such as ending a lease.
+    /// Append only if this node leads in exactly this term. This serves decisions that depend on
+    /// being the leader, such as ending a lease.
     ProposeInTerm(Term, Bytes),
     /// Request an index to read at: a state that includes it is current (thesis, section 6.4). A
     /// follower forwards the request to the leader.
     ReadIndex,
-    /// Wake an idle group. For requests that this node does not see, such as a proposal that was
-    /// sent to the leader directly: only an awake group notices that its leader is gone.
+    /// Wake an idle group. This serves requests that this node does not see, such as a proposal
+    /// that was sent to the leader directly: only an awake group notices that its leader is gone.
     Wake,
     /// Transfer leadership to this voter.
     Transfer(NodeId),
@@ -237,7 +237,7 @@ pub enum Job {
         /// The snapshot that is being read. `None` for a new one, which must include at least what
         /// this node has reported as committed and had applied when the job is done.
         point: Option<SnapshotMeta>,
-        /// Where to begin.
+        /// The cursor at which to begin.
         cursor: Bytes,
     },
     /// Release the snapshot for this peer, which has received it or does not need it any more.
@@ -278,7 +278,7 @@ pub enum Done {
     Installed {
         /// The snapshot.
         point: SnapshotMeta,
-        /// Where the next chunk begins.
+        /// The cursor of the next chunk.
         next: Option<Bytes>,
     },
     /// The chunk is unusable: a gap or a bad checksum. Begin again with an empty cursor.

@@ -248,7 +248,6 @@ impl Machine for General {
                 fx.emit(event);
             }
             Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -1,4 +1,4 @@
-//! What must hold of all processes at every moment.
+//! The invariants of the heartbeat detectors.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

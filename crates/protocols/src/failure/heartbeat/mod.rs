@@ -247,7 +247,6 @@ impl Machine for Detector {
             Input::Fire(Timer::Heartbeat) => self.beat(cx, fx),
             Input::Fire(Timer::Freshness(node)) => self.suspect(node, fx),
             Input::Durable(_) | Input::Link { .. } => {}
-            Input::Command { command: never, .. } | Input::Done(never) => match never {},
         }
     }
 

@@ -1,4 +1,4 @@
-//! What must hold of the levels of suspicion.
+//! The invariants of the levels of suspicion.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -234,7 +234,6 @@ impl Machine for Detector {
                 }
                 return;
             }
-            Input::Command { command: never, .. } | Input::Done(never) => match never {},
             _ => self.accrue(cx.now, fx),
         }
         match input {

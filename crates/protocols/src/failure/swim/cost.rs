@@ -1,4 +1,4 @@
-//! What SWIM costs and how fast it detects a failure, as formulas of its paper.
+//! The paper's formulas for the cost of SWIM and for the time until it detects a failure.
 
 /// Messages that a member sends per period, and receives, if all answer: a ping and an ack (section
 /// 3.1).

@@ -1,4 +1,4 @@
-//! What must hold in a group at every moment, whatever is lost, delayed or crashes.
+//! The invariants of a group, which hold despite losses, delays and crashes.
 //!
 //! A [`History`] observes a member after each of its steps and must be notified of restarts. The
 //! cost of an observation grows with the number of known members, so it is for small groups.
@@ -17,7 +17,7 @@ use super::{Incarnation, Phase, State, Swim};
 pub struct History {
     /// The metadata that each member announced with each incarnation.
     announced: BTreeMap<(NodeId, Incarnation), Bytes>,
-    /// What each member knew of the others when it was last observed.
+    /// Each member's knowledge of the others when it was last observed.
     past: BTreeMap<NodeId, BTreeMap<NodeId, (Incarnation, State)>>,
 }
 

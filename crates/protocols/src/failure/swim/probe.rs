@@ -203,7 +203,8 @@ mod tests {
     use super::*;
     use crate::failure::swim::{Config, Member, Table};
 
-    /// A member that was not answered waits for two periods, but goes on after one if it is.
+    /// After an unanswered probe a member waits for two periods, but only for one if an answer
+    /// comes.
     #[test]
     fn local_health_lengthens_the_wait_and_not_the_pace() {
         let (n1, n2) = (NodeId(1), NodeId(2));

@@ -50,7 +50,7 @@ impl Table {
         }
     }
 
-    /// What is known of a member.
+    /// The entry of a member.
     pub fn get(&self, node: NodeId) -> Option<&Member> {
         match self.changed.get(&node) {
             Some(changed) => changed.as_ref(),

@@ -235,7 +235,7 @@ pub enum Event {
     Changed(NodeId),
 }
 
-/// What must survive a crash.
+/// The state that must survive a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Write {
     /// Incarnations up to this one may be used until the next restart, which begins above it.

@@ -391,7 +391,6 @@ impl<K: Data + Ord, V: Data> Machine for Epidemic<K, V> {
             }
             Input::Durable(ticket) => self.unsynced = self.unsynced.filter(|last| *last > ticket),
             Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -22,7 +22,7 @@ pub const RECORDED_MAX: usize = 64;
 /// The highest number of delayed packets at a time. Further ones pass.
 pub const HELD_BACK_MAX: usize = 64;
 
-/// What the adversary may do with a packet besides forwarding it.
+/// The adversary's actions on a packet, besides forwarding it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Attack {
     /// The packet is lost.
@@ -331,7 +331,6 @@ impl Machine for Adversary {
             }
             Input::Command { id, .. } => fx.reply(id, Reply::Busy),
             Input::Start { .. } | Input::Fire(_) | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -247,7 +247,7 @@ impl Client {
                 self.config.proves = true;
                 self.advance(cx, fx);
             }
-            // A repeated packet was refused. The answer to the original is what counts.
+            // A repeated packet was refused. Only the answer to the original counts.
             ErrorCode::Repeat => fx.note("kerberos.repeat_refused", 1),
             _ => {
                 // The next access gets a new ticket, because this one may use an old key.
@@ -287,7 +287,6 @@ impl Machine for Client {
             Input::Receive { message, .. } => self.receive(cx, message.body, fx),
             Input::Fire(Timer::Retry) => self.advance(cx, fx),
             Input::Start { .. } | Input::Fire(_) | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

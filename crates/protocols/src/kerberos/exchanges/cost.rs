@@ -1,4 +1,4 @@
-//! What an access costs in messages (RFC 4120, section 1.5). Each exchange is a request and a
+//! The cost of an access in messages (RFC 4120, section 1.5). Each exchange is a request and a
 //! reply.
 
 /// The AS exchange, once per user and day.

@@ -31,8 +31,8 @@ pub enum Key {
     Session(u64),
 }
 
-/// What a key is used for (RFC 4120, section 7.5.1). Data encrypted for one usage cannot be
-/// decrypted for another.
+/// The usage of a key (RFC 4120, section 7.5.1). Data encrypted for one usage cannot be decrypted
+/// for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Usage {

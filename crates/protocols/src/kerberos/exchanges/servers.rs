@@ -206,7 +206,6 @@ impl Machine for Kdc {
             Input::Durable(ticket) => self.log.ready |= ticket >= self.log.started,
             Input::Command { id, .. } => fx.reply(id, Reply::Busy),
             Input::Fire(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 
@@ -296,7 +295,6 @@ impl Machine for Service {
             Input::Durable(ticket) => self.on_durable(ticket, fx),
             Input::Command { id, .. } => fx.reply(id, Reply::Busy),
             Input::Fire(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -284,7 +284,7 @@ pub enum Timer {
     Release,
 }
 
-/// What must survive a crash.
+/// The state that must survive a crash.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Write {
     /// A server has started.

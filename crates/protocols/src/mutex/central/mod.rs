@@ -37,23 +37,19 @@
 //!
 //! # Example
 //!
+//! `n2` enters after two messages: its request, and the grant of the coordinator `n1`.
+//!
 //! ```
-//! use synod_machine::*;
+//! use std::time::Duration;
+//! use synod_machine::NodeId;
 //! use synod_protocols::mutex::{Command, Reply, central::*};
 //!
-//! let coordinator = NodeId(1);
-//! let mut nodes = [1, 2].map(|id| Process::new(NodeId(id), coordinator));
-//! let mut step = |id: u64, input| {
-//!     let mut buffer = Buffer::new(First, Ticket(1));
-//!     nodes[id as usize - 1].step(&Context::at(NodeId(id), Mono::ZERO), input, &mut buffer.effects());
-//!     buffer.effects
-//! };
-//! let asked = step(2, Input::Command { id: RequestId(7), command: Command::Enter });
-//! assert!(matches!(asked[..], [Effect::Send { to: NodeId(1), message: Message::Request, .. }]));
-//! let granted = step(1, Input::Receive { from: NodeId(2), message: Message::Request });
-//! assert!(matches!(granted[..], [Effect::Send { to: NodeId(2), message: Message::Grant, .. }]));
-//! let entered = step(2, Input::Receive { from: coordinator, message: Message::Grant });
-//! assert!(matches!(entered.last(), Some(Effect::Reply { id: RequestId(7), reply: Reply::Entered, .. })));
+//! let nodes = [NodeId(1), NodeId(2)];
+//! let mut group = synod_sim::manual::Cluster::new();
+//! nodes.into_iter().for_each(|me| group.start(me, Process::new(me, nodes[0])));
+//! let request = group.command(nodes[1], Command::Enter);
+//! group.run(Duration::ZERO, |_| {});
+//! assert_eq!((group.reply(request), group.sent), (Some(&Reply::Entered), 2));
 //! ```
 
 use alloc::collections::VecDeque;
@@ -194,7 +190,6 @@ impl Machine for Process {
             }
             Input::Receive { .. } => fx.note("mutex.strange message", 1),
             Input::Start { .. } | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Fire(never) | Input::Done(never) => match never {},
         }
     }
 

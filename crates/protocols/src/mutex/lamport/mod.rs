@@ -48,22 +48,16 @@
 //! Both processes ask at once with the same stamp. Both queues put the lower process id first.
 //!
 //! ```
-//! use synod_machine::*;
+//! use std::time::Duration;
+//! use synod_machine::NodeId;
 //! use synod_protocols::mutex::{Command, Reply, lamport::*};
 //!
-//! let names = [NodeId(1), NodeId(2)];
-//! let mut nodes = names.map(|me| Process::new(me, names));
-//! let mut step = |id: u64, input| {
-//!     let mut buffer = Buffer::new(First, Ticket(1));
-//!     nodes[id as usize - 1].step(&Context::at(NodeId(id), Mono::ZERO), input, &mut buffer.effects());
-//!     buffer.effects.iter().any(|effect| matches!(effect, Effect::Reply { reply: Reply::Entered, .. }))
-//! };
-//! step(1, Input::Command { id: RequestId(7), command: Command::Enter });
-//! step(2, Input::Command { id: RequestId(8), command: Command::Enter });
-//! step(1, Input::Receive { from: NodeId(2), message: Message::Request(1) });
-//! step(2, Input::Receive { from: NodeId(1), message: Message::Request(1) });
-//! assert!(!step(2, Input::Receive { from: NodeId(1), message: Message::Acknowledge(2) }));
-//! assert!(step(1, Input::Receive { from: NodeId(2), message: Message::Acknowledge(2) }));
+//! let nodes = [NodeId(1), NodeId(2)];
+//! let mut group = synod_sim::manual::Cluster::new();
+//! nodes.into_iter().for_each(|me| group.start(me, Process::new(me, nodes)));
+//! let [first, second] = nodes.map(|node| group.command(node, Command::Enter));
+//! group.run(Duration::ZERO, |_| {});
+//! assert_eq!((group.reply(first), group.reply(second)), (Some(&Reply::Entered), None));
 //! ```
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -214,7 +208,6 @@ impl Machine for Process {
             Input::Command { id, command } => self.command(id, command, fx),
             Input::Receive { from, message } => self.receive(from, message, fx),
             Input::Start { .. } | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Fire(never) | Input::Done(never) => match never {},
         }
     }
 

@@ -69,25 +69,20 @@
 //!
 //! # Example
 //!
-//! Two of three processes, driven by hand: `n1` enters when `n2` agrees.
+//! Two of three processes are up: `n1` enters when `n2` agrees.
 //!
 //! ```
-//! use synod_machine::*;
+//! use std::time::Duration;
+//! use synod_machine::NodeId;
 //! use synod_protocols::mutex::{Command, Reply, maekawa::*};
 //!
-//! let coterie = Coterie::plane(1)?; // n1 asks n1 and n2
-//! let mut nodes = [1, 2].map(|id| Maekawa::new(NodeId(id), Config::of(&coterie, NodeId(id))));
-//! let mut step = |id: u64, input| {
-//!     let mut buffer = Buffer::new(First, Ticket(1));
-//!     nodes[id as usize - 1].step(&Context::at(NodeId(id), Mono::ZERO), input, &mut buffer.effects());
-//!     buffer.effects
-//! };
-//! let asked = step(1, Input::Command { id: RequestId(7), command: Command::Enter });
-//! let [Effect::Send { to: NodeId(2), message: request, .. }] = &asked[..] else { panic!("{asked:?}") };
-//! let granted = step(2, Input::Receive { from: NodeId(1), message: request.clone() });
-//! let [Effect::Send { to: NodeId(1), message: grant, .. }] = &granted[..] else { panic!("{granted:?}") };
-//! let entered = step(1, Input::Receive { from: NodeId(2), message: grant.clone() });
-//! assert!(matches!(entered[1], Effect::Reply { id: RequestId(7), reply: Reply::Entered, .. }));
+//! let nodes = [NodeId(1), NodeId(2)];
+//! let coterie = Coterie::plane(1)?; // the request set of n1 is n1 and n2
+//! let mut group = synod_sim::manual::Cluster::new();
+//! nodes.into_iter().for_each(|me| group.start(me, Maekawa::new(me, Config::of(&coterie, me))));
+//! let request = group.command(nodes[0], Command::Enter);
+//! group.run(Duration::ZERO, |_| {});
+//! assert_eq!(group.reply(request), Some(&Reply::Entered));
 //! # Ok::<(), CoterieError>(())
 //! ```
 
@@ -124,7 +119,7 @@ pub struct Config {
     pub request_set: BTreeSet<NodeId>,
     /// How circular waits are prevented.
     pub handling: DeadlockHandling,
-    /// Leave after this time inside; `None`: when the client says so.
+    /// Leave after this time inside; `None`: at the client's command.
     pub hold: Option<Duration>,
     /// Whether messages to itself are sent over the network. The papers do not count them, but some
     /// assume that they take the time of a message. Otherwise a process's own permission takes no
@@ -402,7 +397,6 @@ impl Machine for Maekawa {
             Input::Command { id, command } => self.command(id, command, fx),
             Input::Fire(Timer::Leave) if self.is_inside() => self.leave(fx),
             Input::Start { .. } | Input::Fire(_) | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

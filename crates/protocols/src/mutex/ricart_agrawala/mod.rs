@@ -68,23 +68,19 @@
 //! gets its REPLY when it leaves.
 //!
 //! ```
-//! use synod_machine::*;
-//! use synod_protocols::mutex::{Command, ricart_agrawala::*};
+//! use std::time::Duration;
+//! use synod_machine::NodeId;
+//! use synod_protocols::mutex::{Command, Reply, ricart_agrawala::*};
 //!
-//! let names = [NodeId(1), NodeId(2)];
-//! let mut nodes = names.map(|me| Process::new(me, names, Options::default()));
-//! let mut step = |id: u64, input| {
-//!     let mut buffer = Buffer::new(First, Ticket(1));
-//!     nodes[id as usize - 1].step(&Context::at(NodeId(id), Mono::ZERO), input, &mut buffer.effects());
-//!     buffer.effects.iter().any(|effect| matches!(effect, Effect::Send { message: Message::Reply(_), .. }))
-//! };
-//! step(1, Input::Command { id: RequestId(7), command: Command::Enter });
-//! step(2, Input::Command { id: RequestId(8), command: Command::Enter });
-//! let (one, two) = (NodeId(1), NodeId(2));
-//! assert!(!step(1, Input::Receive { from: two, message: Message::Request(1) }));
-//! assert!(step(2, Input::Receive { from: one, message: Message::Request(1) }));
-//! step(1, Input::Receive { from: two, message: Message::Reply(1) });
-//! assert!(step(1, Input::Command { id: RequestId(9), command: Command::Leave }));
+//! let nodes = [NodeId(1), NodeId(2)];
+//! let mut group = synod_sim::manual::Cluster::new();
+//! nodes.into_iter().for_each(|me| group.start(me, Process::new(me, nodes, Options::default())));
+//! let [first, second] = nodes.map(|node| group.command(node, Command::Enter));
+//! group.run(Duration::ZERO, |_| {});
+//! assert_eq!((group.reply(first), group.reply(second)), (Some(&Reply::Entered), None));
+//! group.command(nodes[0], Command::Leave);
+//! group.run(Duration::ZERO, |_| {});
+//! assert_eq!(group.reply(second), Some(&Reply::Entered));
 //! ```
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -399,7 +395,6 @@ impl Machine for Process {
             Input::Receive { from, message } => self.receive(from, message, fx),
             Input::Fire(timer) => self.fire(timer, fx),
             Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -76,35 +76,18 @@
 //!
 //! # Example
 //!
-//! Both have been silent after their start. The first one misses the token, asks the other, and
-//! passes it a new one.
+//! The ring begins without a token. A process misses it, and makes one when the other consents.
 //!
 //! ```
-//! use synod_machine::*;
+//! use synod_machine::NodeId;
 //! use synod_protocols::mutex::{Command, Reply, token_ring::*};
 //!
-//! let config = Config::of([1, 2].map(NodeId));
-//! let mut nodes = [1, 2].map(|me| Process::new(NodeId(me), config.clone()));
-//! let mut step = |id: u64, input| {
-//!     let mut buffer = Buffer::new(First, Ticket(1));
-//!     nodes[id as usize - 1].step(&Context::at(NodeId(id), Mono::ZERO), input, &mut buffer.effects());
-//!     buffer.effects
-//! };
-//! let sent = |effects: &[Effect<Process>]| {
-//!     let message = effects.iter().find_map(|effect| match effect {
-//!         Effect::Send { message, .. } => Some(message.clone()),
-//!         _ => None,
-//!     });
-//!     message.expect("it sends a message")
-//! };
-//! step(1, Input::Fire(Timer::Join));
-//! step(2, Input::Fire(Timer::Join));
-//! step(2, Input::Command { id: RequestId(7), command: Command::Enter });
-//! let inquiry = sent(&step(1, Input::Fire(Timer::Missing)));
-//! let consent = sent(&step(2, Input::Receive { from: NodeId(1), message: inquiry }));
-//! let token = sent(&step(1, Input::Receive { from: NodeId(2), message: consent }));
-//! let entered = step(2, Input::Receive { from: NodeId(1), message: token });
-//! assert!(entered.iter().any(|effect| matches!(effect, Effect::Reply { reply: Reply::Entered, .. })));
+//! let nodes = [NodeId(1), NodeId(2)];
+//! let mut group = synod_sim::manual::Cluster::new();
+//! nodes.into_iter().for_each(|me| group.start(me, Process::new(me, Config::of(nodes))));
+//! let request = group.command(nodes[1], Command::Enter);
+//! while group.reply(request).is_none() && group.advance() {}
+//! assert_eq!(group.reply(request), Some(&Reply::Entered));
 //! ```
 
 use alloc::collections::BTreeSet;
@@ -432,7 +415,6 @@ impl Machine for Process {
             Input::Receive { from, message } => self.receive(from, message, fx),
             Input::Fire(timer) => self.fire(timer, fx),
             Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -1,4 +1,4 @@
-//! What chain replication costs, as formulas. `servers` is the length of the chain.
+//! Formulas for the cost of chain replication. `servers` is the length of the chain.
 
 /// Messages of an update between servers: down the chain, and acknowledgements back.
 pub fn update_messages(servers: u64) -> u64 {

@@ -1,4 +1,4 @@
-//! What primary-backup replication costs, as formulas. `servers` includes the primary.
+//! Formulas for the cost of primary-backup replication. `servers` includes the primary.
 
 /// Messages of an update between servers: one to each backup, and its acknowledgement.
 pub fn update_messages(servers: u64) -> u64 {

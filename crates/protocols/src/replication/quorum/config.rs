@@ -67,7 +67,7 @@ impl Default for Config {
     }
 }
 
-/// What is wrong with a [`Config`].
+/// The reason why a [`Config`] is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigError {
     /// More copies than nodes, or none.

@@ -1,4 +1,4 @@
-//! What quorum replication costs and what partial quorums guarantee, as formulas.
+//! Formulas for the cost of quorum replication and the guarantees of partial quorums.
 
 /// Messages of a register's read if the copies agree. The coordinator's own copy counts like the
 /// others.

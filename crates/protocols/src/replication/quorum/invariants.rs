@@ -1,5 +1,5 @@
-//! What must hold for the copies of a key, and for what clients read. Each function returns a
-//! sentence if its property does not hold.
+//! The invariants of the copies of a key, and of the values that clients read. Each function
+//! returns a sentence if its property does not hold.
 
 use alloc::format;
 use alloc::string::String;

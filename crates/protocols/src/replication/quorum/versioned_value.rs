@@ -73,7 +73,7 @@ impl VersionedValue {
         }
     }
 
-    /// Whether a peer's copy is plausible, as far as this one tells: after the highest possible
+    /// Whether a peer's copy is plausible, compared with this one: after the highest possible
     /// counter no write could follow.
     pub fn believes(&self, other: &VersionedValue) -> bool {
         match other {

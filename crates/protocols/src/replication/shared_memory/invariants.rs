@@ -1,4 +1,4 @@
-//! What must hold for the copies. The answers to clients are checked through their history.
+//! The invariants of the copies. The answers to clients are checked through their history.
 
 use alloc::format;
 use alloc::string::String;

@@ -293,7 +293,6 @@ impl Machine for Replica {
             Input::Fire(Timer::Exchange) => self.exchange(fx),
             Input::Fire(Timer::GiveUp(serial)) => self.give_up(serial, fx),
             Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

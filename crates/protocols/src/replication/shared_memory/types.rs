@@ -62,7 +62,7 @@ pub enum Body {
     Request(Command),
     /// The next operation in the total order.
     Order {
-        /// The node whose client asked for it.
+        /// The node whose client requested it.
         origin: NodeId,
         /// The operation.
         command: Command,

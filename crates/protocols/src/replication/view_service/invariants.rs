@@ -1,4 +1,4 @@
-//! What must hold for the servers of a view, and for their answers to clients.
+//! The invariants of the servers of a view, and of their answers to clients.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -54,7 +54,7 @@ pub struct Flaws {
 }
 
 impl Default for Config {
-    /// For a data centre. `id`, `founders` and `contacts` must be set.
+    /// The defaults suit a data centre. `id`, `founders` and `contacts` must be set.
     fn default() -> Self {
         Config {
             ring: Ring::of_bits(64),

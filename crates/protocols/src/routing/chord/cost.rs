@@ -1,4 +1,4 @@
-//! What Chord costs, as formulas.
+//! Formulas for the cost of Chord.
 
 /// The mean path length on a ring of `2^log2_nodes` nodes with fingers. On average half the bits of
 /// a distance are one, and each takes a step (paper, sections 4.3 and 6.3). The first node and the

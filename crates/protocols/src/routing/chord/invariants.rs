@@ -1,5 +1,5 @@
-//! Zave's invariants and what follows from them, for all members at one moment. If one does not
-//! hold its function returns the members that show it, and a sentence.
+//! Zave's invariants and their consequences, for all members at one moment. If one does not hold
+//! its function returns the members that show it, and a sentence.
 //!
 //! The *extended list* of a node is itself followed by its successors. Only live members are
 //! checked: a node in a list that is not among them is dead.
@@ -19,7 +19,7 @@ use super::{Chord, Identifier, Peer};
 pub struct RingViolation {
     /// The members whose tables show it.
     pub nodes: Vec<NodeId>,
-    /// What was expected, and what was found.
+    /// A sentence with the expected and the found state.
     pub sentence: String,
 }
 

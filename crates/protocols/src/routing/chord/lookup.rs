@@ -30,7 +30,7 @@ pub trait Routes {
     fn preceding(&self, key: Identifier, count: usize) -> Vec<Peer>;
 }
 
-/// What a node knows of the path to a key.
+/// A node's knowledge of the path to a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Advice {
     /// The node that gives the advice.

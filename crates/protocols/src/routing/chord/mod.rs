@@ -192,7 +192,7 @@ struct Pending {
     purpose: Purpose,
 }
 
-/// What a question is for.
+/// The purpose of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Purpose {
     /// Stabilize: asks the first successor for its neighbours.

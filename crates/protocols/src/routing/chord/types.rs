@@ -86,7 +86,7 @@ pub enum Question {
     Take {
         /// The keys and their values.
         keys: Vec<(Identifier, Bytes)>,
-        /// Where the range begins. It ends at the receiver, or at the leaving node. `None`: right
+        /// The start of the range. It ends at the receiver, or at the leaving node. `None`: right
         /// after the receiver's predecessor.
         after: Option<Identifier>,
         /// Set if the sender leaves the ring. Otherwise it is the receiver's successor and keeps

@@ -20,7 +20,7 @@ pub struct Slack {
     pub per_thousand: u32,
 }
 
-/// Where a key is.
+/// The location of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct KeyLocation {
     position: u64,
@@ -52,7 +52,7 @@ pub struct BoundedLoads<K> {
     passed: BTreeMap<NodeId, BTreeSet<K>>,
 }
 
-/// Where the keys were that an operation has moved; `None` for a new key.
+/// The former nodes of the keys that an operation has moved; `None` for a new key.
 type Origins<K> = BTreeMap<K, Option<NodeId>>;
 
 impl<K: Ord + Clone> BoundedLoads<K> {

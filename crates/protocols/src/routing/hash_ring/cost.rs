@@ -1,4 +1,4 @@
-//! What a hash ring costs, and how even its shares are, as formulas.
+//! Formulas for the cost of a hash ring and the evenness of its shares.
 
 /// The square of the relative standard deviation of a node's share, with `nodes` nodes of `points`
 /// points each. The points are uniform, so a share follows a beta distribution with the parameters

@@ -1,4 +1,4 @@
-//! What must hold for a ring and the keys on it. Each function returns a sentence if its property
+//! The invariants of a ring and of the keys on it. Each function returns a sentence if its property
 //! does not hold.
 
 use alloc::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! What moves when the ring changes.
+//! The ranges that move when the ring changes.
 
 use alloc::vec::Vec;
 
@@ -33,8 +33,8 @@ impl Move {
 }
 
 impl HashRing {
-    /// What moves when this ring becomes `next`, in the order of the ring. Adjacent ranges with the
-    /// same owners are joined.
+    /// The ranges that move when this ring becomes `next`, in the order of the ring. Adjacent
+    /// ranges with the same owners are joined.
     ///
     /// # Panics
     /// If the rings have different seeds.

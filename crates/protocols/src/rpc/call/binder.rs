@@ -88,7 +88,6 @@ impl Machine for Binder {
             }
             Input::Receive { .. } => fx.note("rpc.nonsense", 1),
             Input::Fire(_) | Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

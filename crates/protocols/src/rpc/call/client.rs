@@ -370,7 +370,6 @@ impl Machine for Client {
             Input::Fire(Timer::Bind) if self.binder_attempts > 0 => self.on_bind_timer(fx),
             Input::Durable(ticket) => self.unsynced_answers.retain(|settled, _| *settled > ticket),
             Input::Fire(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -381,7 +381,6 @@ impl<S: Service> Machine for Server<S> {
             }
             Input::Receive { .. } => fx.note("rpc.nonsense", 1),
             Input::Fire(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

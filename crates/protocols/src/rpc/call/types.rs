@@ -51,7 +51,7 @@ pub enum Semantics {
     /// Sent once. Executed once or not at all, if the network repeats no messages.
     Maybe,
     /// Repeated until answered. Executed at least once if it was answered, and maybe several times.
-    /// For procedures that can be repeated without harm.
+    /// This suits procedures that can be repeated without harm.
     AtLeastOnce,
     /// Repeated, and the server recognises repetitions. Executed once if it was answered, otherwise
     /// at most once. Given up if the server restarts.

@@ -185,7 +185,6 @@ impl Machine for Transfers {
                 fx.reply(id, self.balance);
             }
             Input::Durable(_) | Input::Link { .. } => {}
-            Input::Done(never) => match never {},
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a round costs, and how close it brings the clocks.
+//! The cost of a round, and the precision of the clocks after it.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What must hold for clocks that are corrected together.
+//! The invariants of clocks that are corrected together.
 
 use alloc::format;
 use alloc::string::String;

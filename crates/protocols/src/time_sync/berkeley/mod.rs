@@ -103,7 +103,7 @@ pub enum Message {
     Clock {
         /// The round.
         round: u64,
-        /// What the sender's clock shows once its last correction is made.
+        /// The time on the sender's clock once its last correction is made.
         time: Timestamp,
         /// Changes with every correction.
         version: u64,
@@ -256,12 +256,12 @@ impl Berkeley {
         self.agreement
     }
 
-    /// What its clock showed at the last step.
+    /// The time on its clock at the last step.
     pub fn time(&self) -> Timestamp {
         self.clock.read(self.seen)
     }
 
-    /// What its clock would have shown then if all corrections were made.
+    /// The time on its clock at that step, with all corrections made.
     pub fn settled(&self) -> Timestamp {
         self.clock.settled(self.seen)
     }

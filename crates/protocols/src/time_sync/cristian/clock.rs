@@ -32,12 +32,12 @@ impl AdjustableClock {
         AdjustableClock { epoch, since: cx.now, ..Self::default() }
     }
 
-    /// What the clock shows.
+    /// The time on the clock.
     pub fn read(&self, now: Mono) -> Timestamp {
         self.settled(now) + -self.pending(now)
     }
 
-    /// What the clock would show if all corrections were made.
+    /// The time on the clock with all corrections made.
     pub fn settled(&self, now: Mono) -> Timestamp {
         self.hardware(now) + self.correction
     }

@@ -1,4 +1,4 @@
-//! What a reading costs.
+//! The cost of a reading.
 
 /// The mean number of messages until a reading succeeds, if an attempt fails with the probability
 /// `failure`, because a message is lost or the round trip is too long: 2 / (1 - p).

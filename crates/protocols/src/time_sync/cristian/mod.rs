@@ -147,7 +147,7 @@ pub struct Cristian {
     attempts: u32,
     success: Option<Success>,
     is_in_rapport: bool,
-    /// The last step: the time, and what the wall clock showed with which error.
+    /// The time of the last step, with the wall clock's reading and error.
     seen: (Mono, Timestamp, Duration),
 }
 

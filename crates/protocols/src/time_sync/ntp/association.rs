@@ -1,4 +1,4 @@
-//! What a client knows of one server.
+//! A client's knowledge of one server.
 
 use synod_machine::NodeId;
 

@@ -1,4 +1,4 @@
-//! What must hold for nodes that synchronize their clocks.
+//! The invariants of nodes that synchronize their clocks.
 
 use alloc::format;
 use alloc::string::String;

@@ -88,38 +88,22 @@
 //!
 //! # Example
 //!
-//! A client that is 50 ms behind asks its server.
+//! A client that is 50 ms behind polls its server. Each message takes 10 ms.
 //!
 //! ```
 //! use std::time::Duration;
-//! use synod_machine::*;
+//! use synod_machine::NodeId;
 //! use synod_protocols::time_sync::ntp::*;
 //!
 //! let (client, server) = (NodeId(1), NodeId(2));
-//! let mut ntp = Ntp::secondary(client, Config::default(), [server]);
-//! let mut out = Buffer::new(First, Ticket(1));
-//! let wall = |ms: u64| Duration::from_secs(1_000_000) + Duration::from_millis(ms);
-//! let at = |ms| Context {
-//!     wall: Wall { since_epoch: wall(ms), error: Duration::ZERO },
-//!     ..Context::at(client, Mono::from_start(Duration::from_millis(ms)))
-//! };
-//! ntp.step(&at(0), Input::Start { saved: vec![] }, &mut out.effects());
-//! ntp.step(&at(100), Input::Fire(Timer::Poll(server)), &mut out.effects());
-//! let sent = out.effects.iter().find_map(|effect| match effect {
-//!     Effect::Send { message, .. } => Some(message.clone()),
-//!     _ => None,
-//! });
-//! let Some(request) = sent else { panic!("expected a request") };
-//! let answer = Packet {
-//!     mode: Mode::Server,
-//!     stratum: 1,
-//!     origin: request.transmit,
-//!     receive: Timestamp::since_epoch(wall(100 + 10 + 50)),      // 10 ms in transit, and 50 ms ahead
-//!     transmit: Timestamp::since_epoch(wall(100 + 10 + 50)),
-//!     ..request
-//! };
-//! ntp.step(&at(120), Input::Receive { from: server, message: answer }, &mut out.effects());
-//! let filtered = ntp.associations()[&server].filtered().expect("a sample");
+//! let mut group = synod_sim::manual::Cluster::new();
+//! group.delay = synod_sim::Delay::Constant(Duration::from_millis(10));
+//! group.node(client).wall_offset_nanos = -50_000_000;
+//! group.start(server, Ntp::primary(server, Config::default()));
+//! group.start(client, Ntp::secondary(client, Config::default(), [server]));
+//! group.fire(client, Timer::Poll(server));
+//! group.run(Duration::from_millis(20), |_| {});
+//! let filtered = group.machine(client).unwrap().associations()[&server].filtered().expect("a sample");
 //! assert_eq!(filtered.offset, Offset::from_nanoseconds(50_000_000));
 //! assert_eq!(filtered.delay, 0.020);
 //! ```

@@ -154,7 +154,7 @@ pub const STRATUM_MAX: u8 = 16;
 /// The timers of a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A server is asked for the time.
+    /// The node requests the time from a server.
     Poll(NodeId),
     /// The frequency is saved.
     Save,

@@ -15,11 +15,11 @@ const UPDATES_MAX: usize = 64;
 /// The progress of a downstream server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Follower {
-    /// Where its part of the log began in this view.
+    /// The position at which its part of the log began in this view.
     begins: Lsn,
     sent: Lsn,
     acknowledged: Lsn,
-    /// Where it asked to begin, before this server was in step itself.
+    /// The start that it requested before this server was in step itself.
     pub(super) waits: Option<Lsn>,
     in_step: bool,
     /// Whether a joining server is up to date, so that its acknowledgement counts.
