@@ -70,7 +70,7 @@ impl<'a> Voters<'a> {
 fn reached_by<T: Ord + Copy>(set: &BTreeSet<NodeId>, value: &impl Fn(NodeId) -> T) -> Option<T> {
     // Memberships are small: up to seven values are sorted without allocating.
     const SMALL: usize = 7;
-    let place = set.len().checked_sub(majority(set.len()))?;
+    let index = set.len().checked_sub(majority(set.len()))?;
     let mut values = set.iter().map(|node| value(*node));
     if set.len() <= SMALL {
         let mut small = [values.next()?; SMALL];
@@ -79,9 +79,9 @@ fn reached_by<T: Ord + Copy>(set: &BTreeSet<NodeId>, value: &impl Fn(NodeId) -> 
         }
         let small = &mut small[..set.len()];
         small.sort_unstable();
-        return Some(small[place]);
+        return Some(small[index]);
     }
     let mut values: Vec<T> = values.collect();
     values.sort_unstable();
-    Some(values[place])
+    Some(values[index])
 }

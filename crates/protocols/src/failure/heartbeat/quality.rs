@@ -82,7 +82,7 @@ impl Parameters {
 /// The integral of a function, by the midpoints of small pieces.
 fn sum(from: f64, to: f64, function: impl Fn(f64) -> f64) -> f64 {
     let piece = (to - from) / f64::from(PIECES);
-    (0..PIECES).map(|place| function(from + (f64::from(place) + 0.5) * piece) * piece).sum()
+    (0..PIECES).map(|index| function(from + (f64::from(index) + 0.5) * piece) * piece).sum()
 }
 
 /// The quality that a detector must reach.

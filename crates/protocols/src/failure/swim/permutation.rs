@@ -42,11 +42,11 @@ impl Iterator for Permutation {
 }
 
 /// Permutes the numbers below the smallest power of four that is at least `slots`.
-fn permute(key: u64, slots: u32, place: u32) -> u32 {
+fn permute(key: u64, slots: u32, index: u32) -> u32 {
     let bits = (32 - slots.saturating_sub(1).leading_zeros()).max(2);
     let half = bits.div_ceil(2);
     let mask = (1_u64 << half) - 1;
-    let (mut left, mut right) = (u64::from(place) >> half, u64::from(place) & mask);
+    let (mut left, mut right) = (u64::from(index) >> half, u64::from(index) & mask);
     for round in 0..ROUNDS {
         (left, right) = (right, left ^ (mix(key ^ mix(round << 32 | right)) & mask));
     }
@@ -96,8 +96,8 @@ mod tests {
         const SEATS: usize = 100;
         let mut places = vec![0_u32; SEATS];
         for key in 0..10_000 {
-            let place = Permutation::new(mix(key ^ 0xabcd), SEATS as u32).position(|slot| slot == 17);
-            places[place.expect("a pass takes every slot")] += 1;
+            let index = Permutation::new(mix(key ^ 0xabcd), SEATS as u32).position(|slot| slot == 17);
+            places[index.expect("a pass takes every slot")] += 1;
         }
         // 100 expected at each place, standard deviation 10.
         assert!(places.iter().all(|count| (55..150).contains(count)), "{places:?}");

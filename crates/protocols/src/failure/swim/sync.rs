@@ -20,7 +20,7 @@ impl Swim {
         let partner = self.choose_member("swim sync", seed.as_slice(), fx);
         let failed = self.table.failed().len() as u32;
         let lost = if failed == 0 { None } else { Some(fx.choose("swim reconnect", failed)) };
-        let lost = lost.and_then(|place| self.table.failed().nth(place as usize));
+        let lost = lost.and_then(|index| self.table.failed().nth(index as usize));
         let lost = lost.filter(|lost| seed != Some(*lost));
         for to in seed.into_iter().chain(partner).chain(lost) {
             self.send_table(to, true, fx);
@@ -39,8 +39,8 @@ impl Swim {
         if seeds == 0 {
             return None;
         }
-        let place = fx.choose("swim seed", seeds) as usize;
-        self.seeds.iter().filter(|seed| **seed != self.me).nth(place).copied()
+        let index = fx.choose("swim seed", seeds) as usize;
+        self.seeds.iter().filter(|seed| **seed != self.me).nth(index).copied()
     }
 
     fn send_table(&self, to: NodeId, reply: bool, fx: &mut Fx) {

@@ -137,8 +137,8 @@ impl Table {
     }
 
     fn in_base(&self, node: NodeId) -> Option<&Member> {
-        let place = self.base.binary_search_by_key(&node, |member| member.node).ok()?;
-        Some(&self.base[place])
+        let index = self.base.binary_search_by_key(&node, |member| member.node).ok()?;
+        Some(&self.base[index])
     }
 
     fn merge_changes(&mut self) -> bool {

@@ -162,8 +162,8 @@ impl Adversary {
             }
             Attack::Redirect => {
                 let places: BTreeSet<_> = self.recorded.iter().map(|packet| packet.destination).collect();
-                let place = fx.choose("kerberos.where", places.len() as u32) as usize;
-                let destination = places.into_iter().nth(place).unwrap_or(packet.destination);
+                let index = fx.choose("kerberos.where", places.len() as u32) as usize;
+                let destination = places.into_iter().nth(index).unwrap_or(packet.destination);
                 fx.note("kerberos.attack.redirect", 1);
                 forward(Packet { destination, ..packet }, fx);
             }

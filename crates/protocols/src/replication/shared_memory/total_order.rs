@@ -62,10 +62,10 @@ impl Replica {
             return;
         }
         let is_it = |waiting: &Waiting| !waiting.is_local && waiting.command == command;
-        let Some(place) = self.waiting.iter().position(is_it) else { return fx.note("memory.nonsense", 1) };
+        let Some(index) = self.waiting.iter().position(is_it) else { return fx.note("memory.nonsense", 1) };
         // Operations of one node keep their order, so there is none before it, unless a peer has
         // sent nonsense in its place.
-        let lost: Vec<Waiting> = self.waiting.drain(..place).collect();
+        let lost: Vec<Waiting> = self.waiting.drain(..index).collect();
         lost.into_iter().for_each(|waiting| finish(waiting, Reply::Unavailable, fx));
         let mut next = self.waiting.pop_front();
         while let Some(waiting) = next {

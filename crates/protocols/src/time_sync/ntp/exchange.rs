@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_surveys_formula() {
+    fn offset_and_delay_follow_from_the_four_timestamps() {
         let at = |milliseconds| Timestamp::since_epoch(Duration::from_millis(milliseconds));
         let exchange =
             Exchange { origin: at(100), receive: at(160), transmit: at(165), destination: at(125) };

@@ -39,10 +39,10 @@ pub fn marzullo(intervals: &[(f64, f64)]) -> Option<(f64, f64, usize)> {
     // Lower ends first, so that intervals that touch have this point in common.
     edges.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)));
     let (mut count, mut best) = (0, None::<(f64, f64, i32)>);
-    for (place, (edge, kind)) in edges.iter().enumerate() {
+    for (index, (edge, kind)) in edges.iter().enumerate() {
         count -= kind;
         if *kind == -1 && best.is_none_or(|(_, _, most)| count > most) {
-            best = Some((*edge, edges[place + 1].0, count));
+            best = Some((*edge, edges[index + 1].0, count));
         }
     }
     best.map(|(low, high, count)| (low, high, count.unsigned_abs() as usize))

@@ -65,9 +65,9 @@ fn replicas(common: u32, ours: &[u32], theirs: &[u32]) -> [Site; 2] {
         let entry = sites[0].write(key, key, WALL - Duration::from_secs(10));
         sites[1].apply(key, entry, WALL - Duration::from_secs(10));
     }
-    for (place, keys) in [ours, theirs].into_iter().enumerate() {
+    for (index, keys) in [ours, theirs].into_iter().enumerate() {
         for key in keys {
-            sites[place].write(*key, 1_000_000 + place as u32, WALL);
+            sites[index].write(*key, 1_000_000 + index as u32, WALL);
         }
     }
     sites

@@ -26,8 +26,8 @@ fn updates() -> impl Strategy<Value = Vec<(u8, Entry<u32>)>> {
     let update = (0..3_usize, 0..4_u8, any::<bool>(), 0..3_u64);
     proptest::collection::vec(update, 0..20).prop_map(|updates| {
         let mut sites = [site(1), site(2), site(3)];
-        let made = updates.into_iter().enumerate().map(|(value, (place, key, delete, seconds))| {
-            let site = &mut sites[place];
+        let made = updates.into_iter().enumerate().map(|(value, (index, key, delete, seconds))| {
+            let site = &mut sites[index];
             let entry = if delete {
                 site.delete(key, BTreeSet::new(), at(seconds))
             } else {
