@@ -4,7 +4,7 @@
 //! As in etcd: a member raises `NoSpace` when its store has reached the quota, and then all members
 //! refuse operations that make stores grow. `Corrupt` says that a member's keys differ from those
 //! of the others. An alarm is an entry of the log, so that all members know it, and is active until
-//! it is lowered. The API enforces what it forbids.
+//! it is lowered. The API enforces its restrictions.
 //!
 //! # Comparison
 //! Replicas apply the same entries, so their data is the same. A fault of a disk, of memory or of
@@ -12,7 +12,7 @@
 //! comparison from time to time. This is an entry of the log: each member hashes its keys as of
 //! that entry, and proposes the hash as an entry, too. All members then reach the same conclusion
 //! from the hashes: a member that differs from the majority gets the alarm. Without a majority the
-//! alarm is for member 0, as in etcd, because nobody can tell which member is wrong.
+//! alarm is for member 0, as in etcd, because the wrong member cannot be identified.
 
 use std::collections::{BTreeMap, BTreeSet};
 

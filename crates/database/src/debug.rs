@@ -160,7 +160,7 @@ fn member_change(change: MemberChange) -> impl Display {
     })
 }
 
-/// Without passwords and tokens.
+/// The text leaves out passwords and tokens.
 fn auth_change(change: &AuthChange) -> impl Display + '_ {
     fmt::from_fn(move |f| match change {
         AuthChange::Membership(change) => write!(f, "{:?}", change.action),

@@ -60,7 +60,7 @@ pub struct Lessor {
 #[derive(Clone, Debug, Default)]
 struct Deadlines {
     times: BTreeMap<LeaseId, Mono>,
-    /// Without those that [`Deadlines::pop`] has returned.
+    /// The times, without those that [`Deadlines::pop`] has returned.
     order: BTreeSet<(Mono, LeaseId)>,
 }
 
@@ -247,7 +247,7 @@ impl Lessor {
         for id in ids {
             let Some(LeaseTime { remaining, .. }) = self.time(id, now) else { continue };
             self.schedule_checkpoint(id, remaining, now);
-            // Its renewal is on the way to the log, and must stay the last word.
+            // Its renewal is on the way to the log, and no checkpoint may follow it.
             if self.proposed.get(&id) != Some(&true) {
                 due.push((id, remaining));
             }
@@ -260,7 +260,7 @@ impl Lessor {
         self.proposed.insert(id, false);
     }
 
-    /// Whether the next leader may take less than the full time for what remains of the lease.
+    /// Whether the next leader may assume that less than the lease's full time remains.
     pub fn has_checkpoint(&self, id: LeaseId) -> bool {
         self.recorded.contains_key(&id) || self.proposed.contains_key(&id)
     }

@@ -12,18 +12,18 @@
 //! [`Level::NEWEST`].
 //!
 //! 1. The first byte of an entry's envelope is the level that is needed to read it.
-//! 2. When a connection is established, a member asks its peer which level it reads
-//!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). One that does not answer reads the
-//!    first.
+//! 2. When a connection is established, a member requests the level that its peer reads
+//!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). A peer that does not answer reads
+//!    the first.
 //! 3. A leader accepts a change into its log only if the group has reached its level, or if every
-//!    member has said that it reads it. Until then, the proposer behaves like a program of the
+//!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
 //!    never answers, and must be removable.
 //! 4. The first such entry raises the group's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start.
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
-//!    with a message that says so. Nothing is lost: the newer program can continue.
+//!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
 //! # Adding a new kind of change
 //! Add the level here, return it in [`Change::level`](crate::proposal::Change::level), and define
@@ -111,12 +111,12 @@ impl PeerLevels {
         self.levels.insert(peer, level);
     }
 
-    /// Whether a peer has said that it reads only lower levels.
+    /// Whether a peer has reported that it reads only lower levels.
     pub fn reads_less(&self, peer: NodeId, level: Level) -> bool {
         self.levels.get(&peer).is_some_and(|read| *read < level)
     }
 
-    /// Whether a peer has said that it reads this level.
+    /// Whether a peer has reported that it reads this level.
     pub fn reads(&self, peer: NodeId, level: Level) -> bool {
         self.levels.get(&peer).copied().unwrap_or_default() >= level
     }

@@ -19,8 +19,8 @@
 //! - A copy of a running member ends its life with fewer records than the peer has seen.
 //!
 //! # Assumptions
-//! A peer can only tell what it has seen: a member is admitted by one that has been away since the
-//! copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
+//! A peer can check only against its own sightings: a member is admitted by one that has been away
+//! since the copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -177,7 +177,7 @@ impl Lives {
         Ok(())
     }
 
-    /// Records that an admitted peer has come further in its life.
+    /// Records that an admitted peer has progressed in its life.
     pub fn advance(&mut self, peer: NodeId, sighting: Sighting) {
         if let Some(known) = self.sightings.get_mut(&peer).filter(|known| known.life == sighting.life) {
             known.records = known.records.max(sighting.records);
@@ -237,7 +237,7 @@ mod tests {
         lives
     }
 
-    /// A handshake of a member with so many `records`. Both sides must come to the same verdict.
+    /// A handshake of a member with this many `records`. Both sides must reach the same verdict.
     fn meet(member: &mut Lives, records: u64, witness: &mut Lives) -> Result<(), Mismatch> {
         let shown = Credentials::from_bytes(member.credentials(WITNESS, None, records).to_bytes()).unwrap();
         let answer = witness.credentials(MEMBER, None, 0);

@@ -9,9 +9,9 @@
 //!   the same entry. It is in the store and in its snapshots.
 //! - It names the *desired* members. The leader compares it with the configuration of consensus,
 //!   and has consensus change that until both are equal (`shard/members.rs`). If the leader dies in
-//!   between, the next one goes on.
-//! - Whether a change is allowed depends on facts that only the leader has: which members are in
-//!   touch, and how far a learner has come. So the leader writes that into the change when it takes
+//!   between, the next one continues.
+//! - Whether a change is allowed depends on facts that only the leader has: which members are
+//!   reachable, and a learner's progress. So the leader writes that into the change when it takes
 //!   it into its log ([`Observed`]), and all replicas decide alike.
 //! - Until the first change there is no list, and the members are those that founded the group.
 //!   Each change names them, and the first one begins with them.
@@ -52,8 +52,8 @@ pub struct MemberList {
     pub members: BTreeMap<NodeId, ListedMember>,
     /// The ids of all members that were removed.
     pub removed: BTreeSet<NodeId>,
-    /// The ids of those that were given up with the majority. They may still run, and must not stop
-    /// because of this list.
+    /// The ids of the members that were given up with the majority. They may still run, and must
+    /// not stop because of this list.
     pub lost: BTreeSet<NodeId>,
 }
 
@@ -101,7 +101,7 @@ pub enum MembershipRefusal {
     PeerUrlExists,
     /// Too few of the members that would be left have ever started.
     TooFewStarted,
-    /// Too few are in touch with the leader.
+    /// Too few members are in contact with the leader.
     Unhealthy,
     NotLearner,
     /// The learner lags too far.
@@ -308,7 +308,7 @@ mod tests {
         assert_eq!(cluster.change(Add(NodeId(3), member(4, false))), Err(MembershipRefusal::IdExists));
         assert_eq!(cluster.change(Add(NodeId(4), member(3, false))), Err(MembershipRefusal::PeerUrlExists));
         assert_eq!(cluster.change(Add(NodeId(4), member(4, false))), Ok(()));
-        // It has not started, and with another such one 3 of 5 would be left.
+        // It has not started, and with another such member only 3 of 5 would be left.
         cluster.in_touch = vec![1, 2, 3, 4];
         assert_eq!(cluster.change(Add(NodeId(5), member(5, false))), Ok(()));
         assert_eq!(cluster.change(Add(NodeId(6), member(6, false))), Err(MembershipRefusal::TooFewStarted));

@@ -25,7 +25,7 @@ pub struct Roster {
     lost: BTreeSet<NodeId>,
 }
 
-/// All that a member knows of the others.
+/// A member's knowledge of the other members.
 #[derive(Clone, Debug)]
 pub struct Peers {
     me: NodeId,
@@ -156,7 +156,7 @@ impl Peers {
         self.newest = roster;
     }
 
-    /// The roster to send to peers. It includes removed members until consensus has let go of them.
+    /// The roster to send to peers. It includes removed members until consensus has dropped them.
     pub fn roster(&self) -> Roster {
         let mut roster = self.newest.clone();
         // A member that joins has no use for the configurations before its own.
@@ -182,12 +182,12 @@ impl Peers {
         members
     }
 
-    /// Whether a member was removed or given up, and consensus has let go of it.
+    /// Whether a member was removed or given up, and consensus has dropped it.
     pub fn is_former(&self, id: NodeId) -> bool {
         self.newest.lost.contains(&id) || self.removed().any(|removed| removed == id)
     }
 
-    /// The members to notify of their removal. Until consensus has let go of one, a majority may
+    /// The members to notify of their removal. Until consensus has dropped a member, a majority may
     /// need it.
     pub fn removed(&self) -> impl Iterator<Item = NodeId> {
         self.removed.iter().copied().filter(|id| self.configuration.members().all(|member| member != *id))

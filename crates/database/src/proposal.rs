@@ -55,8 +55,8 @@ pub enum Change {
     Auth(Caller, AuthChange),
     /// A change of the members.
     Membership(MembershipChange),
-    /// Records for the next leader how many seconds remain of these leases; 0 after a renewal, for
-    /// all of the time. See [`lessor`](crate::lessor).
+    /// Records for the next leader how many seconds remain of these leases; 0 after a renewal,
+    /// which means the full time. See [`lessor`](crate::lessor).
     LeaseCheckpoint(Vec<(LeaseId, u64)>),
 }
 

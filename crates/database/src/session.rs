@@ -27,7 +27,7 @@ pub struct Sessions {
 struct Session {
     boot: u64,
     floor: u64,
-    /// At or above the floor.
+    /// The applied sequence numbers at or above the floor.
     applied: BTreeSet<u64>,
 }
 
@@ -108,8 +108,8 @@ mod tests {
         Envelope { origin: NodeId(origin), boot, sequence, floor, change }
     }
 
-    /// A node that proposes, gives up and restarts. Copies of what it sent stay in the network for
-    /// ever.
+    /// A node that proposes, gives up and restarts. Copies of what it sent stay in the network
+    /// forever.
     #[derive(Clone, Debug)]
     enum Step {
         Propose,

@@ -51,24 +51,24 @@ pub enum Message {
     },
     /// The leader's answer to [`Message::Lease`].
     LeaseAnswer {
-        /// As in the request.
+        /// The group of the request.
         group: GroupId,
-        /// As in the request.
+        /// The group of the request.
         boot: u64,
-        /// As in the request.
+        /// The group of the request.
         id: RequestId,
-        /// As in the request.
+        /// The group of the request.
         lease: LeaseId,
         /// `None` if the lease does not exist or has expired.
         time: Option<LeaseTime>,
     },
     /// The answer to [`Message::Lease`] of a node that does not lead, or does not know it yet.
     LeaseRefused {
-        /// As in the request.
+        /// The group of the request.
         group: GroupId,
-        /// As in the request.
+        /// The group of the request.
         boot: u64,
-        /// As in the request.
+        /// The group of the request.
         id: RequestId,
     },
     /// A message about the sender itself.
@@ -81,7 +81,7 @@ pub enum Message {
 pub enum MemberMessage {
     /// The formats that its program reads; see [`level`](crate::level).
     Reads {
-        /// All levels up to this one.
+        /// The sender reads all levels up to this one.
         level: Level,
         /// Whether the receiver should answer with its own level.
         asks: bool,

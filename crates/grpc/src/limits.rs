@@ -1,4 +1,4 @@
-//! All bounds on what a peer can cost.
+//! All bounds on the resources that a peer can use.
 
 /// The configurable bounds.
 #[derive(Clone, Debug)]

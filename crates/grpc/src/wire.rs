@@ -61,8 +61,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
     /// Reads once, and returns the number of bytes; 0 at the end of the stream.
     ///
     /// # Errors
-    /// The stream's, or `InvalidData` with a [`Failure`](crate::Failure). Then the output must
-    /// still be written.
+    /// The stream's error, or `InvalidData` with a [`Failure`](crate::Failure). Then the output
+    /// must still be written.
     pub fn poll_read(
         &mut self,
         cx: &mut Context<'_>,

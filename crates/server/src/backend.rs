@@ -21,15 +21,15 @@
 //! - progress at revision r comes after every event up to r of the watches that it is about.
 //!
 //! While a client does not read, the service takes no outputs. So **the backend must never block on
-//! them while it holds anything that others need**. It puts out as many as are allowed
-//! ([`WatchControls::taken`] reports those that were taken), remembers how far each watch has come,
-//! and continues from history later. The service bounds the controls under way. Thus a slow client
+//! them while it holds anything that others need**. It produces as many as are allowed
+//! ([`WatchControls::taken`] reports those that were taken), remembers each watch's position, and
+//! continues from history later. The service bounds the controls in progress. Thus a slow client
 //! costs at most [`STREAM_OUTPUTS_MAX`] outputs, whose events are shared. Dropping the stream ends
 //! its watches.
 //!
 //! # Users
-//! A backend acts for one [`Caller`], and checks what that may do with keys and leases. While
-//! [`Backend::is_guarded`], each call of a client gets a backend of its own:
+//! A backend acts for one [`Caller`], and checks that caller's permissions for keys and leases.
+//! While [`Backend::is_guarded`], each call of a client gets a backend of its own:
 //! [`Backend::identify`] finds the caller, and [`Backend::for_caller`] binds it.
 
 use std::fmt;
@@ -53,9 +53,9 @@ pub use synod_database::watch::{
 pub use synod_database::{Consistency, ListedMember, MembershipAction, MembershipRefusal};
 
 /// The largest range that is read on the connection's own thread. It delays the connection's other
-/// calls no more than they can bear.
+/// calls by a tolerable time only.
 pub const KEYS_AT_ONCE_MAX: i64 = 1_000;
-/// Watch creations of one stream that may be under way.
+/// Watch creations of one stream that may be in progress.
 pub const WATCH_CREATIONS_MAX: usize = 128;
 
 /// A database node.
@@ -174,7 +174,7 @@ pub trait Backend: Send + Sync + 'static {
     /// A snapshot of this member's store, piece by piece, made as the pieces are received.
     ///
     /// # Errors
-    /// When too many snapshots are under way, or the store cannot be read.
+    /// When too many snapshots are in progress, or the store cannot be read.
     fn copy(&self) -> Result<mpsc::Receiver<Result<bytes::Bytes, BackendError>>, BackendError> {
         Err(BackendError::Unsupported("a copy of the store"))
     }
@@ -182,7 +182,7 @@ pub trait Backend: Send + Sync + 'static {
     /// The same as [`Backend::copy`] in a format of the client's choice.
     ///
     /// # Errors
-    /// When too many snapshots are under way, or the store cannot be read.
+    /// When too many snapshots are in progress, or the store cannot be read.
     fn snapshot(
         &self,
         format: SnapshotFormat,
@@ -232,7 +232,7 @@ pub trait Backend: Send + Sync + 'static {
     /// Whether the caller may watch keys.
     ///
     /// # Errors
-    /// [`BackendError::Auth`] if not.
+    /// [`BackendError::Auth`] if it may not.
     fn check_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
         Ok(())
     }
@@ -344,11 +344,11 @@ pub struct Credentials {
 /// The user that a call needs, besides permissions for its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// Anybody may call it.
+    /// Any client may call it.
     Nothing,
-    /// Any user may.
+    /// Any user may call it.
     User,
-    /// Only a user with the role `root` may.
+    /// Only a user with the role `root` may call it.
     Root,
 }
 
@@ -489,10 +489,10 @@ pub enum AlarmKind {
 /// The format of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SnapshotFormat {
-    /// etcd's, which its own tools restore.
+    /// etcd's format, which its own tools restore.
     #[default]
     Etcd,
-    /// Synod's, which is made in less time and no memory.
+    /// Synod's format, which takes less time and no extra memory.
     Synod,
 }
 

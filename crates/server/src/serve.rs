@@ -70,7 +70,7 @@ impl Running {
         Running::start_with(options, TlsOptions::default(), Vec::new(), Metrics::new()).await
     }
 
-    /// As [`Running::start`], with more about TLS between peers, with listeners besides
+    /// As [`Running::start`], with further settings for TLS between peers, with listeners besides
     /// [`ServeOptions::clients`], and with metrics that were prepared.
     ///
     /// # Errors

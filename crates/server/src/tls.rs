@@ -2,7 +2,7 @@
 //!
 //! With a `trusted_ca_file`, or with `client_cert_auth`, clients need a certificate that this
 //! authority has signed. With `client_cert_auth` alone etcd trusts the system's authorities, which
-//! admits anybody who has bought a certificate. Here that is an error.
+//! admits anyone who has bought a certificate. Here that is an error.
 //!
 //! All files are PEM. Errors name the file and what was expected in it.
 

@@ -47,7 +47,8 @@ impl Batch {
     /// Writes everything, and returns the number of writes.
     ///
     /// # Errors
-    /// The stream's, or `TimedOut` if it took nothing for `stall`. It must not be used any more.
+    /// The stream's error, or `TimedOut` if it took nothing for `stall`. It must not be used any
+    /// more.
     pub(crate) async fn write<W: AsyncWrite + Unpin>(
         &mut self,
         stream: &mut W,

@@ -39,7 +39,7 @@ pub fn provider() -> Arc<CryptoProvider> {
 pub struct CipherSuites {
     chosen: Vec<CipherSuite>,
     has_tls12: bool,
-    /// Names of suites that are known and not supported, because they are held to be weak.
+    /// Names of suites that are known and not supported, because they are considered weak.
     pub left_out: Vec<String>,
 }
 

@@ -6,7 +6,7 @@
 //! task. Only one of them writes at a time ([`Queue::begin`]), which keeps the frames in order.
 //!
 //! For single frames a system call each is best. A stream of frames is better left to the task,
-//! which batches what is queued while it writes. The time since the last frame tells them apart.
+//! which batches what is queued while it writes. The time since the last frame distinguishes them.
 
 use std::io;
 use std::pin::Pin;

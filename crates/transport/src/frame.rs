@@ -31,7 +31,7 @@ const ROOM_BYTES_MIN: usize = 4 * 1024;
 pub enum Kind {
     /// A payload.
     Data = 1,
-    /// Asks for a pong. Only the sender knows the meaning of its [`PING_BYTES`].
+    /// Requests a pong. Only the sender knows the meaning of its [`PING_BYTES`].
     Ping = 2,
     /// Answers a ping with the same bytes.
     Pong = 3,

@@ -1,9 +1,9 @@
 //! The request with which a joining node learns about the cluster.
 //!
 //! A node that joins a running cluster has addresses from its operator, but no id yet, without
-//! which no member is admitted. So it may ask at these addresses once, and gets an answer of the
-//! layer above instead of a link. With TLS it needs a certificate like a member. Without, anybody
-//! who reaches the port can ask, so the answer must not hold secrets.
+//! which no member is admitted. So it may send one query to these addresses, and gets an answer of
+//! the layer above instead of a link. With TLS it needs a certificate like a member. Without TLS,
+//! anyone who reaches the port can send the query, so the answer must not hold secrets.
 //!
 //! The question is a magic number, the answer a length, a CRC-32 and the text.
 
@@ -59,7 +59,7 @@ pub(crate) async fn answer(stream: &mut Stream, introduction: &Introduction) -> 
     stream.shutdown().await
 }
 
-/// Asks the member at an address for its [`Introduction`].
+/// Requests the [`Introduction`] of the member at an address.
 ///
 /// # Errors
 /// When there is no whole answer in time.

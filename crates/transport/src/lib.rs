@@ -9,8 +9,8 @@
 //! # How a link works
 //!
 //! Each node dials every peer, sends on the connections that it dialed, and receives on those that
-//! it accepted. So there are two connections between two nodes, one for each direction, and nobody
-//! has to decide which of two crossing connections to keep. A connection begins with TLS (if
+//! it accepted. So there are two connections between two nodes, one for each direction, and neither
+//! node has to decide which of two crossing connections to keep. A connection begins with TLS (if
 //! configured) and a [`Hello`] of fixed size. The acceptor admits it, or refuses it with a reason
 //! ([`Refusal`]). If both ends have a [`Greeter`], these judge each other next. After that the
 //! connection carries frames ([`frame`]): payloads and pings one way, pongs the other way.

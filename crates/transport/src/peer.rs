@@ -99,7 +99,7 @@ impl Peer {
         Some(LinkUp { peer: self, deliver })
     }
 
-    /// Reports a refusal after which this member cannot go on.
+    /// Reports a refusal after which this member cannot continue.
     pub(crate) fn refused(&self, refusal: Refusal, deliver: &Deliver) {
         let status = self.status();
         match refusal {

@@ -3,8 +3,8 @@
 //!
 //! Nothing watches the files. Each use checks them with a few `stat` calls. That is once per
 //! connection, whose handshake costs a thousand times as much. The certificate and its key are
-//! seldom replaced in one step. So files that do not match are no error: the old value stays in
-//! use, and the log says so once for each state of the files.
+//! seldom replaced in one step. So files that do not match are not an error: the old value stays in
+//! use, and the mismatch is logged once for each state of the files.
 
 use std::fmt::Display;
 use std::fs;

@@ -65,7 +65,7 @@ fn sequence(first: &[u8], rest: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Verifies a signature over the original where webpki asks for one over the stand-in.
+/// Verifies a signature over the original where webpki requests one over the stand-in.
 #[derive(Debug)]
 pub(crate) struct OverOriginal<'a> {
     pub(crate) algorithm: &'a dyn SignatureVerificationAlgorithm,

@@ -69,7 +69,7 @@ impl TlsFiles {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsOptions {
-    /// PEM: the certificate chain and the key for dialing, if they are others
+    /// PEM: the certificate chain and the key for dialing, if they are separate ones
     /// (`--peer-client-cert-file`, `--peer-client-key-file`).
     pub client_pair: Option<(PathBuf, PathBuf)>,
     /// Lists of revoked certificates (`--peer-crl-file`).

@@ -1,4 +1,4 @@
-//! Explains why a TLS handshake failed, and what to do about it.
+//! Explains why a TLS handshake failed, and how to fix it.
 
 use std::io;
 
@@ -7,8 +7,8 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 use crate::chain::AuthorityNotValid;
 use crate::restrictions::COMMON_NAME;
 
-/// The library's error text, followed by what to do, if that is known. Alerts have the names that
-/// etcd's users find in its log.
+/// The library's error text, followed by advice, if there is any. Alerts have the names that etcd's
+/// users find in its log.
 pub fn explain_tls(error: &io::Error) -> String {
     let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     let text = match cause {

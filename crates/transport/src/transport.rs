@@ -40,7 +40,7 @@ pub enum Delivery {
         /// The member.
         peer: u64,
     },
-    /// Frames can no longer be sent, and those under way may be lost. The peer has closed the
+    /// Frames can no longer be sent, and those in flight may be lost. The peer has closed the
     /// connection or fallen silent.
     Down {
         /// The member.

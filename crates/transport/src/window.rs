@@ -1,4 +1,4 @@
-//! Bounds what one peer has delivered and the node has not handled yet.
+//! Bounds the frames that one peer has delivered and the node has not handled yet.
 //!
 //! The callback for deliveries must not block, so the node queues frames. Without a bound that
 //! queue could grow as fast as the network delivers. So each frame has a [`Permit`], and reading

@@ -187,14 +187,14 @@ impl AuthState {
         Ok(None)
     }
 
-    /// Ends all logins for a cluster that is made from a copy. The original may have gone on, and
+    /// Ends all logins for a cluster that is made from a copy. The original may have continued, and
     /// signed tokens with later revisions than the copy has. So the revision jumps beyond them.
     pub(crate) fn end_logins_of_original(&mut self) {
         self.version.revision = self.version.revision.saturating_add(RESTORE_REVISION_GAP);
         self.logins_since = self.version.revision;
     }
 
-    /// The state without users of another database that had come to this revision.
+    /// The state without users of another database that had reached this revision.
     pub(crate) fn at(revision: u64) -> AuthState {
         let mut state = AuthState::default();
         state.version.revision = revision.clamp(1, IMPORTED_REVISION_MAX);

@@ -1,7 +1,7 @@
 //! Users, their roles, and what these permit, as in etcd.
 //!
 //! # Problem
-//! Any member may get a request, and permissions change while requests are under way. A user who
+//! Any member may get a request, and permissions change while requests are in progress. A user who
 //! has lost a permission must not get another change through, whichever member gets the request.
 //!
 //! # How it works
@@ -15,9 +15,9 @@
 //!
 //! # Logins
 //! A client exchanges its password for a token, and may use that at any member. So a login is an
-//! entry of the log too ([`AuthChange::Login`]). The tokens are no part of the state: each member
+//! entry of the log too ([`AuthChange::Login`]). The tokens are not part of the state: each member
 //! forgets those that are not used for long ([`Login`]), and a client then logs in again. A token
-//! is worth nothing once its user's password has changed ([`AuthState::accepts`]).
+//! is invalid once its user's password has changed ([`AuthState::accepts`]).
 
 mod change;
 
@@ -50,7 +50,7 @@ pub(crate) const META_STATE: &[u8] = b"auth";
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Caller {
-    /// A member, for purposes of its own. It may do everything.
+    /// A member that acts on its own behalf. It may do everything.
     Member,
     /// A client that has not authenticated.
     Nobody,
@@ -58,7 +58,7 @@ pub enum Caller {
     User {
         /// The name.
         name: String,
-        /// [`AuthVersion::revision`] when the user proved to be that user.
+        /// [`AuthVersion::revision`] at the time when the user authenticated.
         revision: u64,
     },
 }
@@ -101,7 +101,7 @@ pub struct AuthState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct User {
-    /// The hash of the password; empty if there is none that fits.
+    /// The hash of the password; empty if no password matches.
     pub password: Bytes,
     /// The user cannot have a password.
     pub no_password: bool,
@@ -233,7 +233,7 @@ impl AuthState {
         self.roles.keys().map(String::as_str)
     }
 
-    /// Whether a login of that revision still counts.
+    /// Whether a login of that revision is still valid.
     pub fn accepts(&self, user: &str, revision: u64) -> bool {
         let is_current = |user: &User| revision >= user.password_since.max(self.logins_since);
         self.version.enabled && self.users.get(user).is_some_and(is_current)
@@ -242,7 +242,7 @@ impl AuthState {
     /// The rights of a caller.
     ///
     /// # Errors
-    /// When the caller is no user whose login counts.
+    /// Fails if the caller is not a user with a valid login.
     pub fn rights(&self, caller: &Caller) -> Result<Rights<'_>, AuthError> {
         if !self.version.enabled {
             return Ok(Rights::ALL);

@@ -27,13 +27,13 @@ impl<'s> Rights<'s> {
     }
 
     /// # Errors
-    /// Unless everything is permitted, including operations on all keys and on the cluster.
+    /// Fails unless everything is permitted, including operations on all keys and on the cluster.
     pub fn all(&self) -> Result<(), AuthError> {
         permit(matches!(self.0, Extent::All))
     }
 
     /// # Errors
-    /// Unless all keys of a range may be read.
+    /// Fails unless all keys of a range may be read.
     pub fn read(&self, range: &KeyRange) -> Result<(), AuthError> {
         permit(match self.0 {
             Extent::All => true,
@@ -43,7 +43,7 @@ impl<'s> Rights<'s> {
     }
 
     /// # Errors
-    /// Unless all keys of a range may be written.
+    /// Fails unless all keys of a range may be written.
     pub fn write(&self, range: &KeyRange) -> Result<(), AuthError> {
         permit(match self.0 {
             Extent::All => true,
@@ -53,7 +53,7 @@ impl<'s> Rights<'s> {
     }
 
     /// # Errors
-    /// Unless all of these keys may be read.
+    /// Fails unless all of these keys may be read.
     pub fn read_keys(&self, keys: &[Bytes]) -> Result<(), AuthError> {
         keys.iter().try_for_each(|key| self.read(&KeyRange::key(key.clone())))
     }

@@ -37,7 +37,7 @@ fn user(name: &str, revision: u64) -> Caller {
     Caller::User { name: name.to_owned(), revision }
 }
 
-/// Applies changes by nobody, which must succeed.
+/// Applies changes without a caller, which must succeed.
 fn state(changes: impl IntoIterator<Item = AuthChange>) -> AuthState {
     let mut state = AuthState::default();
     for change in changes {
@@ -47,8 +47,8 @@ fn state(changes: impl IntoIterator<Item = AuthChange>) -> AuthState {
     state
 }
 
-/// Users count; `reader` and `writer` may do that with `a`, `both` with the keys from `b` up to
-/// `d`.
+/// Authentication is enabled; `reader` may read `a`, `writer` may write it, and `both` may read and
+/// write the keys from `b` up to `d`.
 fn guarded() -> AuthState {
     let roles = [
         ("reader", range("a", ""), Access::Read),

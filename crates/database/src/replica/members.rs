@@ -45,7 +45,8 @@ impl<K: Kv> Replica<K> {
         index: Index,
         change: MembershipChange,
     ) -> Result<(), MembershipRefusal> {
-        // Older programs must come to the same list, so this begins with their end.
+        // Older programs must compute the same list, so this applies only once no older program is
+        // left.
         if let (MembershipAction::Retain(id), Some(list)) = (&change.action, &mut self.list)
             && let Some(member) = change.founders.get(id)
             && self.cluster.level >= Level::CALLERS
@@ -69,7 +70,7 @@ impl<K: Kv> Replica<K> {
         Ok(())
     }
 
-    /// Raises or lowers an alarm, or goes on with a comparison.
+    /// Raises or lowers an alarm, or continues a comparison.
     pub(super) fn change_cluster(&mut self, index: Index, origin: NodeId, change: MemberChange) {
         let (revision, compacted) = (self.store.revision(), self.store.compacted());
         let now = || Comparison { at: index, revision, compacted, hashes: BTreeMap::new() };

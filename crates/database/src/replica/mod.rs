@@ -63,8 +63,8 @@ pub struct ReplicaConfig {
     pub me: NodeId,
     /// The group of this replica.
     pub group: GroupId,
-    /// The number of applied entries after which the engine is asked to make them durable. Until
-    /// then the log keeps them.
+    /// The number of applied entries after which the engine is requested to make them durable.
+    /// Until then the log keeps them.
     pub persist_entries: u64,
     /// The same limit in bytes of entries.
     pub persist_bytes: usize,
@@ -472,7 +472,7 @@ impl<K: Kv> Replica<K> {
         reply_to_watches(outputs, out);
     }
 
-    /// Asks the engine to make everything so far durable, without waiting.
+    /// Requests that the engine makes everything so far durable, without waiting.
     fn begin_persist(&mut self, out: &mut Output<Node>) {
         self.persisting = Some((expect_engine(self.store.begin_persist()), self.point.clone()));
         self.unpersisted = Unpersisted::default();
@@ -535,7 +535,7 @@ impl<K: Kv> Replica<K> {
             (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {
                 batch.applied.leases.push((*id, Some(seconds(*ttl_seconds))));
-                // They were about an earlier lease with this id.
+                // They belonged to an earlier lease with this id.
                 batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
             }
             (Operation::Compact { .. }, Ok(_)) => self.compacting = true,

@@ -40,7 +40,8 @@ impl<K: Kv> Replica<K> {
     /// When the engine fails.
     pub fn replay(&mut self, saved: &[Write], committed: EntryId) -> Replayed {
         let log = self.entries_behind_store(saved);
-        // An entry of the same term is of the same leader. So it is committed, with all before it.
+        // An entry of the same term comes from the same leader. So it is committed, with all before
+        // it.
         let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
         let known = log.iter().rposition(is_committed).map_or(0, |last| last + 1);
         // The running member reports an entry that needs a newer program.

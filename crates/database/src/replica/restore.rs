@@ -254,13 +254,13 @@ impl<K: Kv> Importing<K> {
     /// Makes users and roles by these changes.
     ///
     /// # Errors
-    /// That of the first change which does not fit those before.
+    /// Returns the error of the first change that does not fit the earlier ones.
     pub fn change_users(&mut self, changes: Vec<AuthChange>) -> Result<(), AuthError> {
         self.change_users_after(0, changes)
     }
 
-    /// As [`Importing::change_users`], for a database whose users had come to this `revision`.
-    /// Tokens that it has signed do not count in the new group.
+    /// As [`Importing::change_users`], for a database whose users had reached this `revision`.
+    /// Tokens that it has signed are not valid in the new group.
     ///
     /// # Errors
     /// As [`Importing::change_users`].
@@ -329,7 +329,7 @@ mod tests {
         Replica::open(ReplicaConfig::new(ME, GroupId(0), bootstrap), engine).unwrap()
     }
 
-    /// Otherwise an older program would open the store, and let everybody read it.
+    /// Otherwise an older program would open the store, and let any client read it.
     #[test]
     fn a_copy_with_users_needs_a_program_that_knows_them() {
         let add = AuthChange::AddUser { name: "ann".to_owned(), password: None };

@@ -1,4 +1,4 @@
-//! Counts what a replica applies, for a driver's metrics. The counts are no part of the replicated
+//! Counts what a replica applies, for a driver's metrics. The counts are not part of the replicated
 //! state.
 //!
 //! The rules are those of etcd's store, so that dashboards show the same numbers. Each comparison

@@ -24,7 +24,7 @@ impl Shard {
     }
 
     /// Ends the member if the log has a change in its name that this life did not propose. Its
-    /// result would pass for the answer to a client that waits now.
+    /// result would be mistaken for the answer to a client that is waiting now.
     pub(super) fn check_own_change(&self, boot: u64, sequence: u64) {
         let is_proposed =
             self.first_sequence.is_some_and(|first| (first..self.next_sequence).contains(&sequence));

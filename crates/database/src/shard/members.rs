@@ -6,7 +6,7 @@
 //! Whether a change leaves a working majority depends on which members are alive. Silence since an
 //! election says nothing about that, and an answer of a second ago may be a member's last one. So
 //! the leader holds a change back until the members have answered a round of heartbeats that began
-//! after the change arrived. It looks once more before consensus gives up a voter.
+//! after the change arrived. It checks once more before consensus gives up a voter.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use crate::{Level, MembershipAction, Observed};
 
 /// A learner can be promoted when it has this share of the leader's log, as in etcd.
 const IN_SYNC_PERCENT: u64 = 90;
-/// The election timeouts that a change waits for a member that was in touch until it arrived.
+/// The election timeouts that a change waits for a member that was in contact until it arrived.
 const PATIENCE_ELECTIONS: u32 = 4;
 
 /// A change of the members that waits at the leader for a round of heartbeats.
@@ -146,8 +146,8 @@ impl Shard {
         has_answered && cx.now.since(peer.heard) < self.config.raft.election_least && !peer.down
     }
 
-    /// Whether this node leads a group whose configuration is not what the list asks for. A leader
-    /// knows the list once it has applied all that was committed before its term.
+    /// Whether this node leads a group whose configuration differs from the list. A leader knows
+    /// the list once it has applied all that was committed before its term.
     pub(super) fn must_configure(&self) -> bool {
         let knows_list = self.established.is_some_and(|index| self.applied >= index);
         knows_list && self.listed.as_ref().is_some_and(|listed| listed != self.raft.configuration())
@@ -175,7 +175,7 @@ impl Shard {
         self.request_raft(RaftRequest::Configure, raft::Command::Configure { voters, learners });
     }
 
-    /// Goes on with the changes that wait for answers of members.
+    /// Continues the changes that wait for answers of members.
     pub(super) fn resume_member_changes(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         if !self.inquiries.is_empty() {
             self.conclude_inquiries(cx);

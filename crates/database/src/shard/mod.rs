@@ -112,9 +112,9 @@ pub struct Shard {
     committed: Index,
     /// The format level that is needed to read the group's log.
     level: Level,
-    /// The configuration that the replicated list of members asks for, if there is a list.
+    /// The configuration that the replicated list of members requires, if there is a list.
     listed: Option<raft::Configuration>,
-    /// Raft was asked to change its configuration, and has not answered yet.
+    /// Raft has received a request to change its configuration, and has not answered yet.
     is_configuring: bool,
     /// The list drops a voter, and too few of the others are in touch for that.
     awaits_majority: bool,
@@ -229,8 +229,8 @@ impl Shard {
     /// Starts the group, with the writes that are in the log.
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
         (self.boot, self.started) = (boot, cx.now);
-        // This tells the replica the boot number. It comes before any entry, because a snapshot may
-        // be installed first and answer clients of this boot.
+        // This passes the boot number to the replica. It comes before any entry, because a snapshot
+        // may be installed first and answer clients of this boot.
         fx.work(Job::Apply { group: self.group, boot, entries: Vec::new() });
         self.step_raft(cx, Input::Start { saved }, fx);
     }

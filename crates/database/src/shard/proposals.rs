@@ -145,7 +145,7 @@ impl Shard {
     }
 
     /// Whether a peer can have made this change. All replicas apply what is in the log, and the
-    /// session table keeps its numbers for ever.
+    /// session table keeps its numbers forever.
     fn can_be_from(&self, from: NodeId, envelope: &Envelope) -> bool {
         let Envelope { origin, boot, sequence, floor, change } = envelope;
         let is_internal = *origin == INTERNAL && self.config.flaws.lessor_outlives_leadership;

@@ -13,7 +13,7 @@ use synod_protocols::consensus::raft::{self, Raft};
 use crate::level::PeerLevels;
 use crate::{GroupId, Job, Message, Node, Timer, Write};
 
-/// The node's effects, and what its shards share.
+/// The node's effects, and the state that its shards share.
 pub struct Fx<'a, 'f> {
     pub effects: &'a mut Effects<'f, Node>,
     pub log: &'a mut LogUsage,

@@ -43,7 +43,7 @@ fn change(change: AuthChange) -> Change {
     Change::Auth(Caller::Member, change)
 }
 
-/// `ann` may write the keys from `a` up to `b`, and users count.
+/// `ann` may write the keys from `a` up to `b`, and authentication is enabled.
 fn users() -> Vec<Change> {
     let add = |name: &str| AuthChange::AddUser { name: name.to_owned(), password: Some("hash".into()) };
     let grant =
@@ -69,7 +69,7 @@ fn by(name: &str, operation: Operation) -> Change {
 fn a_change_is_permitted_or_not_when_it_is_applied() {
     let mut log = Log::new();
     let revoke = AuthChange::RevokeRole { user: "ann".to_owned(), role: "r".to_owned() };
-    // All of them are one batch: what is checked must have seen what is not written yet.
+    // All of them are one batch: each check must see the changes that are not written yet.
     let changes = [Change::Store(put("a", 0))].into_iter().chain(users()).chain([
         Change::Store(put("a", 0)),
         by("ann", put("a", 0)),

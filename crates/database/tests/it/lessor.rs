@@ -1,4 +1,4 @@
-//! The lessor: who may revoke a lease, and when.
+//! The lessor: which node may revoke a lease, and when.
 
 use std::time::Duration;
 

@@ -87,7 +87,7 @@ fn changes() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Often enough, these make users count.
+/// These often enable authentication.
 fn users() -> impl Strategy<Value = AuthChange> {
     let user = || prop::sample::select(vec!["root", "a"]).prop_map(str::to_owned);
     let role = || prop::sample::select(vec!["root", "r"]).prop_map(str::to_owned);

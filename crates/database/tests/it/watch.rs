@@ -117,9 +117,9 @@ enum Step {
     /// The oldest range tombstone is expanded.
     CarryOut,
     Take(u64),
-    /// At most so many outputs are read from history.
+    /// At most this many outputs are read from history.
     CatchUp(usize),
-    /// All but so many revisions are compacted.
+    /// All but this many revisions are compacted.
     Compact(Revision),
     /// A snapshot brings so many revisions at once.
     Replace(usize),

@@ -299,7 +299,7 @@ impl Connection {
         }
     }
 
-    /// A stream that has the room that [`Connection::want_room`] asked for.
+    /// A stream that has the room that [`Connection::want_room`] requested.
     pub fn next_with_room(&mut self) -> Option<StreamId> {
         self.with_room.pop()
     }

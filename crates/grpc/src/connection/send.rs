@@ -23,7 +23,7 @@ pub struct CallHead {
     scheme: &'static str,
     authority: String,
     user_agent: &'static str,
-    /// Empty for none.
+    /// The token; empty if there is none.
     token: String,
     requires_leader: bool,
     block: Block,
@@ -50,7 +50,7 @@ impl CallHead {
         CallHead { token: token.unwrap_or_default(), ..self }
     }
 
-    /// Adds the field `hasleader`, by which a call asks to be refused while there is no leader.
+    /// Adds the field `hasleader`, by which a call requests a refusal while there is no leader.
     pub fn requiring_leader(self, requires_leader: bool) -> Self {
         CallHead { requires_leader, ..self }
     }

@@ -18,7 +18,7 @@ mod table;
 pub use decoder::{Decoder, Text};
 pub use encoder::{Block, Encoder, Field};
 
-/// The default size of a table (RFC 9113, section 6.5.2). We never ask for another.
+/// The default size of a table (RFC 9113, section 6.5.2). We never request another.
 pub const TABLE_BYTES: usize = 4_096;
 /// How much a field counts beyond its name and value (RFC 7541, section 4.1).
 pub const FIELD_OVERHEAD_BYTES: usize = 32;

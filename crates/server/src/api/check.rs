@@ -27,7 +27,7 @@ pub fn range(request: &RangeRequest) -> Result<(), ApiError> {
     if order.is_err() || target.is_err() { Err(errors::INVALID_SORT_OPTION) } else { Ok(()) }
 }
 
-/// The key is not empty, and the request gives no value or lease that it asks to keep.
+/// The key is not empty, and the request gives no value or lease that it is meant to keep.
 pub fn put(request: &PutRequest) -> Result<(), ApiError> {
     key(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {

@@ -19,7 +19,7 @@ pub struct Edge<B> {
     pub backend: Arc<B>,
     /// Bounds on clients.
     pub limits: Limits,
-    /// How often an idle watch is sent its progress, if its client asked for that. A jitter of up
+    /// How often an idle watch is sent its progress, if its client requested that. A jitter of up
     /// to a tenth is added.
     pub watch_progress_interval: Duration,
     /// Counters.

@@ -24,12 +24,11 @@ pub struct ElectionService<B>(pub Arc<Edge<B>>);
 const LEADERS_MAX: usize = 1;
 
 impl<B: Backend> ElectionService<B> {
-    /// Waits until the candidate leads. If the client goes away before, it is no candidate any
-    /// more.
+    /// Waits until the candidate leads. If the client goes away before, it stops being a candidate.
     ///
     /// # Errors
-    /// Those of leases and transactions, with the code Unknown. A candidate whose lease ends while
-    /// it waits gets "not leader"; etcd reports that it leads.
+    /// The errors of leases and transactions, with the code Unknown. A candidate whose lease ends
+    /// while it waits gets "not leader"; etcd reports that it leads.
     pub async fn campaign(
         self,
         request: pb::CampaignRequest,
@@ -54,7 +53,7 @@ impl<B: Backend> ElectionService<B> {
     /// Changes the leader's value.
     ///
     /// # Errors
-    /// "not leader" if the leader's key is gone; those of transactions, with the code Unknown.
+    /// "not leader" if the leader's key is gone; the errors of transactions, with the code Unknown.
     pub async fn proclaim(self, request: pb::ProclaimRequest) -> Result<pb::ProclaimResponse, Status> {
         let leader = request.leader.ok_or_else(no_leader_key)?;
         Ok(pb::ProclaimResponse { header: self.put(leader, request.value).await? })
@@ -70,7 +69,7 @@ impl<B: Backend> ElectionService<B> {
     /// Gives leadership up. Does nothing if another candidate leads.
     ///
     /// # Errors
-    /// Those of transactions, with the code Unknown.
+    /// The errors of transactions, with the code Unknown.
     pub async fn resign(self, request: pb::ResignRequest) -> Result<pb::ResignResponse, Status> {
         let leader = request.leader.ok_or_else(no_leader_key)?;
         let request = queue::delete_if(&leader.key, leader.rev);
@@ -81,7 +80,7 @@ impl<B: Backend> ElectionService<B> {
     /// The present leader.
     ///
     /// # Errors
-    /// "no leader"; those of reads, with the code Unknown.
+    /// "no leader"; the errors of reads, with the code Unknown.
     pub async fn leader(&self, request: pb::LeaderRequest) -> Result<pb::LeaderResponse, Status> {
         let request = queue::first(&queue::prefix(&request.name));
         let (header, kv) = self.read(request).await?;

@@ -21,7 +21,7 @@ impl<B: Backend> KvService<B> {
     /// Reads keys.
     ///
     /// # Errors
-    /// Those of [`check`] and of the backend.
+    /// The errors of [`check`] and of the backend.
     pub async fn range(&self, request: pb::RangeRequest) -> Result<RangeAnswer, Status> {
         self.check_range(&request)?;
         let consistency = convert::consistency(request.serializable);

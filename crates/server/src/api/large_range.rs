@@ -15,8 +15,7 @@
 //! # What it costs
 //! At most [`KEPT_BYTES_MAX`] and three pieces, besides what waits in the connection
 //! ([`Limits::send_buffer_bytes_max`](super::Limits::send_buffer_bytes_max)) and the view: until
-//! the client has read the response, whatever the view shows stays on disk and in memory, compacted
-//! or not.
+//! the client has read the response, the view's data stays on disk and in memory, compacted or not.
 //!
 //! # Left out
 //! Responses that are sorted or filtered by anything but the key, and transactions. They are built
@@ -34,7 +33,7 @@ use super::encode;
 use crate::backend::{BackendError, Frozen};
 use crate::proto::etcdserverpb as pb;
 
-/// About how large a piece is.
+/// The approximate size of a piece.
 pub const PIECE_BYTES: usize = 256 << 10;
 /// Bytes of a response that are kept from the first reading.
 pub const KEPT_BYTES_MAX: usize = 8 << 20;
@@ -46,9 +45,9 @@ pub type Pieces = mpsc::Receiver<Result<Bytes, BackendError>>;
 
 /// The message that answers a range request.
 pub enum RangeMessage {
-    /// It is small.
+    /// The response is small.
     Whole(Bytes),
-    /// It is made while it is sent.
+    /// The response is built while it is sent.
     InPieces {
         /// Length of the message.
         bytes: u32,

@@ -19,7 +19,7 @@ impl<B: Backend> LockService<B> {
     /// Waits until the client holds the lock. If the client goes away before, it leaves the queue.
     ///
     /// # Errors
-    /// Those of leases and transactions, with the code Unknown.
+    /// The errors of leases and transactions, with the code Unknown.
     pub async fn lock(
         self,
         request: pb::LockRequest,
@@ -36,7 +36,7 @@ impl<B: Backend> LockService<B> {
     /// Deletes the key of a lock or of an entry in its queue.
     ///
     /// # Errors
-    /// Those of deletions, with the code Unknown.
+    /// The errors of deletions, with the code Unknown.
     pub async fn unlock(self, request: pb::UnlockRequest) -> Result<pb::UnlockResponse, Status> {
         let request = DeleteRangeRequest { key: request.key, ..Default::default() };
         let deleted = KvService(self.0).delete_range(request).await.map_err(final_errors_are_unknown)?;

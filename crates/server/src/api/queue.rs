@@ -7,10 +7,10 @@
 //!
 //! Each client waits for the key right before its own, so an end of one turn wakes one waiter.
 //! Waiting takes a task and a watch. It ends early when the waiter's own key is gone, because its
-//! lease has ended: nobody waits for longer than its lease lives.
+//! lease has ended: no client waits for longer than its lease lives.
 //!
 //! A client that gives up leaves the queue ([`QueueEntry::leave`]). Otherwise its turn would come
-//! with nobody to use or to end it.
+//! with no client to use or end it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl<B: Backend> QueueEntry<B> {
     /// for a lease of its own.
     ///
     /// # Errors
-    /// Those of transactions and of leases.
+    /// The errors of transactions and of leases.
     pub async fn take(edge: Arc<Edge<B>>, name: &[u8], lease: LeaseId, value: Bytes) -> Result<Self, Status> {
         let owns_lease = lease == 0;
         let lease = if owns_lease {
@@ -121,7 +121,7 @@ impl<B: Backend> QueueEntry<B> {
     /// Waits until no older key of the queue is left.
     ///
     /// # Errors
-    /// Those of reads and watches.
+    /// The errors of reads and watches.
     pub async fn turn(&self) -> Result<Turn, Status> {
         if self.is_first {
             return Ok(Turn::Come(self.header));
@@ -181,7 +181,7 @@ impl<B: Backend> QueueEntry<B> {
     }
 }
 
-/// Proposes an operation until it is certain or hopeless that it takes effect.
+/// Proposes an operation until it has certainly taken effect, or cannot.
 async fn leave<B: Backend>(edge: &Edge<B>, operation: &Operation) {
     for _ in 0..LEAVE_ATTEMPTS_MAX {
         match edge.backend.propose(operation.clone()).await {

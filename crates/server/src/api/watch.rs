@@ -250,7 +250,7 @@ impl<B: Backend> Session<B> {
     }
 
     /// Requests the progress of watches that were sent nothing since the last call, if their client
-    /// asked for that.
+    /// requested that.
     pub fn notify_progress(&mut self) {
         let mut idle = Vec::new();
         for watch in self.ids.values() {

@@ -150,7 +150,7 @@ impl MemberBackend {
     /// Measures the store again for a change that seems not to fit.
     ///
     /// # Errors
-    /// If it does not fit. This member's NOSPACE alarm is raised first, as in etcd.
+    /// Fails if it does not fit. This member's NOSPACE alarm is raised first, as in etcd.
     pub(super) async fn claim_space(&self, cost_bytes: u64) -> Result<(), BackendError> {
         self.measure_store().await;
         if !self.lacks_space(cost_bytes) {

@@ -16,7 +16,7 @@ use crate::backend::BackendError;
 const NO_SPACE: u8 = 1;
 /// This member's keys differ from the others'.
 const CORRUPT: u8 = 2;
-/// Members differ, and there is no majority to tell which are right.
+/// Members differ, and there is no majority to decide which are right.
 const UNDECIDED: u8 = 4;
 
 #[derive(Default)]

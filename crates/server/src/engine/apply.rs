@@ -25,9 +25,9 @@ const BATCH_ENTRIES_MAX: usize = 4_096;
 /// This many changes of single keys take about half a millisecond, for which the core can wait.
 const QUICK_ENTRIES_MAX: usize = 128;
 const QUICK_BYTES_MAX: usize = 64 << 10;
-/// A batch may be slow all the same, because of reads from the disk or many watches.
+/// A batch may still be slow, because of reads from the disk or many watches.
 const SLOW_BATCH: Duration = Duration::from_millis(20);
-/// After a slow batch only the thread of apply applies for this long.
+/// After a slow batch, only the apply thread applies entries for this long.
 const SLOW_FOR: Duration = Duration::from_secs(1);
 /// When the engine takes longer to make something durable, applying may soon have to wait for it.
 const ENGINE_LAGS_AFTER: Duration = Duration::from_millis(200);

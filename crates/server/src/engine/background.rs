@@ -1,4 +1,4 @@
-//! Long work on threads of its own, with a lower priority than what serves clients.
+//! Long work on threads of its own, with a lower priority than the threads that serve clients.
 
 use std::thread;
 

@@ -35,7 +35,7 @@ use super::{force, identity, placeholder};
 
 /// The number is the version of the format.
 const HEADER: &[u8] = b"synod snapshot 1\n";
-/// About how large a chunk is.
+/// The approximate size of a chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 /// The file's length without the digest is a multiple of this.
 const BLOCK_BYTES: u64 = 512;
@@ -73,7 +73,7 @@ pub fn copy<S: Reader>(view: &View<S>, mut write: impl FnMut(Bytes) -> bool) -> 
     Ok(())
 }
 
-/// Zeros that follow so many bytes.
+/// Zeros that follow this many bytes.
 fn padding_bytes(bytes: u64) -> u64 {
     bytes.next_multiple_of(BLOCK_BYTES) - bytes
 }
@@ -146,7 +146,7 @@ pub fn restore_as(
         Ok(restored)
     });
     let restored = created.inspect_err(|_| {
-        // The next attempt removes what is left.
+        // The next attempt removes the remains.
         let _ = fs::remove_dir_all(&fresh);
     })?;
     fs::rename(&fresh, &member).map_err(file_error(&member))?;

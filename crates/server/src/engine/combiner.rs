@@ -15,14 +15,14 @@
 //!   empty. It processes what others enqueue meanwhile, too, but for at most [`ROUNDS_MAX`] rounds,
 //!   since it has other things to do.
 //! - [`Combiner::enqueue`] leaves items to the combiner.
-//! - [`Combiner::defer`] adds items and wakes nobody. Its caller promises one of the two calls
+//! - [`Combiner::defer`] adds items and wakes no thread. Its caller promises one of the two calls
 //!   above, so that items from several sources form one batch.
 //! - The thread in [`Combiner::run`] does all else: items that were enqueued while there was no
 //!   combiner, and the worker's timers.
 //!
 //! # Guarantees
 //! - Items are processed in the order in which they were added.
-//! - No item is left while all threads sleep. A combiner looks at the queue once more before it
+//! - No item is left while all threads sleep. A combiner checks the queue once more before it
 //!   stops; while there is none, [`Combiner::enqueue`] wakes the thread.
 //! - When a combiner panics, the worker is dropped, and no more items are accepted.
 //!
@@ -52,8 +52,8 @@ pub trait QueueWorker {
     /// Processes all items.
     fn process(&mut self, items: &mut VecDeque<Self::Item>);
 
-    /// Does what is due, or was put off until the queue is empty. Called by the thread in
-    /// [`Combiner::run`] only.
+    /// Does the work that is due, or was postponed until the queue is empty. Called by the thread
+    /// in [`Combiner::run`] only.
     fn run_timers(&mut self);
 
     /// When [`QueueWorker::run_timers`] is to be called next.
@@ -188,8 +188,8 @@ impl<T> Combiner<T> {
         true
     }
 
-    /// Processes what others leave, until the queue is closed and empty. Returns the worker, unless
-    /// a combiner panicked.
+    /// Processes the items that others leave, until the queue is closed and empty. Returns the
+    /// worker, unless a combiner panicked.
     pub fn run(&self, worker: impl QueueWorker<Item = T> + Send + 'static) -> Option<Worker<T>> {
         let deadline = worker.deadline();
         *self.active() = Some(Active { worker: Box::new(worker), batch: VecDeque::new() });
@@ -239,7 +239,7 @@ impl<T> Combiner<T> {
         if !queue.items.is_empty() {
             self.progress.set_work(true);
         }
-        // A combiner looks at the queue before it stops, so only an idle worker's thread is woken.
+        // A combiner checks the queue before it stops, so only an idle worker's thread is woken.
         if queue.idle && !queue.items.is_empty() {
             self.wake_thread(queue);
         }

@@ -23,7 +23,7 @@ pub enum AutoCompaction {
 
 /// How often [`AutoCompaction::Periodic`] records the newest revision.
 const RECORDS_PER_PERIOD: u32 = 10;
-/// [`AutoCompaction::Periodic`] compacts once in its period, but at least so often, as in etcd.
+/// [`AutoCompaction::Periodic`] compacts once in its period, but at least this often, as in etcd.
 const PERIODIC_EVERY_MAX: Duration = Duration::from_secs(3600);
 /// How often [`AutoCompaction::Revisions`] compacts, as in etcd.
 const REVISIONS_EVERY: Duration = Duration::from_secs(300);

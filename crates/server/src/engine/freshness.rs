@@ -1,7 +1,7 @@
 //! Whether the state that this member has applied is known to be the cluster's present one.
 //!
-//! It is from a successful linearizable read until the member loses its leader, or finds that its
-//! process has stood still. Otherwise the entries that it applies may be of any age, and the users
+//! It is known from a successful linearizable read until the member loses its leader, or finds that
+//! its process was paused. Otherwise the entries that it applies may be of any age, and the users
 //! that it knows may have changed. So:
 //!
 //! - After a crash, clients wait if the log has changes that the member may have shown already.

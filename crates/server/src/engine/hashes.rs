@@ -1,4 +1,4 @@
-//! Remembers the hashes of revisions that clients have asked for.
+//! Remembers the hashes of revisions that clients have requested.
 //!
 //! In etcd the hash of a revision stays the same when history is compacted at that revision: etcd
 //! hashes its whole store at each compaction, and keeps the result. A member here saves that work,

@@ -1,9 +1,9 @@
 //! How a process becomes a member of a running cluster.
 //!
 //! `member add` gives the cluster a member that has an id and addresses, but no process yet. The
-//! new process knows only these addresses. So it asks the other members, finds itself by its peer
-//! URLs, and saves the answer in its data directory. From then on it starts like any member that
-//! has been there before.
+//! new process knows only these addresses. So it queries the other members, finds itself by its
+//! peer URLs, and saves the answer in its data directory. From then on it starts like any member
+//! that has been there before.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::membership::{self, KnownMember, Membership};
 use super::peer_url;
 use super::requests::MemberBackend;
 
-/// How long the other members are asked while none answers.
+/// How long the other members are queried while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a member may not know the new member yet: it may be behind.
 const LAG_MAX: Duration = Duration::from_secs(3);
@@ -100,7 +100,7 @@ pub async fn join(
 }
 
 /// Checks that a member may found its cluster. If a running cluster knows it already, its data
-/// directory is lost. Members that do not answer within a second are passed over.
+/// directory is lost. Members that do not answer within a second are skipped.
 ///
 /// # Errors
 /// [`JoinError::StartedBefore`].
@@ -147,7 +147,7 @@ async fn check_unknown(
 }
 
 /// The peer URL of another member of this cluster that knows a leader. While there is one, forcing
-/// a new cluster would make two. Members that do not answer within a second are passed over.
+/// a new cluster would make two. Members that do not answer within a second are skipped.
 pub async fn serving_member(config: &MemberConfig, tls: &TlsOptions) -> Option<String> {
     for url in config.other_urls() {
         let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));

@@ -65,7 +65,8 @@ impl LivesRecord {
         LivesRecord { lives: Lives::new(directory_id), ..LivesRecord::default() }
     }
 
-    /// Reads the record of the directory with this id. One without it is of an older program.
+    /// Reads the record of the directory with this id. A directory without one was written by an
+    /// older program.
     pub fn read(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
         let path = directory.join(FILE);
         let Some(text) = checked_file::read(&path).map_err(directory_error(&path))? else {
@@ -108,7 +109,7 @@ impl LivesRecord {
         bytes
     }
 
-    /// Takes over the recent numbers, if they are of the same life.
+    /// Takes over the recent numbers, if they belong to the same life.
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
         u64::decode(&mut bytes).filter(|tag| *tag == self.lives.life().tag)?;
         self.committed = self.committed.max(EntryId::decode(&mut bytes)?);

@@ -13,7 +13,7 @@ use super::restore_error::{RestoreError, file_error, sync_directory};
 
 /// A directory for the log other than `member/wal`.
 pub struct LogDirectory {
-    /// Absolute.
+    /// The absolute path.
     pub path: PathBuf,
     /// Its path within `member`, if it is there. Then it moves when `member` is renamed.
     within_member: Option<PathBuf>,

@@ -74,7 +74,7 @@ impl Threads {
         }
     }
 
-    /// Ends the threads, and notes for the next start how far the member has come.
+    /// Ends the threads, and notes for the next start the member's progress.
     fn end_in_order(mut self) {
         self.join();
         let Shared { lives, freshness, .. } = &*self.shared;
@@ -106,7 +106,7 @@ impl Member {
     /// 1. The data directory is checked. A member that has lost data must not contact any peer.
     /// 2. Its new life is made durable, and the store's state is published. Both decide which peers
     ///    to admit.
-    /// 3. The transport starts. What it receives waits in the core's queue.
+    /// 3. The transport starts. Received messages wait in the core's queue.
     /// 4. The threads start, the core's first: when it ends, it ends the others.
     /// 5. The watchdog and the tasks start, which need the threads.
     ///

@@ -25,7 +25,7 @@ pub struct Members {
     /// A peer has reported that this member was removed.
     pub removal_reported: watch::Sender<bool>,
     /// The cluster does not know yet that this member has this data directory. Until then the store
-    /// may lack what was there long before, and clients have to wait.
+    /// may lack data that was written long before, and clients have to wait.
     is_new: AtomicBool,
     /// [`Replica::members_changed`] at the last publication.
     published: AtomicU64,
@@ -57,7 +57,7 @@ impl Members {
         }
     }
 
-    /// Publishes what the replica knows, if that may have changed.
+    /// Publishes the replica's members, if they may have changed.
     pub fn publish<K: Kv>(&self, replica: &Replica<K>) {
         let changed = replica.members_changed();
         if self.published.swap(changed, Ordering::Relaxed) != changed {
@@ -158,7 +158,7 @@ impl MembersState {
         self.list.as_ref().is_some_and(is_leaving)
     }
 
-    /// Whether consensus has the members that the list asks for.
+    /// Whether consensus has the members that the list requires.
     pub fn is_settled(&self) -> bool {
         self.list.as_ref().is_none_or(|list| list.configuration() == self.configuration)
     }

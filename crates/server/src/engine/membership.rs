@@ -2,9 +2,9 @@
 //!
 //! The flags that name the members matter only when a cluster is created; from then on the cluster
 //! decides on its members. So the directory saves them, and a member with data starts again without
-//! flags. The file has a version, and the index of the log entry that made its members so: 0 for
-//! the first members, more once members were added, removed or moved. A member that is not among
-//! them was removed.
+//! flags. The file has a version, and the index of the log entry that set these members: 0 for the
+//! first members, more once members were added, removed or moved. A member that is not among them
+//! was removed.
 
 use std::fs;
 use std::io;

@@ -21,7 +21,7 @@ impl MemberBackend {
         // the caller is checked here as well, with the present users.
         self.wait_for(Consistency::Linearizable).await?;
         self.shared.auth.state().rights(&self.caller)?.all()?;
-        // A member that is added may be needed for the majority before anybody starts it.
+        // A member that is added may be needed for the majority before it is started.
         let waits = !matches!(action, MembershipAction::Add(..));
         let has_list = self.shared.members.state().list.is_some();
         let founders = if has_list { BTreeMap::new() } else { self.config.listed() };

@@ -1,4 +1,4 @@
-//! The file `member/snap/db`, which tells other programs that a directory has a member's data.
+//! The file `member/snap/db`, which shows other programs that a directory has a member's data.
 //!
 //! etcd keeps its keys in that file. The start scripts of HyperShift and k0s take a directory
 //! without it for a lost disk, and remove the member from its cluster. Backup scripts copy it. So

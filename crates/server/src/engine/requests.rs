@@ -39,7 +39,7 @@ use crate::metrics::{Metrics, signed};
 const PUT_COST_BYTES: u64 = 256;
 /// The same for a lease.
 const LEASE_COST_BYTES: u64 = 64;
-/// How often a member that is asked to add another checks whether its links have come up.
+/// How often a member with a request to add another checks whether its links have come up.
 const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
 /// A handle to a running member.

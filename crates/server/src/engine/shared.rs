@@ -37,7 +37,7 @@ const SNAPSHOTS_MAX: usize = 2;
 /// How often an outdated view is dropped.
 const DROP_VIEW_EVERY: Duration = Duration::from_secs(1);
 
-/// The queues of the threads, the waiting clients, and what is published for readers.
+/// The queues of the threads, the waiting clients, and the state that is published for readers.
 pub struct Shared {
     pub core: Combiner<CoreInput>,
     /// Inputs for the core that arrive together.

@@ -2,7 +2,7 @@
 //!
 //! # Problem
 //! A thread that is blocked, by a disk that hangs or by a deadlock, looks like an idle one. Its
-//! member stays in the cluster, perhaps as the leader, and serves nobody.
+//! member stays in the cluster, perhaps as the leader, and serves no client.
 //!
 //! # How it works
 //! - Each part has a [`Progress`]: whether it has work, and a counter of its steps. The watchdog's

@@ -1,5 +1,5 @@
-//! The open calls of one HTTP/2 connection: what its events mean for them, and flow control
-//! towards a client that reads slowly.
+//! The open calls of one HTTP/2 connection: the handling of its events, and flow control towards a
+//! client that reads slowly.
 
 mod deadlines;
 mod pending;

@@ -42,7 +42,7 @@ pub enum Dispatched {
     InLine(ResponseFuture, oneshot::Sender<()>),
 }
 
-/// Ends a task that nobody waits for any more.
+/// Ends a task that is no longer awaited.
 pub struct AbortOnDrop(AbortHandle);
 
 impl Drop for AbortOnDrop {
@@ -145,8 +145,8 @@ impl<B: Backend> Dispatch<B> {
             let abort = AbortOnDrop(task.abort_handle());
             return Ok(Dispatched::LargeRange(join(task), abort));
         }
-        // A serializable read waits for nothing. If a backend waits all the same, the read is
-        // repeated below, which does no harm.
+        // A serializable read waits for nothing. If a backend waits anyway, the read is repeated
+        // below, which does no harm.
         if request.serializable
             && caller.is_none()
             && let Some(response) = KvService(Arc::clone(&self.edge)).range(request.clone()).now_or_never()

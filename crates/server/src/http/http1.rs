@@ -2,8 +2,8 @@
 //!
 //! # Clients that close their sending side
 //! Probes such as `nc -N` do that after their request, and wait for the response. A client that has
-//! left looks the same until something is written to it. So the end of the input cancels only
-//! calls that may wait for ever, such as a watch or a lock; all other requests are answered.
+//! left looks the same until something is written to it. So the end of the input cancels only calls
+//! that may wait forever, such as a watch or a lock; all other requests are answered.
 
 use std::convert::Infallible;
 use std::future::{poll_fn, ready};
@@ -39,7 +39,7 @@ const IDLE_HEAD_TIMEOUTS: u32 = 12;
 /// The state that a connection shares with its requests.
 struct Session<B: Backend> {
     gateway: Gateway<B>,
-    /// Whether the latest request may wait for ever.
+    /// Whether the latest request may wait forever.
     is_open_ended: AtomicBool,
     /// The handshake of a WebSocket, once it is accepted.
     upgrade: Mutex<Option<(OnUpgrade, PlainCall)>>,

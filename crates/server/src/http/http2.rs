@@ -24,7 +24,7 @@
 //! nothing is read or taken from the pending set, and the task waits for the socket.
 //!
 //! # What a client can cost
-//! What [`synod_grpc::limits`] and [`Limits`](crate::api::Limits) say. A client that reads no
+//! The bounds of [`synod_grpc::limits`] and [`Limits`](crate::api::Limits). A client that reads no
 //! responses stops its own streams
 //! ([`Limits::send_buffer_bytes_max`](crate::api::Limits::send_buffer_bytes_max)); a silent one is
 //! pinged. Work for a stream that was reset is dropped when it is done; the member bounds how long

@@ -84,7 +84,7 @@ impl Listener {
     /// The bound address.
     ///
     /// # Errors
-    /// The system's; [`io::ErrorKind::Unsupported`] for a socket of the file system.
+    /// The system's error; [`io::ErrorKind::Unsupported`] for a socket of the file system.
     pub fn address(&self) -> io::Result<SocketAddr> {
         match &self.socket {
             ListeningSocket::Tcp(socket) => socket.local_addr(),

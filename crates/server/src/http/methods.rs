@@ -153,7 +153,7 @@ table! {
     HealthWatch: Anybody, [], Handler::HealthWatch;
 }
 
-/// What a client with these credentials must be to call a method.
+/// The requirement that a client with these credentials must meet to call a method.
 pub fn need(method: Method, credentials: &Credentials) -> Need {
     match callers(method) {
         Callers::Anybody => Need::Nothing,

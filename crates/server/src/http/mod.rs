@@ -66,11 +66,11 @@ pub struct Options {
     /// The node's election timeout. Streams that require a leader end after a few of them without
     /// one.
     pub election_timeout: Duration,
-    /// How often an idle watch is sent its progress, if its client asked for that.
+    /// How often an idle watch is sent its progress, if its client requested that.
     pub watch_progress_interval: Duration,
     /// Threads that serve connections, the runtime's included.
     pub threads: NonZeroUsize,
-    /// How clients prove who they are.
+    /// The authentication settings for clients.
     pub auth: AuthOptions,
 }
 

@@ -4,7 +4,7 @@
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
 //! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails `/health`
-//! and `/readyz`, but not `/livez`: a restart does not mend it.
+//! and `/readyz`, but not `/livez`: a restart does not repair it.
 
 use ::http::{Method, Response, StatusCode, Uri};
 use serde_json::json;

@@ -43,7 +43,7 @@ impl SnapshotMetrics {
         }
     }
 
-    /// Sets whether a transfer with a peer is under way.
+    /// Sets whether a transfer with a peer is in progress.
     pub fn set_running(&self, peer: u64, is_running: bool) {
         self.running.get_or_create(&self.labels(peer)).set(i64::from(is_running));
     }

@@ -43,7 +43,7 @@ pub enum BboltError {
         /// The error.
         source: io::Error,
     },
-    /// It is something else.
+    /// The file is not a bbolt file.
     #[error("it is not a bbolt file")]
     NotBbolt,
     /// Both meta pages are damaged.

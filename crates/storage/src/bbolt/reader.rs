@@ -67,12 +67,12 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
     /// Reads the meta pages.
     ///
     /// # Errors
-    /// When it is no bbolt file, or is cut off.
+    /// When it is not a bbolt file, or is cut off.
     pub fn open(file: &'f F) -> Result<Self, BboltError> {
         let found = file.bytes().map_err(|source| BboltError::Read { offset: 0, source })?;
         let first = read(file, found, 0, 1_024)?;
-        // The second page is where the first one says. If that is damaged, it is where it says
-        // itself.
+        // The first meta page gives the position of the second. If the first is damaged, the second
+        // is found where its own page size puts it.
         let first_meta = Meta::decode_page(&first);
         let mut sizes: Vec<u32> = first_meta.iter().map(|meta| meta.page_bytes).collect();
         if first_meta.is_none() {

@@ -289,7 +289,8 @@ mod tests {
             prop_assert!(read(&bytes).is_err());
         }
 
-        /// Whatever is in its pages: a file whose meta page is right gives entries or an error.
+        /// A file with a valid meta page gives entries or an error, whatever its other pages
+        /// contain.
         #[test]
         fn damaged_pages_do_no_harm(
             changes in prop::collection::vec((3usize..9, prop_oneof![0usize..60, 0usize..PAGE_BYTES], any::<u8>()), 1..8),

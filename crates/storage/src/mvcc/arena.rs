@@ -12,7 +12,7 @@ const CHUNK_BYTES_MAX: usize = 32 << 10;
 /// A larger record has its own allocation, so at most an eighth of a chunk stays unused.
 const RECORD_BYTES_MAX: usize = CHUNK_BYTES_MAX / 8;
 
-/// See the module.
+/// The memory for records; see the module's documentation.
 #[derive(Debug, Default)]
 pub(super) struct Arena {
     /// The unused end of the newest chunk.

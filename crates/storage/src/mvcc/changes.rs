@@ -29,7 +29,7 @@ impl<S: Reader> View<S> {
     /// Passes each change to `visit` once, in no particular order.
     ///
     /// # Errors
-    /// When the store cannot be read, and those of `visit`.
+    /// When the store cannot be read, and the errors of `visit`.
     pub fn changes<E: From<StoreError>>(
         &self,
         mut visit: impl FnMut(KeyChange) -> Result<(), E>,

@@ -11,7 +11,7 @@
 //! previous version. If the change is below, it removes the change too, unless the change contains
 //! a version that was superseded later: that goes when the sweep reaches the change that superseded
 //! it. So the cost depends on the number of changes, not of keys. Changes *at* the compacted
-//! revision stay, because they can still be watched; the next compaction looks at them again.
+//! revision stay, because they can still be watched; the next compaction visits them again.
 //!
 //! Range tombstones are expanded first, in the same steps (`range_tombstones.rs`).
 
@@ -25,8 +25,8 @@ use super::{
 };
 use crate::kv::{Direction, Kv, Reader as _, Space, Span};
 
-/// About how many bytes of keys and values a step expands. They are kept in memory until the engine
-/// has written them.
+/// The approximate number of bytes of keys and values that a step expands. They are kept in memory
+/// until the engine has written them.
 const EXPANDED_BYTES_MAX: usize = 1 << 20;
 
 /// Whether compacted versions are left in the engine.

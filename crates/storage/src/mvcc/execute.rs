@@ -70,7 +70,8 @@ impl<'a, K: Reader> Execution<'a, K> {
         check_key(&request.key)?;
         let with_value = request.ignore_value || self.needs_previous_value(request.prev_kv);
         let (previous, replaced) = self.newest(&request.key, with_value)?.unzip();
-        // In etcd's order, which is another one in transactions. These are checked before they run.
+        // The checks are in etcd's order, which differs in transactions: those are checked before
+        // they run.
         check_lease(&self.overlay.live(), request)?;
         check_previous(request, previous.as_ref())?;
         let value = match &previous {

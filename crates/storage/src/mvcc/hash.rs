@@ -1,4 +1,4 @@
-//! Hashes that tell whether replicas hold the same data.
+//! Hashes that show whether replicas hold the same data.
 //!
 //! They cover the data, not its layout in the engine. A version counts the same whether it is a
 //! key's newest or a superseded one, and compacted versions do not count, whether or not they are

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Staging};
 
-/// About how many bytes of keys and values are written to the engine at once.
+/// The approximate number of bytes of keys and values that are written to the engine at once.
 const BATCH_BYTES: usize = 4 << 20;
 /// The memory of a change beside its key and value.
 const CHANGE_BYTES: usize = 256;
@@ -80,7 +80,7 @@ impl<K: Kv> Store<K> {
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), StoreError> {
         let revision = self.state.revision.saturating_add_unsigned(amount);
         check_revision(revision, 0)?;
-        // As in any compaction, the sweep has to look at the former compacted revision again.
+        // As in any compaction, the sweep has to visit the former compacted revision again.
         self.state.swept = self.state.swept.min(Position { main: self.state.compacted, sub: 0 });
         self.sweep_from = None;
         (self.state.revision, self.state.compacted) = (revision, revision);

@@ -120,7 +120,7 @@ fn newest<R: Reader>(
     span: Span,
     cursor: &RangeCursor,
 ) -> impl Iterator<Item = Result<(Bytes, Version), StoreError>> {
-    // Clients often ask for the first page only, and repeat that request: its scan may be cached.
+    // Clients often request the first page only, and repeat that request: its scan may be cached.
     let is_first = cursor.after.is_none();
     let first = is_first.then(|| reader.scan(Space::Current, span.clone(), Direction::Forward));
     let further = (!is_first).then(|| reader.scan_uncached(Space::Current, span));

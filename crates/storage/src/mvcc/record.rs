@@ -21,7 +21,7 @@
 //! zero byte becomes `00 ff`, and the end is `00 01`. So no encoded key is a prefix of another, and
 //! encoded keys sort like the plain ones.
 //!
-//! Each value begins with a format byte, so that a later format can be told apart without rewriting
+//! Each value begins with a format byte, so that a later format can be recognized without rewriting
 //! old values. Counts are only four bytes: they can be computed again.
 
 use bytes::Bytes;

@@ -373,7 +373,7 @@ impl<K: Kv> Store<K> {
         self.state.compacted = requested;
         self.formerly_compacted = compacted;
         self.sweep_from = None;
-        // The sweep kept the changes at the former compacted revision, and now has to look at them
+        // The sweep kept the changes at the former compacted revision, and now has to visit them
         // again.
         self.state.swept = self.state.swept.min(Position { main: compacted, sub: 0 });
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! All integers are little-endian. Data from a disk is not trusted: decoders check bounds first,
 //! and checksums before they use a length. The module above explains the layout, and how damage is
-//! told apart.
+//! classified.
 
 use std::fmt;
 

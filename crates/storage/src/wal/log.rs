@@ -62,7 +62,7 @@ impl LogOptions {
 
 /// Space at the end of a segment that appends leave for the marks of a last settle and a close.
 const END_RESERVE_BYTES: usize = SECTOR_BYTES + 3 * MARK_FRAME_BYTES;
-/// When so much is buffered, it is written even without a sync, to limit the memory.
+/// When this much is buffered, it is written even without a sync, to limit the memory.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 /// Advice for the case that a write finds the disk full. The data on disk is intact, and the next
@@ -406,7 +406,7 @@ impl Log {
         }
     }
 
-    /// Turns an I/O error into a fatal one. The first ends the log for ever.
+    /// Turns an I/O error into a fatal one. The first ends the log forever.
     fn fatal_if(&mut self, operation: &str, outcome: io::Result<()>) -> Result<(), LogError> {
         outcome.map_err(|error| {
             let file = segment_name(self.active().sequence);

@@ -17,7 +17,7 @@
 //! recycled without writing zeros again.
 //!
 //! Some file systems and volumes write overwritten blocks to another place, and need space for
-//! that. btrfs is told not to do this for these files. Where that is impossible (ZFS, thin
+//! that. A flag turns this off on btrfs for these files. Where that is impossible (ZFS, thin
 //! volumes), any write may find the disk full. That ends the log like any failed write (rule 6),
 //! with an error that says that space is missing.
 //!

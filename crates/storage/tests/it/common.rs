@@ -27,7 +27,7 @@ impl Random {
         self.below(chances) == 0
     }
 
-    /// So many random bytes, which cannot be compressed.
+    /// This many random bytes, which cannot be compressed.
     pub fn bytes(&mut self, count: u64) -> Bytes {
         let words: Vec<_> = (0..count.div_ceil(8)).map(|_| self.draw().to_le_bytes()).collect();
         Bytes::from(words.into_flattened()).slice(..count as usize)
@@ -58,7 +58,7 @@ pub fn apply<K: Kv>(store: &mut Store<K>, operation: &Operation) -> Applied {
     applied
 }
 
-/// Removes all compacted versions, in steps of so many changes.
+/// Removes all compacted versions, in steps of this many changes.
 pub fn sweep<K: Kv>(store: &mut Store<K>, changes: usize) {
     while store.compact_step(changes).unwrap() == Sweep::Unfinished {}
 }

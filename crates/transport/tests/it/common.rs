@@ -116,7 +116,7 @@ impl Node {
         });
     }
 
-    /// Waits for so many frames, and returns the payloads of all.
+    /// Waits for this many frames, and returns the payloads of all.
     #[track_caller]
     pub fn until_frames(&self, count: usize) -> Vec<Bytes> {
         self.until(&format!("{count} frames"), |seen| (seen.frames.len() >= count).then_some(()));

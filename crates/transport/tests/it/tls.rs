@@ -1,4 +1,4 @@
-//! Mutual TLS: who is admitted, and the errors of those who are not.
+//! Mutual TLS: the peers that are admitted, and the errors of those that are not.
 
 use std::fs;
 use std::path::PathBuf;
@@ -247,7 +247,7 @@ fn a_node_may_dial_with_another_certificate() {
     client.until_up(1);
 }
 
-/// So a cluster gets TLS member by member.
+/// This lets a cluster switch to TLS member by member.
 #[test]
 fn members_with_and_without_tls_reach_each_other() {
     let (runtime, pki) = (runtime(), Pki::new());

@@ -9,7 +9,7 @@ fn removal(caller: Caller, id: NodeId) -> Command {
     Command::Auth(caller, AuthChange::Membership(change))
 }
 
-/// Asks for the removal of a live member while there is no leader, and the third member is lost.
+/// Requests the removal of a live member while there is no leader, and the third member is lost.
 fn remove_at_an_election(flaws: Flaws) -> (World, Option<Reply>) {
     let mut world = flawed(4, flaws);
     let [first, second, _] = FOUNDERS;

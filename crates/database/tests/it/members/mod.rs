@@ -97,7 +97,7 @@ impl World {
         (leader, [others.next().unwrap(), others.next().unwrap()])
     }
 
-    /// Tells a node that the other founders read this level.
+    /// Notifies a node that the other founders read this level.
     fn hears_level(&mut self, node: NodeId, level: Level) {
         for from in FOUNDERS.into_iter().filter(|id| *id != node) {
             self.cluster.step(node, Input::Receive { from, message: reads(level) });
@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    /// All members have the same list, the configuration that it asks for, and every acknowledged
+    /// All members have the same list, the configuration that it requires, and every acknowledged
     /// key.
     fn settle(&mut self, expected: &BTreeSet<NodeId>) {
         self.leader();
@@ -274,8 +274,8 @@ fn a_removed_voter_that_still_counts_is_found() {
     assert_stops(&["expected a leader"], || replace_all(0, flaws));
 }
 
-/// Why members know each other's data directories by number, and refuse one that comes back with
-/// another: its votes and what it had acknowledged count for majorities.
+/// This shows why members know each other's data directories by number, and refuse one that comes
+/// back with another: its votes and its acknowledgements count for majorities.
 #[test]
 fn a_wiped_disk_that_returns_as_itself_loses_what_was_acknowledged() {
     let loses = |seed| {

@@ -59,7 +59,7 @@ impl Meter {
         }
     }
 
-    /// Notes the result of a job that took so long.
+    /// Notes the result of a job that took this long.
     pub fn done(&mut self, done: &Done, took: Duration) {
         match done {
             Done::Applied { applied, .. } => {

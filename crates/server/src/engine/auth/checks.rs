@@ -14,7 +14,7 @@ use crate::engine::timed_kv::StoreView;
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 
 impl MemberBackend {
-    /// Checks what the caller may do, with the users and roles in a view.
+    /// Checks the caller's permissions, with the users and roles in a view.
     pub(crate) fn permit(
         &self,
         view: &StoreView,
@@ -98,7 +98,8 @@ impl MemberBackend {
             if is_future() {
                 self.wait_for(Consistency::Linearizable).await?;
             }
-            // It is of another cluster with the same key, and no change of a password would end it.
+            // It comes from another cluster with the same key, and no change of a password would
+            // end it.
             if is_future() {
                 return Err(AuthError::OldRevision.into());
             }

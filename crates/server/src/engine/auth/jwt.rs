@@ -1,7 +1,7 @@
 //! Signed tokens (`--auth-token jwt`): JSON Web Tokens, RFC 7519, with the claims of etcd's.
 //!
 //! Any holder of the key can make them, so a token needs no entry in the log, and outlives
-//! restarts. It counts until it expires or its user's password changes.
+//! restarts. It is valid until it expires or its user's password changes.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ pub struct JwtFiles {
     pub private_key: Option<PathBuf>,
     /// `pub-key`; the private key has it too.
     pub public_key: Option<PathBuf>,
-    /// `ttl`: how long a token counts.
+    /// `ttl`: how long a token is valid.
     pub ttl: Duration,
 }
 

@@ -39,7 +39,7 @@ pub use jwt::{Jwt, JwtError, JwtFiles};
 /// etcd's default, which it also uses in place of an invalid cost.
 const BCRYPT_COST: u32 = 10;
 
-/// How clients prove who they are.
+/// The authentication settings for clients.
 #[derive(Clone, Debug)]
 pub struct AuthOptions {
     /// Signs tokens; without it they are random.

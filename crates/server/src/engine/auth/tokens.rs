@@ -76,7 +76,7 @@ impl Table {
     }
 }
 
-/// A token that nobody can guess.
+/// A token that cannot be guessed.
 pub fn random() -> Result<String, BackendError> {
     let random = SystemRandom::new();
     let mut token = String::with_capacity(TOKEN_LETTERS);

@@ -20,9 +20,9 @@ use super::{BUCKETS, FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_C
 use crate::backend::BackendError;
 use crate::proto::mvccpb;
 
-/// About how much memory the changes may take. More are sorted on disk.
+/// The approximate memory limit for the changes. More are sorted on disk.
 const SORT_BYTES_MAX: usize = 64 << 20;
-/// About how large a piece is.
+/// The approximate size of a piece.
 const PIECE_BYTES: usize = 256 << 10;
 /// The size of a revision in the sorter's keys.
 const POSITION_BYTES: usize = 12;

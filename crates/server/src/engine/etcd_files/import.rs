@@ -30,7 +30,7 @@ const ENTRY_BYTES_MAX: usize = 15 << 20;
 const INDEX_MAX: u64 = 1 << 62;
 /// The newest storage version of etcd whose buckets are known to be those that are read here.
 const STORAGE_VERSION_MAX: (u32, u32) = (3, 7);
-/// Progress is reported after so many bytes of keys and values.
+/// Progress is reported after this many bytes of keys and values.
 const REPORT_BYTES: u64 = 256 << 10;
 
 /// How far etcd's data has been read.
@@ -81,7 +81,7 @@ impl EtcdFile {
         if placeholder::is_placeholder(path) {
             return Err(file_error(path)(io::Error::new(io::ErrorKind::InvalidData, placeholder::REFUSAL)));
         }
-        // etcd holds this lock while it runs. A file system without locks is no obstacle.
+        // etcd holds this lock while it runs. A file system without locks is accepted too.
         if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
             let text =
                 "a running etcd writes to it: stop that, or take a snapshot with `etcdctl snapshot save`";
@@ -328,7 +328,7 @@ impl EtcdFile {
         Ok(Meta {
             index: number(INDEX)?,
             term: number(TERM)?,
-            // One that was begun counts: etcd ends it when it starts.
+            // A compaction that was begun counts: etcd completes it when it starts.
             compacted: revision(FINISHED_COMPACTION)?.max(revision(SCHEDULED_COMPACTION)?),
         })
     }

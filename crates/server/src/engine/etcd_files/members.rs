@@ -96,7 +96,7 @@ impl EtcdCluster {
         Ok(cluster)
     }
 
-    /// `None` if the file is missing or damaged, or has no members. etcd passes over it too.
+    /// `None` if the file is missing or damaged, or has no members. etcd skips it too.
     fn of_snap(directory: &Path, mark: SnapshotMark) -> Option<Self> {
         let bytes = fs::read(directory.join(format!("{:016x}-{:016x}.snap", mark.term, mark.index))).ok()?;
         let file = SnapFile::decode(Bytes::from(bytes)).ok();

@@ -4,8 +4,8 @@
 //! stop too, because it saves the applied index only with changes of keys and users. They may be
 //! requests that etcd has refused, so each is checked again: against permissions and alarms.
 //!
-//! Changes of users are not applied. If one of them would alter anything, the log is refused. So it
-//! is with a transaction that some versions of etcd permit and others do not.
+//! Changes of users are not applied. If one of them would alter anything, the log is refused. The
+//! same holds for a transaction that some versions of etcd permit and others do not.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -89,8 +89,8 @@ pub fn apply<K: Kv>(
     Ok(true)
 }
 
-/// The part of a transaction that all versions of etcd check. 3.5.16 passes over nested
-/// transactions, and over the leases and previous values of puts.
+/// The part of a transaction that all versions of etcd check. 3.5.16 skips nested transactions, and
+/// the leases and previous values of puts.
 fn as_checked_by_early_versions(operation: &Operation) -> Option<Operation> {
     let Operation::Txn(txn) = operation else { return None };
     let mut txn = txn.clone();

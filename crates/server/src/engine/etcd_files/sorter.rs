@@ -19,7 +19,7 @@ type Entry = (Bytes, Bytes);
 const ENTRY_BYTES: usize = 160;
 /// How much of each run is read at once.
 const READ_BYTES: usize = 128 << 10;
-/// So much of the disk stays free. A member whose log finds no room would stop.
+/// This much of the disk stays free. A member whose log finds no room would stop.
 const FREE_BYTES_MIN: u64 = 512 << 20;
 
 /// Takes entries in any order.

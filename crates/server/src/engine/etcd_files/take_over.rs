@@ -35,13 +35,13 @@ const KEPT: &str = "member.etcd";
 /// The file in [`FRESH`] that says which database file is being imported.
 const SOURCE: &str = "source";
 
-/// How etcd was run, and what is to become of its cluster.
+/// The settings that etcd was run with, and the plan for its cluster.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct TakeOverOptions {
     /// The directory of the log, if it has one of its own. The new log is made there too.
     pub wal_dir: Option<PathBuf>,
-    /// Whether the member goes on without the others, whatever they may know.
+    /// Whether the member continues without the others, whatever they may know.
     pub force_new_cluster: bool,
 }
 
@@ -251,7 +251,7 @@ impl TakeOver<'_> {
         Ok(Some((file, log)))
     }
 
-    /// The members that go on. Fails if one of them may know more than this one.
+    /// The members that continue. Fails if one of them may know more than this one.
     fn cluster(
         &self,
         file: &EtcdFile,

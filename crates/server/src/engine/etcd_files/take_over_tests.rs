@@ -218,7 +218,7 @@ fn an_etcd_that_was_started_in_a_members_directory_changes_nothing() {
     // Without a placeholder it makes this file before it finds that it cannot read the log.
     etcd.put_file("member/snap/db", &snapshot(&[]));
     assert!(take_over_etcd(etcd.directory.path()).expect("it is no etcd's").is_none());
-    // One that has served there has data of its own, which is not passed over in silence.
+    // An etcd that has served there has data of its own, which is not ignored silently.
     assert!(has_data_of_etcd(etcd.write()));
 }
 

@@ -232,7 +232,7 @@ fn entries_that_no_etcd_writes_are_named() {
     }
 }
 
-/// All deletions of a range tombstone have one place, and etcd needs one for each.
+/// All deletions of a range tombstone have one position, and etcd needs one for each.
 #[test]
 fn a_large_deletion_is_written_key_by_key() {
     let mut store = Store::open(MemoryKv::new()).unwrap();

@@ -15,7 +15,7 @@ use super::super::timed_kv::StoreView;
 use super::MemberBackend;
 use crate::backend::{BackendError, Consistency};
 
-/// The most leases that are ordered by their deadlines. The core answers so many in one step.
+/// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;
 
 impl MemberBackend {
@@ -31,7 +31,7 @@ impl MemberBackend {
         Ok(leases.into_iter().map(|(_, id)| id).collect())
     }
 
-    /// Asks for all times in one batch, so that they are of one moment. A lease that has ended
+    /// Requests all times in one batch, so that they refer to one moment. A lease that has ended
     /// meanwhile has none.
     async fn remaining_times(&self, ids: &[LeaseId]) -> Vec<Option<Duration>> {
         let ask = |id: &LeaseId| {

@@ -46,7 +46,8 @@ impl<B: Backend> Calls<B> {
                 }
             }
             (Some(CallState::SendingRange { .. }), _) => {
-                // The announced message cannot be completed. Only a reset tells the client so.
+                // The announced message cannot be completed. Only a reset signals that to the
+                // client.
                 http.reset(stream, ResetCode::INTERNAL_ERROR);
                 if let Some(call) = self.remove(stream) {
                     call.rpc.end(Code::Internal);

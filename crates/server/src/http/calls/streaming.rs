@@ -255,7 +255,7 @@ impl<B: Backend> Calls<B> {
         self.has_progress_timer = true;
     }
 
-    /// Renews the next lease of a stream, unless a renewal is under way.
+    /// Renews the next lease of a stream, unless a renewal is in progress.
     fn renew(&mut self, http: &mut Connection, stream: StreamId) {
         let bytes_max = self.dispatch.edge.limits.message_bytes_max();
         let Some(CallState::LeaseKeepAlive { inbound, is_busy, .. }) = self.state(stream) else { return };

@@ -2,7 +2,7 @@
 //! side ends the call or its deadline passes.
 //!
 //! A request is read only when the service has room for it, and a response is made only when the
-//! caller asks for it. So a slow side holds the other one back.
+//! caller requests it. So a slow side holds the other one back.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -57,7 +57,7 @@ impl Exchange {
         let waiting = async { (poll_fn(|cx| requests.poll_next(cx)).await, door.gateway_turn().await) };
         let (first, turn) = match deadline {
             None => waiting.await,
-            // Timers count milliseconds, and would let a shorter timeout pass.
+            // Timers count milliseconds, and would miss a shorter timeout.
             Some(deadline) if deadline <= Instant::now() => return Err(deadline_exceeded()),
             Some(deadline) => timeout_at(deadline, waiting).await.map_err(|_| deadline_exceeded())?,
         };
@@ -116,7 +116,7 @@ impl Exchange {
             && let Poll::Ready(request) = requests.poll_next(cx)?
         {
             let Some(request) = request else {
-                // A watch goes on without further requests. Keep-alives end with the last.
+                // A watch continues without further requests. Keep-alives end with the last.
                 if self.method != Method::Watch {
                     self.call.end_requests();
                 }

@@ -47,7 +47,7 @@ pub fn encode(message: MessageDescriptor, value: Value) -> Result<Vec<u8>, Statu
 /// Writes a response as JSON, with its fields in the order of the protocol.
 ///
 /// # Errors
-/// `Internal` for bytes that are no such message.
+/// `Internal` for bytes that are not such a message.
 pub fn decode(message: MessageDescriptor, bytes: Bytes) -> Result<String, Status> {
     let options = SerializeOptions::new().use_proto_field_name(true);
     let internal = |error: String| Status::internal(format!("synod: {error}"));

@@ -2,7 +2,7 @@
 //!
 //! As in etcd, the gateway is a gRPC client of this server's own services ([`call`]). So limits,
 //! errors and metrics are those of gRPC calls. A token comes in a header field ([`metadata`]); a
-//! certificate makes nobody a user here, as in etcd. The JSON form of requests and responses
+//! certificate does not identify a user here, as in etcd. The JSON form of requests and responses
 //! follows from the protocol files ([`json`]).
 //!
 //! The responses of streaming calls are objects `{"result":…}`, one a line. Their requests may be
@@ -52,7 +52,7 @@ pub struct Gateway<B: Backend> {
 }
 
 impl<B: Backend> Gateway<B> {
-    /// Answers a request. For a streaming call the body goes on until the call ends.
+    /// Answers a request. For a streaming call the body continues until the call ends.
     pub async fn respond(&self, request: &PlainCall, input: Input) -> Response<Body> {
         let PlainCall { method, uri, headers } = request;
         if websocket::is_requested(headers) {

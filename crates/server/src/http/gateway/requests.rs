@@ -59,7 +59,7 @@ impl Requests {
         Poll::Ready(())
     }
 
-    /// Takes an object out of what was read, if it has one. Each byte is looked at once here, and
+    /// Takes an object out of what was read, if it has one. Each byte is scanned once here, and
     /// parsed once, in however many pieces it comes.
     fn take(&mut self) -> Result<Option<Value>, Status> {
         let end = match self.scan.end(&self.read) {
@@ -104,7 +104,7 @@ impl Scan {
                 b'{' | b'[' => self.depth += 1,
                 b'}' | b']' if self.depth > 1 => self.depth -= 1,
                 b'}' | b']' => return Some(self.scanned),
-                // This is no object, and the parser will refuse it.
+                // This is not an object, and the parser will refuse it.
                 byte if self.depth == 0 && !byte.is_ascii_whitespace() => return Some(self.scanned),
                 _ => {}
             }

@@ -38,7 +38,7 @@ const READ_BYTES: usize = 4 * 1024;
 /// How long a client may take to read the closing frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether a request asks for a WebSocket.
+/// Whether a request requests a WebSocket.
 pub fn is_requested(headers: &HeaderMap) -> bool {
     let lists = |name, word: &str| items(headers, name, ',').any(|item| item.eq_ignore_ascii_case(word));
     lists(header::CONNECTION, "upgrade") && lists(header::UPGRADE, "websocket")

@@ -13,7 +13,7 @@ use super::socket::Socket;
 /// How wide a client opens its windows.
 #[derive(Clone, Copy, Debug)]
 pub enum Windows {
-    /// The largest size, for ever.
+    /// The largest size, forever.
     Wide,
     /// This many bytes. They are opened again by [`Client::open_windows`].
     Narrow(u32),

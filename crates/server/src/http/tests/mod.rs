@@ -1,5 +1,5 @@
-//! The task of an HTTP/2 connection, on a simulated socket, with a scripted member and a clock that
-//! stands still.
+//! The task of an HTTP/2 connection, on a simulated socket, with a scripted member and a paused
+//! clock.
 //!
 //! The task is polled only when it was woken, so a lost wake-up leaves work undone. After every
 //! step [`World::check`] checks what must hold while the task sleeps: nothing is unsent that the

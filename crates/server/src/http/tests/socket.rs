@@ -57,7 +57,7 @@ impl Socket {
         self.0.borrow_mut().room = 0;
     }
 
-    /// What the server has written.
+    /// The bytes that the server has written.
     pub fn receive(&self) -> BytesMut {
         self.0.borrow_mut().from_server.split()
     }

@@ -138,7 +138,7 @@ async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused
     soon(kv.put(put("a", &large))).await.unwrap();
     assert_refused(soon(kv.put(put("b", &large))).await, errors::NO_SPACE);
     assert_eq!(cluster.running(0).backend().alarms().len(), 1);
-    // The store is far below its quota, but nobody has made room.
+    // The store is far below its quota, but no room was made.
     for _ in 0..20 {
         ok(kv.delete_range(pb::DeleteRangeRequest { key: "x".into(), ..Default::default() })).await;
     }

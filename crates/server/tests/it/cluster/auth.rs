@@ -59,7 +59,7 @@ async fn log_in(address: SocketAddr, name: &str, password: &str) -> String {
     response["token"].as_str().unwrap_or_else(|| panic!("no token for {name}: {response}")).to_owned()
 }
 
-/// `ann` may read and write `a`, `eve` may do nothing, and users count.
+/// `ann` may read and write `a`, `eve` may do nothing, and authentication is enabled.
 async fn add_users(address: SocketAddr) {
     let requests = [
         ("auth/user/add", json!({ "name": "root", "password": "r" })),

@@ -28,7 +28,7 @@ impl Hang {
 
 impl Drop for Hang {
     fn drop(&mut self) {
-        // With a reader, opening the pipe returns. It is no valid segment, and is removed.
+        // With a reader, opening the pipe returns. It is not a valid segment, and is removed.
         let _ = open(&self.0, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty());
     }
 }

@@ -1,5 +1,5 @@
-//! Clients that flood, stall, or send incomplete requests: what they cost is bounded, and other
-//! clients do not notice them.
+//! Clients that flood, stall, or send incomplete requests: their cost is bounded, and other clients
+//! do not notice them.
 
 use synod_grpc::frame::PREFACE;
 

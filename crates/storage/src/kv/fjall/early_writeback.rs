@@ -6,10 +6,10 @@
 //! serves one request after the other.
 //!
 //! # How it works
-//! Flushes and compactions count here what they write. After every [`PIECE_BYTES`], the kernel is
-//! asked to begin writing the new parts of the newest tables. Nobody waits for that, and little is
-//! left for the sync. The engine does not say which files it writes, but it numbers them. If that
-//! ever changes, no file will be found, and syncs will take longer again.
+//! Flushes and compactions count their written bytes here. After every [`PIECE_BYTES`], a request
+//! makes the kernel begin writing the new parts of the newest tables. No thread waits for that, and
+//! little is left for the sync. The engine does not say which files it writes, but it numbers them.
+//! If that ever changes, no file will be found, and syncs will take longer again.
 
 use std::{
     fs::{self, File},

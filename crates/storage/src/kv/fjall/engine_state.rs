@@ -16,7 +16,7 @@ use super::{
     Batch, KvError, generation::Generation, memtable::Memtable, snapshot::FjallSnapshot, tables::Tables,
 };
 
-/// A writer waits so long for a flush that keeps failing. Then the engine fails.
+/// A writer waits this long for a flush that keeps failing. Then the engine fails.
 const FAILING_TIME_MAX: Duration = Duration::from_secs(30);
 /// While waiting, failures are checked at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,12 +8,12 @@
 //!
 //! # After a failure
 //! A flush writes new files from memory, and a compaction from tables that are not changed. So both
-//! can be tried again after any error, and no data depends on a file that could not be synced. What
-//! a failed attempt left behind is removed before the next one.
+//! can be tried again after any error, and no data depends on a file that could not be synced. The
+//! remains of a failed attempt are removed before the next one.
 //!
 //! # Dead data
 //! Overwritten and removed entries take space until a compaction reaches them, and a tombstone of
-//! twenty bytes can stand for a megabyte of dead data. So the size of the levels does not tell when
+//! twenty bytes can stand for a megabyte of dead data. So the size of the levels does not show when
 //! a compaction is worthwhile. Each flush looks up some of its keys, and estimates how much live
 //! data it adds and how much it makes obsolete (`tables.rs`). All tables are merged when more than
 //! half of their size, and more than twice [`FjallOptions::layer_bytes`], is dead. Such a merge

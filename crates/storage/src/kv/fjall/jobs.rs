@@ -186,7 +186,7 @@ impl BackgroundThreads {
         {
             let (background_job, state) = (background_job(job), Arc::clone(&background.state));
             let run = move || {
-                // Otherwise callers would wait for ever for a thread that has ended.
+                // Otherwise callers would wait forever for a thread that has ended.
                 if let Err(panic) = catch_unwind(AssertUnwindSafe(|| background_job.run(&state))) {
                     let cause = panic.downcast_ref::<String>().map_or("a broken invariant", |text| text);
                     state.fail(failure(doing, cause));

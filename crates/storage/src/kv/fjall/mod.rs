@@ -25,7 +25,8 @@
 //! A snapshot has its own memtables and set of tables, and does not use the tree. The visible set
 //! changes in two ways: a flush replaces the immutable memtable by tables that contain it, and a
 //! compaction replaces tables by others with the same content. Both are atomic, under a lock
-//! (`engine_state.rs`), and do not change earlier snapshots. Files stay until nobody reads them.
+//! (`engine_state.rs`), and do not change earlier snapshots. Files stay until their last reader is
+//! gone.
 //!
 //! # Files
 //! ```text
@@ -52,7 +53,7 @@
 //! wait, and the flush still fails after half a minute.
 //!
 //! # Priority
-//! Nobody waits for a flush or a compaction before the memtable reaches [`MEMTABLES_MAX`], while
+//! No thread waits for a flush or a compaction before the memtable reaches [`MEMTABLES_MAX`], while
 //! threads that serve clients need the same cores. So the background threads have a lower priority
 //! (`priority.rs`).
 //!

@@ -1,4 +1,4 @@
-//! Lowers the priority of background threads, which nobody waits for, so that those that serve
+//! Lowers the priority of background threads, which no client waits for, so that those that serve
 //! clients get the cores.
 
 /// Nice value of the threads that flush and merge. When the cores are busy, threads that serve

@@ -257,7 +257,7 @@ fn read_manifest(tree: &Path) -> Result<Vec<ListedTable>, KvError> {
         return Err(damaged(&pointer_path, format!("expected 25 bytes, found {}", pointer.len())));
     };
     let path = tree.join(format!("v{version}"));
-    // Nothing tells which of the two files is wrong.
+    // It is unknown which of the two files is wrong.
     let either = |evidence| damaged(&path, format!("{evidence}, or {} is damaged", pointer_path.display()));
     let manifest = fs::read(&path).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => either("it is missing"),

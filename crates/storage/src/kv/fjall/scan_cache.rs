@@ -1,4 +1,4 @@
-//! Caches what scans read from a set of tables.
+//! Caches the entries that scans read from a set of tables.
 //!
 //! # Problem
 //! A scan of SSTables merges several runs, reads blocks from their cache, and decodes entries. That
@@ -35,7 +35,7 @@ use super::{Entry, KvError, Span, successor};
 const BYTES_MAX: usize = 12 << 20;
 /// A scan that reads more entries is not cached.
 const SCAN_ENTRIES_MAX: usize = 1_024;
-/// So many scans are not cached while the cache is full. Then it is cleared, since clients may read
+/// This many scans go uncached while the cache is full. Then it is cleared, since clients may read
 /// something else now.
 const UNCACHED_SCANS_MAX: usize = 1 << 16;
 /// A page with fewer entries is merged with the one before it.

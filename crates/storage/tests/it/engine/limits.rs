@@ -14,7 +14,7 @@ const OWN_PROCESS: &str = "ENGINE_OWN_PROCESS";
 pub enum Limit {
     /// Files cannot be longer than this, as on a full disk.
     FileBytes(u64),
-    /// So many more files can be opened.
+    /// This many more files can be opened.
     MoreFiles(usize),
 }
 

@@ -90,8 +90,8 @@ fn chunks_that_do_not_fit_are_refused_and_change_nothing() {
     assert_eq!(copy.store.view().hash(), view.hash());
 }
 
-/// Replicas expand range tombstones at their own pace, so the applied index does not tell two views
-/// apart.
+/// Replicas expand range tombstones at their own pace, so the applied index does not distinguish
+/// two views.
 #[test]
 fn chunks_with_other_progress_of_a_deletion_are_refused() {
     let mut fixture = Fixture::with(&["a", "b", "c", "d"]);

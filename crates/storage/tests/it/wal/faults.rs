@@ -87,8 +87,8 @@ fn a_full_disk_refuses_the_append_and_nothing_else() {
     assert_eq!(range.start, durable_to, "no number was lost to the refusals");
     log.sync().unwrap();
     disk.crash(|| false);
-    // Without space for the next segment the log is not opened, with an error that says so, and
-    // nothing changes.
+    // Without space for the next segment the log is not opened, with an error that names the cause,
+    // and nothing changes.
     assert!(matches!(reopen(&disk), Err(LogError::NoSegment { .. })));
     disk.set_faults(Faults::default());
     assert_eq!(reopen(&disk).unwrap().1.last().unwrap(), &payload(7, 1000));
