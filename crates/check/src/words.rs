@@ -1,4 +1,4 @@
-//! Helpers for texts.
+//! Helpers for the English sentences in reports and errors.
 
 use std::fmt::{self, Display};
 

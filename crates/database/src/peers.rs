@@ -223,6 +223,8 @@ mod tests {
         peers.apply(Some(list), &configuration, &BTreeMap::new());
     }
 
+    // Guarantee (recovery): A joining member keeps its connections while it replays old membership
+    // changes.
     #[test]
     fn a_member_that_joins_keeps_the_peers_it_was_told_while_it_replays_old_lists() {
         let mut peers = Peers::new(NodeId(6), roster(900, &[4, 5, 6]), &[]);
@@ -243,6 +245,7 @@ mod tests {
         assert_eq!((peers.members(), peers.removed().count()), (roster(0, &[1]).members, 1));
     }
 
+    // Guarantee (recovery): A member that was down learns the current addresses of its peers.
     #[test]
     fn a_newer_roster_is_learned_unless_it_is_of_members_that_were_given_up() {
         let mut peers = Peers::new(NodeId(1), roster(5, &[1, 2, 3]), &[]);

@@ -138,6 +138,7 @@ mod tests {
     }
 
     proptest! {
+        // Guarantee (node): A change is applied at most once, however often it is sent.
         #[test]
         fn a_proposal_is_let_through_at_most_once(steps in prop::collection::vec(steps(), 1..200)) {
             let mut sessions = Sessions::default();
@@ -187,6 +188,7 @@ mod tests {
         }
     }
 
+    // Guarantee (node): The table that detects duplicate changes has a bounded size.
     #[test]
     fn the_table_holds_what_is_at_or_above_the_floor_and_nothing_of_earlier_lives() {
         let mut sessions = Sessions::default();

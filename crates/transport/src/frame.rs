@@ -272,6 +272,7 @@ mod tests {
             prop_assert_eq!(decoded, frames);
         }
 
+        // Guarantee (hostile): A corrupted frame is never delivered.
         #[test]
         fn a_flipped_bit_is_never_delivered(
             (kind, payload) in any_frame(),
@@ -285,6 +286,7 @@ mod tests {
             prop_assert_eq!(decoded, vec![]);
         }
 
+        // Guarantee (hostile): Arbitrary bytes on a peer connection never cause a panic.
         #[test]
         fn any_bytes_are_decoded_without_panic(input in prop::collection::vec(any::<u8>(), 0..2000)) {
             fuzz_frames(&input);
@@ -301,6 +303,7 @@ mod tests {
         }
     }
 
+    // Guarantee (hostile): Memory for a frame is allocated only as its bytes arrive.
     #[test]
     fn a_claimed_length_is_not_allocated_before_it_arrives() {
         let frame_bytes_max = 1 << 30;

@@ -100,6 +100,7 @@ mod tests {
         assert!(is_expired, "expected an expired certificate, found {outcome:?}");
     }
 
+    // Guarantee (recovery): An expired certificate cannot be used to resume a TLS session.
     #[test]
     fn an_acceptor_resumes_no_session_of_an_expired_certificate() {
         for version in [&version::TLS12, &version::TLS13] {

@@ -62,7 +62,7 @@ pub fn list_mechanisms(page: &str, sources: &[Source]) -> Result<String, String>
 fn is_mechanism(path: &str) -> bool {
     let Some(inner) = path.strip_prefix(MECHANISMS) else { return false };
     match inner.split('/').collect::<Vec<_>>()[..] {
-        [_family, file] => file != "mod.rs",
+        [_family, file] => !matches!(file, "mod.rs" | "describe.rs"),
         [_family, _mechanism, file] => file == "mod.rs",
         _ => false,
     }

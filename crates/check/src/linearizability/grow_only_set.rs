@@ -195,6 +195,8 @@ mod tests {
     use super::super::random_histories::{agree, chaos};
     use crate::specification::{Set, SetInput, SetOutput};
 
+    // Guarantee (checkers): The fast checker for grow-only sets agrees with the definition of
+    // linearizability.
     #[test]
     fn the_stages_say_what_the_definition_says_and_find_the_return_that_the_search_finds() {
         agree(&Set::default(), 3, |random| {

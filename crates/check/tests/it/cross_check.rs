@@ -142,6 +142,7 @@ fn key_value_operation() -> impl Strategy<Value = (Request, Option<Answer>)> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(2_000), failure_persistence: None, ..ProptestConfig::default() })]
 
+    // Guarantee (checkers): Linearizability verdicts for registers agree with a brute-force search.
     #[test]
     fn register_verdicts_are_those_of_the_definition(history in histories(register_operation(), 4, 9)) {
         agree(&Register { initial: 0 }, &history)?;
@@ -152,6 +153,8 @@ proptest! {
         agree(&CasRegister { initial: 0 }, &history)?;
     }
 
+    // Guarantee (checkers): Linearizability verdicts for key-value histories agree with a
+    // brute-force search.
     #[test]
     fn key_value_verdicts_are_those_of_the_definition(history in histories(key_value_operation(), 4, 7)) {
         // Without evidence, which is the plain specification, and with it, which must change no
@@ -220,6 +223,7 @@ fn online_memory_does_not_grow_with_the_run() {
     assert!(verdict.is_linearizable(), "{verdict}");
 }
 
+// Guarantee (checkers): Reaching a limit gives an unknown verdict, never a wrong one.
 #[test]
 fn a_limit_is_an_unknown_verdict_and_never_a_wrong_one() {
     for seed in 0..5 {

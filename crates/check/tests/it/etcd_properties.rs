@@ -26,6 +26,7 @@ fn broken<T: std::fmt::Debug>(result: Result<T, PropertyViolation>, sentence: &s
     assert_eq!(violation.sentence, sentence);
 }
 
+// Guarantee (checkers): The etcd checker detects gaps in revisions.
 #[test]
 fn dense_revisions() {
     revisions_are_dense(&history()).unwrap();
@@ -58,6 +59,7 @@ fn delete(span: Span, count: u64) -> AcknowledgedEffect {
     AcknowledgedEffect::Deleted { span, count }
 }
 
+// Guarantee (checkers): The etcd checker detects lost writes.
 #[test]
 fn acknowledged_writes_must_be_there() {
     let survive = |writes: &[AcknowledgedWrite]| acknowledged_writes_survive(&history(), writes);
@@ -132,6 +134,7 @@ fn watches_that_see_everything() {
     keep(WatchRun { fragmented: true, ..watch(4, halves) });
 }
 
+// Guarantee (checkers): The etcd checker detects missing and duplicated watch events.
 #[test]
 fn watches_that_do_not() {
     let breaks = |watch: WatchRun, sentence| broken(watch_misses_nothing(&history(), &watch), sentence);
@@ -191,6 +194,7 @@ fn lease(renewed_at: &[u64], end: Option<(u64, Option<u64>, bool)>) -> LeaseRun 
     }
 }
 
+// Guarantee (checkers): The etcd checker detects leases that expire early.
 #[test]
 fn leases_live_as_long_as_promised() {
     let early = |lease: LeaseRun| leases_never_expire_early(&[lease], Duration::ZERO);
@@ -235,6 +239,7 @@ fn keys_go_with_their_lease() {
     );
 }
 
+// Guarantee (checkers): The etcd checker detects replicas that have diverged.
 #[test]
 fn replicas_hold_the_same_at_the_same_index() {
     let at = |node: &str, applied_index, hash| ReplicaHash { node: node.to_owned(), applied_index, hash };

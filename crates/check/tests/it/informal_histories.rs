@@ -80,6 +80,7 @@ fn other_names_say_the_same() {
     }
 }
 
+// Guarantee (checkers): A response is matched to the invocation for the same key.
 /// The responses come in a different order than the requests, and name only their key.
 #[test]
 fn an_answer_ends_the_question_about_its_key() {
@@ -116,6 +117,7 @@ fn an_answer_ends_the_question_about_its_key() {
     );
 }
 
+// Guarantee (checkers): A history is rejected if a response matches two different invocations.
 #[test]
 fn an_answer_that_fits_two_questions_is_refused_with_their_lines() {
     is_refused(
@@ -298,6 +300,7 @@ fn operations_that_touch_are_in_the_order_of_their_client_alone() {
     is(&text(1), Worst::Broken);
 }
 
+// Guarantee (checkers): A verdict holds for every order of events that the file allows.
 /// One client's log follows another's, so only the times give the order.
 #[test]
 fn times_tell_the_order_of_lines_that_stand_otherwise() {
@@ -419,6 +422,7 @@ fn what_is_missing_is_named_with_what_is_there() {
     }
 }
 
+// Guarantee (checkers): A history with almost no responses is not reported as consistent.
 /// Nothing was answered, so nothing was found out.
 #[test]
 fn what_was_not_answered_is_not_kept() {

@@ -132,6 +132,7 @@ fn all_happened(counts: &BTreeMap<Model, [u64; 3]>, at_least: u64) {
     }
 }
 
+// Guarantee (checkers): The checkers for reads and writes agree with the definition of every model.
 #[test]
 fn histories_whose_values_tell_writes_apart_are_judged_as_the_definitions_do() {
     let counts = compare(1, cases(12_000).into(), |random| Chaos {
@@ -145,6 +146,8 @@ fn histories_whose_values_tell_writes_apart_are_judged_as_the_definitions_do() {
     assert!(counts.values().all(|[_, _, unknown]| *unknown == 0), "{counts:?}");
 }
 
+// Guarantee (checkers): The checkers for reads and writes are also correct when operations have no
+// response.
 #[test]
 fn histories_with_unanswered_operations_are_judged_as_the_definitions_do() {
     let counts = compare(2, cases(4_000).into(), |random| Chaos {
@@ -157,6 +160,8 @@ fn histories_with_unanswered_operations_are_judged_as_the_definitions_do() {
     all_happened(&counts, 20);
 }
 
+// Guarantee (checkers): If values repeat, the checkers for reads and writes may report unknown, but
+// are never wrong.
 #[test]
 fn histories_that_repeat_values_are_judged_as_the_definitions_do() {
     let counts = compare(3, cases(4_000).into(), |random| Chaos {

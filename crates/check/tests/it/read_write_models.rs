@@ -231,6 +231,7 @@ fn what_is_delivered_in_an_order_keeps_its_model() {
     }
 }
 
+// Guarantee (checkers): Each anomaly is detected by the weakest model that forbids it.
 #[test]
 fn each_planted_anomaly_is_found_by_the_weakest_model_that_forbids_it() {
     for anomaly in Anomaly::ALL {

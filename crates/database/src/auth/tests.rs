@@ -64,6 +64,7 @@ fn guarded() -> AuthState {
     state(changes)
 }
 
+// Guarantee (users): Changes to users and roles follow etcd's rules.
 #[test]
 fn changes_are_refused_as_by_etcd_and_raise_the_revision_alike() {
     use AuthError::*;
@@ -134,6 +135,8 @@ fn while_users_count_only_root_changes_them() {
     }
 }
 
+// Guarantee (users): A transaction needs permission for all its operations, including those in the
+// branch that does not run.
 #[test]
 fn each_part_of_a_change_needs_its_permission() {
     let state = guarded();
@@ -183,6 +186,7 @@ fn each_part_of_a_change_needs_its_permission() {
     assert_eq!(state.rights(&Caller::Nobody).unwrap_err(), AuthError::NoUser);
 }
 
+// Guarantee (users): Disabling authentication ends all logins.
 #[test]
 fn a_login_counts_until_the_password_changes_or_users_do_not_count_any_more() {
     let mut state = guarded();

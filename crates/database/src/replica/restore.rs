@@ -329,6 +329,7 @@ mod tests {
         Replica::open(ReplicaConfig::new(ME, GroupId(0), bootstrap), engine).unwrap()
     }
 
+    // Guarantee (users): A version without support for users refuses a store that has users.
     /// Otherwise an older program would open the store, and let any client read it.
     #[test]
     fn a_copy_with_users_needs_a_program_that_knows_them() {

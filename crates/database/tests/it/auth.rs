@@ -65,6 +65,7 @@ fn by(name: &str, operation: Operation) -> Change {
     Change::Guarded(Caller::User { name: name.to_owned(), revision: u64::MAX }, operation)
 }
 
+// Guarantee (users): The permissions for a change are checked when the change is applied.
 #[test]
 fn a_change_is_permitted_or_not_when_it_is_applied() {
     let mut log = Log::new();

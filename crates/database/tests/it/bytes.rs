@@ -160,6 +160,7 @@ proptest! {
         prop_assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
     }
 
+    // Guarantee (hostile): Arbitrary bytes in a message between nodes never cause a panic.
     /// Some of the bytes begin like ours, so that they reach more of the decoders.
     #[test]
     fn arbitrary_bytes_do_no_harm(mut bytes: Vec<u8>, begins: bool, kind in 0..6u8) {
@@ -185,6 +186,8 @@ fn raft_goes_through_with_its_group() {
     assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
 }
 
+// Guarantee (hostile): A message cannot cause a large allocation by claiming to contain many
+// changes.
 #[test]
 fn a_claim_of_many_envelopes_allocates_nothing() {
     let mut bytes = message_bytes(&Message::Forward { group: GroupId(0), envelopes: Vec::new() }).to_vec();

@@ -115,6 +115,7 @@ fn a_replaced_store_brings_its_own_leases() {
 }
 
 proptest! {
+    // Guarantee (node): A lease never expires early by the leader's clock.
     /// No lease is revoked before the time that an answer promised, and every lease without
     /// renewals is, whatever checkpoints and changes of the leader there were.
     #[test]

@@ -155,6 +155,7 @@ fn idle(replica: &mut Replica<MemoryKv>) -> Output<Node> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
+    // Guarantee (node): Batching and crashes do not affect the state of a replica.
     #[test]
     fn batches_and_crashes_leave_no_trace(log in logs(50), cuts in prop::collection::vec((0..50usize, 0..4u8, 0..9usize), 0..9)) {
         let mut whole = replica(ME, MemoryKv::new());
@@ -181,6 +182,8 @@ proptest! {
         prop_assert_eq!(state(&parts), state(&whole));
     }
 
+    // Guarantee (node): Installing a snapshot has the same effect on keys, sessions, members,
+    // leases, users and watches as applying the entries that it replaces.
     #[test]
     fn a_snapshot_stands_for_the_entries_before_it(log in logs(60), behind in 0..30usize, at in 30..60usize) {
         let (mut a, mut b) = (replica(ME, MemoryKv::new()), replica(PEER, MemoryKv::new()));
@@ -260,6 +263,7 @@ fn who_differs_from_the_majority_gets_the_alarm() {
     }
 }
 
+// Guarantee (node): A member rejects data that needs a newer version, and says so.
 #[test]
 fn what_needs_a_newer_program_is_refused_with_a_sentence() {
     let mut a = replica(ME, MemoryKv::new());
@@ -278,6 +282,7 @@ fn a_snapshot_that_is_gone_is_begun_anew() {
     assert_eq!(snapshot_job(&mut a, job), raft::Done::Unreadable { peer: PEER });
 }
 
+// Guarantee (raft): A snapshot piece that is sent again comes from the same snapshot.
 #[test]
 fn a_first_piece_that_is_sent_again_is_of_the_same_snapshot() {
     let mut a = replica(ME, MemoryKv::new());
@@ -293,6 +298,7 @@ fn a_first_piece_that_is_sent_again_is_of_the_same_snapshot() {
     assert_eq!(read(3, None).0.index, raft::Index(3), "a new snapshot has what was applied since");
 }
 
+// Guarantee (node): A damaged snapshot piece leaves the replica unchanged.
 #[test]
 fn a_damaged_piece_replaces_nothing() {
     let mut b = replica(PEER, MemoryKv::new());
@@ -324,6 +330,8 @@ fn a_sweep_does_not_run_ahead_of_what_is_durable() {
     assert!(pending < CHANGES / 10, "{pending} steps could be lost at once");
 }
 
+// Guarantee (node): Watches receive every event of a large deletion, even if a compaction follows
+// at once.
 #[test]
 fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     const KEYS: u8 = 50;

@@ -309,6 +309,8 @@ impl World {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
+    // Guarantee (node): A watch receives every event from its start revision exactly once and in
+    // order, even if its client is slow.
     #[test]
     fn each_watch_sees_exactly_its_events_in_order(steps in prop::collection::vec(steps(), 1..60)) {
         let mut world = World::default();
@@ -343,6 +345,8 @@ fn a_watch_from_the_past_is_created_before_its_events() {
     assert_eq!(events.iter().map(|event| event.kv.mod_revision).collect::<Vec<_>>(), [2, 3]);
 }
 
+// Guarantee (node): A watch that needs compacted history ends with the revision from which it can
+// restart.
 #[test]
 fn a_watch_that_needs_compacted_history_is_created_and_ends_with_the_revision_to_start_from() {
     let (mut hub, mut past, mut out) = (Hub::default(), past(9), HubOutput::new());
@@ -361,6 +365,7 @@ fn a_watch_that_needs_compacted_history_is_created_and_ends_with_the_revision_to
     );
 }
 
+// Guarantee (node): A progress notification is sent only after all affected watches have caught up.
 #[test]
 fn progress_waits_for_watches_that_are_behind_and_not_for_ones_that_were_canceled() {
     let (mut hub, past, mut out) = (Hub::default(), past(2), HubOutput::new());
@@ -376,6 +381,8 @@ fn progress_waits_for_watches_that_are_behind_and_not_for_ones_that_were_cancele
     assert_eq!(out, [(RequestId(1), canceled), (RequestId(1), progress)]);
 }
 
+// Guarantee (node): A watch client that stops reading costs a bounded queue and causes no reads of
+// history.
 #[test]
 fn a_client_that_takes_nothing_costs_its_window_and_no_reads_of_history() {
     let (mut hub, mut past, mut out) = (Hub::default(), past(0), HubOutput::new());

@@ -123,6 +123,7 @@ fn what_breaks_a_rule_of_a_stream_ends_that_stream() {
     assert_eq!(resets(kind::RST_STREAM, 0, &[0, 0, 0, 8]), Some(Code::CANCEL));
 }
 
+// Guarantee (hostile): A connection enforces its own flow-control window.
 #[test]
 fn windows_are_kept_against_a_sender_that_does_not() {
     let window = 20_000;
@@ -152,6 +153,7 @@ fn data_of_a_stream_that_was_reset_is_given_back_to_the_connection() {
     }
 }
 
+// Guarantee (hostile): A stream returns its flow-control credit however it ends.
 #[test]
 fn what_a_stream_held_is_given_back_however_it_ends() {
     let ways: [(&str, fn(&mut Peer, u32)); 5] = [
@@ -214,6 +216,7 @@ fn streams_that_are_reset_as_fast_as_opened_end_the_connection() {
     }
 }
 
+// Guarantee (hostile): A flood of frames without requests closes the connection.
 #[test]
 fn floods_of_frames_that_ask_for_nothing_end_the_connection() {
     let floods = [
@@ -240,6 +243,7 @@ fn floods_of_frames_that_ask_for_nothing_end_the_connection() {
     }
 }
 
+// Guarantee (hostile): An endless header block is rejected.
 #[test]
 fn a_header_block_that_does_not_end_is_not_gathered_for_ever() {
     for piece in [vec![0; 8_000], vec![]] {
@@ -257,6 +261,7 @@ fn a_header_block_that_does_not_end_is_not_gathered_for_ever() {
     }
 }
 
+// Guarantee (hostile): A header compression bomb is rejected without being expanded.
 #[test]
 fn a_bomb_of_references_is_refused_without_unpacking_it() {
     let mut peer = Peer::new();

@@ -154,6 +154,8 @@ fn a_server_that_goes_away_ends_what_is_open_and_takes_no_more() {
     assert!(server.http.is_done());
 }
 
+// Guarantee (hostile): A connection respects the peer's flow-control window, even when the window
+// changes.
 #[test]
 fn a_window_that_changes_meanwhile_is_kept() {
     let mut server = End::new(Connection::server(Limits::default()));
@@ -219,6 +221,7 @@ proptest! {
         exchange(&sizes, &cuts, client_window, server_window);
     }
 
+    // Guarantee (hostile): HTTP/2 input is parsed the same way however it is split into reads.
     #[test]
     fn any_cut_gives_the_same_events(cuts in prop::collection::vec(1_usize..60, 1..20)) {
         let mut client = Connection::client(Limits::default());

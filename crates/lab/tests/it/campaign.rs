@@ -20,6 +20,12 @@ fn findings() -> Findings {
     Findings::at(Path::new(env!("CARGO_MANIFEST_DIR")).join("findings/database"))
 }
 
+// Guarantee (cluster): All responses together are linearizable. Acknowledged writes are never lost,
+// and rejected requests have no effect.
+// Guarantee (cluster): No client reads or changes a key without permission, even while permissions
+// change and members fail.
+// Guarantee (cluster): After the faults end, every surviving member serves reads and writes within
+// a minute.
 #[test]
 fn a_short_campaign_finds_nothing_and_exercises_everything() {
     let known = findings().load("database").expect("findings can be read");

@@ -152,6 +152,8 @@ fn none_of(wrong: impl Iterator<Item = String>) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+// Guarantee (raft): Multi-Paxos provides one ordered log, and never contradicts an acknowledged
+// command or read.
 #[test]
 fn every_mechanism_survives_the_faults_it_claims_to_survive() {
     none_of(mechanisms().filter_map(|entry| {

@@ -15,6 +15,7 @@ fn run(length: &str) -> Run {
     DATABASE.run(DATABASE.plan(SEED, &settings), &settings).expect("a drawn plan can be run")
 }
 
+// Guarantee (cluster): The memory for checking a run does not grow with the length of the run.
 #[test]
 fn what_is_held_does_not_grow_with_the_run() {
     let (short, long) = (run("2m"), run("20m"));

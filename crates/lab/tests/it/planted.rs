@@ -28,6 +28,10 @@ fn hunt_for(bug: &'static Planted) -> Option<(u64, String)> {
     Some((report.runs, property.unwrap_or_default()))
 }
 
+// Guarantee (cluster): A hunt finds each planted bug. `synod lab describe database` lists them.
+// Guarantee (cluster): A deposed leader never expires a lease.
+// Guarantee (cluster): Reads under a leader lease are current while clock drift is within its
+// bound. A hunt finds stale reads when it is not.
 #[test]
 fn every_bug_that_is_put_back_is_found() {
     let mut missed = Vec::new();
@@ -63,6 +67,8 @@ fn no_focus_finds_anything_without_its_bug() {
     }
 }
 
+// Guarantee (cluster): The independent model of the store detects a stale read without help from
+// other checks.
 /// A stale read is usually found by its revision when it arrives. The check for linearizability
 /// must find it without that, and name the impossible answer.
 #[test]

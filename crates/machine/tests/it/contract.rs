@@ -146,6 +146,7 @@ fn shown<M: Machine + std::fmt::Debug>(effects: &[Effect<M>]) -> Vec<String> {
     effects.iter().map(|effect| format!("{effect:?}")).collect()
 }
 
+// Guarantee (simulator): The effects of a nested machine pass through its parent in order.
 #[test]
 fn a_part_acts_through_its_parent_in_order() {
     let direct = shown(&step(&mut Child, Say::All));
@@ -168,6 +169,7 @@ fn a_part_acts_through_its_parent_in_order() {
     assert_eq!(view.entries, [("part.child".to_owned(), "1".to_owned())]);
 }
 
+// Guarantee (simulator): An effect inside nested holds waits for the later ticket.
 #[test]
 fn holds_nest_and_the_later_ticket_wins() {
     let held = |effects: Vec<Effect<Child>>| -> BTreeMap<&'static str, Option<u64>> {
@@ -202,6 +204,7 @@ fn an_empty_range_of_a_timer_is_a_bug() {
     out.effects().arm("t", Duration::from_secs(2)..=Duration::from_secs(1));
 }
 
+// Guarantee (simulator): Fingerprints are the same on every platform and in every version.
 #[test]
 fn fingerprints_are_the_same_on_every_machine_and_in_every_version() {
     let of = |write: &dyn Fn(&mut Fingerprint)| {
@@ -265,6 +268,7 @@ fn trace() -> String {
     out.end(4, 0xfeed).unwrap()
 }
 
+// Guarantee (simulator): Every line of a trace is valid JSON.
 #[test]
 fn every_line_of_a_trace_is_json_and_every_send_has_one_fate() {
     let trace = trace();

@@ -13,6 +13,7 @@ fn events() -> impl Strategy<Value = Vec<(usize, Option<prop::sample::Index>, us
 }
 
 proptest! {
+    // Guarantee (simulator): The timestamps in a trace show which steps happened before which.
     #[test]
     fn stamps_say_what_happened_before_what(events in events()) {
         let mut observer = Observer::new((0..NODES).map(|node| NodeId(node as u64 + 10)));

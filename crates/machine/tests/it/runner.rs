@@ -40,6 +40,8 @@ fn act<D>(runner: &mut Runner<Puppet, D>, method: impl FnOnce(&mut Effects<'_, P
     departures(effects.into_iter().filter_map(|effect| runner.admit(effect)))
 }
 
+// Guarantee (simulator): The core of all drivers releases no held message or reply before its write
+// is durable.
 #[test]
 fn nothing_leaves_before_its_write_is_durable() {
     let mut runner: Runner<Puppet> = Runner::new(Ticket(4));

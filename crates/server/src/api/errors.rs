@@ -265,6 +265,7 @@ mod tests {
         }
     }
 
+    // Guarantee (api): Only errors that are worth retrying have the code Unavailable.
     #[test]
     fn retryable_refusals_are_unavailable() {
         // Clients retry on this code, so a final refusal must not have it.

@@ -231,6 +231,8 @@ mod tests {
         [Job::Apply { group: GroupId::default(), boot: 1, entries: vec![entry; count] }]
     }
 
+    // Guarantee (api): A change of unbounded cost is never applied on the thread that sends
+    // heartbeats.
     /// The core sends no heartbeats while it applies.
     #[test]
     fn changes_of_unbounded_cost_are_left_to_the_thread_of_apply() {

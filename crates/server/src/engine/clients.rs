@@ -129,6 +129,7 @@ mod tests {
         [(RequestId(id), ClientResponse::Reply(Reply::Completed))]
     }
 
+    // Guarantee (api): Each request gets exactly one response.
     #[test]
     fn each_client_gets_its_answer_once() {
         let clients = Clients::default();
@@ -160,6 +161,7 @@ mod tests {
         assert_eq!(told, [output(1), output(2)]);
     }
 
+    // Guarantee (api): No request is left waiting when a member stops.
     #[test]
     fn after_the_end_nobody_waits_in_vain() {
         let clients = Clients::default();

@@ -448,6 +448,7 @@ mod tests {
     use super::*;
     use crate::engine::PeerMember;
 
+    // Guarantee (node): A real member sends a vote only after the vote is on its disk.
     /// The test plays member 2, and asks member 1 for its vote while that member's disk hangs.
     #[test]
     fn a_vote_leaves_only_when_it_is_durable() {

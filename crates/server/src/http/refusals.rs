@@ -64,6 +64,7 @@ impl Refusals {
 mod tests {
     use super::*;
 
+    // Guarantee (hostile): The log gives the reason for each refused connection.
     #[test]
     fn each_reason_is_said_once_in_a_while_for_each_address() {
         let refusals = Refusals::default();
@@ -78,6 +79,7 @@ mod tests {
         assert_eq!(note(one, "expired 600 s ago", 600), Some(2), "it says how often it was silent");
     }
 
+    // Guarantee (hostile): A port scanner cannot fill the log.
     #[test]
     fn a_scanner_of_many_addresses_fills_no_disk() {
         let refusals = Refusals::default();

@@ -121,6 +121,8 @@ async fn is_whole(channel: &Channel) {
     assert_eq!((lease.granted_ttl, &*lease.keys), (100_000, &[Bytes::from_static(b"/leased")][..]));
 }
 
+// Guarantee (store): The data directory of every released version can be opened, read at any
+// revision, and written.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_data_of_every_released_version_are_read_and_go_on() {
     for version in versions() {
@@ -140,6 +142,7 @@ async fn the_data_of_every_released_version_are_read_and_go_on() {
     }
 }
 
+// Guarantee (store): A snapshot from every released version can be restored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_of_every_released_version_is_restored() {
     for version in versions() {

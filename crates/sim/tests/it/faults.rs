@@ -84,6 +84,7 @@ fn a_fifo_network_keeps_order() {
     assert!(world.view().machines().all(|(_, machine)| machine.disorder == 0 && machine.beats_sent > 30));
 }
 
+// Guarantee (simulator): A run that breaks a machine's assumptions is either rejected or labelled.
 #[test]
 fn a_world_that_breaks_a_need_is_refused_or_labelled() {
     let mut plan = plan(1, "");

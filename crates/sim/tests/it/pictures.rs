@@ -63,6 +63,7 @@ impl std::fmt::Write for Shared {
     }
 }
 
+// Guarantee (simulator): A trace contains every step, and exactly one fate for every message.
 #[test]
 fn a_trace_has_every_record_with_stamps_and_every_fate_once() {
     let mut world = story();

@@ -11,6 +11,7 @@ const HOSTILE: &str =
     "at 0.5s crash n1 for 0.3s\nat 0.7s partition n1 n2 | n3 for 0.5s\nat 1s pause n2 for 0.2s
 at 1.4s crash-at-sync n3 for 0.1s\nat 1.6s drift n1 -300ppm\nat 1.7s kill n2 for 0.1s\nat 2s reset n1 n3";
 
+// Guarantee (simulator): The same seed always produces the same run.
 #[test]
 fn a_run_replays() {
     let mut hostile = plan(5, HOSTILE);
@@ -51,6 +52,7 @@ fn a_fingerprint_is_the_hash_of_all_records() {
     assert_eq!(hasher.finish(), run.fingerprint);
 }
 
+// Guarantee (simulator): A hunt detects a machine that is not deterministic.
 #[test]
 fn an_impure_subject_is_found_out() {
     let count = std::sync::atomic::AtomicU64::new(0);
@@ -63,6 +65,7 @@ fn an_impure_subject_is_found_out() {
     assert!(found.violation.sentence.contains("one run reached"), "{}", found.violation.sentence);
 }
 
+// Guarantee (simulator): The simulator detects a driver that releases held effects too early.
 #[test]
 fn a_driver_that_leaks_held_effects_is_found() {
     let mut plan = plan(1, HOSTILE);
@@ -71,6 +74,7 @@ fn a_driver_that_leaks_held_effects_is_found() {
     assert_eq!(found.violation.property, "held effects");
 }
 
+// Guarantee (simulator): The simulator detects a log that accepts torn writes.
 #[test]
 fn a_log_that_accepts_torn_tails_is_found() {
     let found = (0..20).find_map(|seed| {
@@ -82,6 +86,7 @@ fn a_log_that_accepts_torn_tails_is_found() {
     assert_eq!(found.expect("within 20 seeds").violation.property, "log integrity");
 }
 
+// Guarantee (simulator): A lack of progress after the faults have ended is reported as a violation.
 #[test]
 fn no_progress_after_the_heal_violates_liveness() {
     let mut plan = plan(1, "at 1s crash n1\nat 1s crash n2\nat 1s crash n3");
@@ -95,6 +100,7 @@ fn no_progress_after_the_heal_violates_liveness() {
     assert_eq!((found.violation.property.as_str(), found.phase), ("liveness", Phase::Heal));
 }
 
+// Guarantee (simulator): A run in which nothing happened does not count as a success.
 #[test]
 fn a_run_that_exercised_nothing_says_so() {
     let silent = |plan: &Plan| Ledger::<false> { silent: true, nodes: 1, ..Ledger::new(plan) };
@@ -121,6 +127,7 @@ fn a_plan_with_unknown_nodes_is_refused() {
     assert_eq!(error, PlanError::UnknownNode { fault: "at 1s crash n9".to_owned(), node: NodeId(9) });
 }
 
+// Guarantee (simulator): A panic in a machine is reported as a violation, with its message.
 #[test]
 fn a_panic_of_a_machine_is_a_violation_with_its_words() {
     let poisonous = |plan: &Plan| Ledger::<false> { poisonous: true, ..Ledger::new(plan) };

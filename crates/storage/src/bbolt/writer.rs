@@ -289,6 +289,8 @@ mod tests {
             prop_assert!(read(&bytes).is_err());
         }
 
+        // Guarantee (store): A damaged etcd file causes an error that gives the location of the
+        // damage.
         /// A file with a valid meta page gives entries or an error, whatever its other pages
         /// contain.
         #[test]
@@ -343,6 +345,7 @@ mod tests {
         assert!(read(&file).is_ok(), "the second page is found without the first");
     }
 
+    // Guarantee (store): A cycle in the pages of an etcd file cannot cause an endless loop.
     /// A branch whose children are the branch itself.
     #[test]
     fn a_walk_in_a_circle_ends() {

@@ -248,6 +248,8 @@ mod tests {
     }
 
     proptest! {
+        // Guarantee (store): The count of a range is exact, although most of its keys are not
+        // scanned.
         /// Whatever operations came before, the count of any span is right.
         #[test]
         fn counts_are_those_of_a_set(

@@ -385,6 +385,7 @@ mod tests {
             let _ = Operation::decode(changed.into());
         }
 
+        // Guarantee (hostile): Arbitrary bytes in an operation never cause a panic.
         #[test]
         fn arbitrary_bytes_do_no_harm(tag in 0u8..6, bytes: Vec<u8>) {
             let bytes = [&[VERSION, tag][..], &bytes].concat();

@@ -316,6 +316,7 @@ mod tests {
     use super::*;
 
     proptest! {
+        // Guarantee (hostile): Arbitrary bytes in a snapshot never cause a panic.
         /// This holds even if the checksum is right.
         #[test]
         fn arbitrary_bytes_do_no_harm(mut bytes: Vec<u8>, versioned: bool) {

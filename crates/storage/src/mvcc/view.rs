@@ -134,6 +134,8 @@ mod tests {
         mvcc::{Events, KeyRange, Operation, PutRequest, SnapshotCursor, Store},
     };
 
+    // Guarantee (store): A view that contains data newer than itself is rejected, and is never sent
+    // to a follower.
     /// An engine whose snapshots change would combine the state of one store with the entries of a
     /// later one.
     #[test]

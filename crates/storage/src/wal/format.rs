@@ -396,6 +396,7 @@ mod tests {
         }
     }
 
+    // Guarantee (log): A log in an unknown format version is rejected, not misread.
     #[test]
     fn an_unknown_version_is_named_not_misread() {
         let mut area = header().encode();
@@ -433,6 +434,7 @@ mod tests {
             prop_assert_eq!(flipped_payload_bit(payload.len(), before ^ crc32fast::hash(&payload)), Some(bit));
         }
 
+        // Guarantee (hostile): Arbitrary bytes in the log never cause a panic.
         #[test]
         fn decoders_take_any_bytes(
             bytes in prop::collection::vec(any::<u8>(), 0..9000),

@@ -97,6 +97,8 @@ fn opened_after(directory: &Path, spoil: impl FnOnce(&Path)) -> Result<u8, KvErr
     batches(&open(copied.path())?)
 }
 
+// Guarantee (store): After a power failure, each batch is either complete or absent, and so are all
+// batches before it.
 #[test]
 fn what_was_persisted_is_there_and_nothing_else() {
     for (persisted, cut) in (0..).zip(cut_off()) {
@@ -128,6 +130,7 @@ fn files_that_nothing_names_yet_may_hold_anything() {
     assert!(seen > 3, "expected a table and a version, found {seen} files");
 }
 
+// Guarantee (store): A damaged file never yields data that was not written.
 #[test]
 fn a_damaged_file_never_shows_what_was_not_written() {
     let cuts = cut_off();

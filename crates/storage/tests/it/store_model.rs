@@ -281,6 +281,8 @@ fn check_reads(store: &Store<MemoryKv>, model: &Model, ranges: &[KeyRange]) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
+    // Guarantee (store): Reads, writes, transactions, leases and history behave like a simple model
+    // of etcd. This includes exact counts, compaction and large deletions.
     #[test]
     fn every_store_is_the_model(
         operations in prop::collection::vec(operation(8, 30), 1..40),
@@ -371,6 +373,7 @@ mod disk {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 6, ..ProptestConfig::default() })]
 
+        // Guarantee (store): The simulated engine and the on-disk engine behave the same.
         #[test]
         fn the_engine_makes_no_difference(
             operations in prop::collection::vec(operation(8, 30), 1..40),

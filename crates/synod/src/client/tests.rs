@@ -48,6 +48,7 @@ async fn a_dead_endpoint_is_skipped_for_reads_and_writes() {
     assert_eq!(server.requests(), 2);
 }
 
+// Guarantee (api): A command skips an endpoint that hangs.
 /// The dial timeout is longer than the test, so only a second endpoint can answer.
 #[tokio::test]
 async fn an_endpoint_that_hangs_is_passed_over_for_reads_writes_and_streams() {
@@ -84,6 +85,7 @@ async fn a_connection_is_open_when_the_server_has_answered() {
     assert_eq!(failure.message.expect("said"), format!("{hanging}: no connection within 1s"));
 }
 
+// Guarantee (api): A command skips an endpoint that uses another protocol, and reports it.
 #[tokio::test]
 async fn a_port_of_something_else_is_passed_over_and_told_of() {
     let table: [(&[u8], &str); 4] = [
@@ -102,6 +104,7 @@ async fn a_port_of_something_else_is_passed_over_and_told_of() {
     }
 }
 
+// Guarantee (api): A command retries an unanswered read on another endpoint, but never a write.
 /// The first server reads the request and does not answer: a read is repeated on the second one, a
 /// write is not.
 #[tokio::test]

@@ -109,6 +109,7 @@ impl Arguments {
 mod tests {
     use super::*;
 
+    // Guarantee (api): An empty standard input never overwrites a key.
     #[test]
     fn a_value_is_read_as_it_is_and_not_from_nothing() {
         assert_eq!(read_value(&b"a\r\n"[..]), Ok(Bytes::from_static(b"a\r\n")));

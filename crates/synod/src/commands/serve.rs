@@ -169,6 +169,7 @@ fn check_files(config: &ServeConfig) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
+    // Guarantee (configuration): Damaged etcd data is rejected and left untouched.
     #[test]
     fn damaged_data_of_etcd_is_refused_and_stays() {
         let directory = tempfile::tempdir().expect("a temporary directory");

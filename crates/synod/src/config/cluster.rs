@@ -131,6 +131,8 @@ mod tests {
 
     const THREE: &str = "n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380";
 
+    // Guarantee (tls): Member ids and cluster ids depend only on the peer URLs and the cluster
+    // token.
     #[test]
     fn identities_depend_on_urls_and_token_alone() {
         let members = parse_members(THREE, "t").expect("valid");
@@ -145,6 +147,7 @@ mod tests {
         assert_ne!(cluster_id(&members, "t"), cluster_id(&other, "u"));
     }
 
+    // Guarantee (tls): Every version derives the same member ids and cluster ids.
     #[test]
     fn the_derivation_is_pinned() {
         let members = parse_members(THREE, "etcd-cluster").expect("valid");
@@ -153,6 +156,7 @@ mod tests {
         assert_eq!(format!("{:016x}", cluster_id(&members, "etcd-cluster")), "65b405513d72bc76");
     }
 
+    // Guarantee (recovery): A restored cluster gets its own cluster id.
     #[test]
     fn a_restored_cluster_has_an_id_of_its_own_for_each_file() {
         let directory = tempfile::tempdir().expect("a temporary directory");
@@ -174,6 +178,7 @@ mod tests {
         assert!(parse_members("", "t").is_err());
     }
 
+    // Guarantee (configuration): Extra commas and spaces in `--initial-cluster` are ignored.
     #[test]
     fn a_list_that_a_script_made_means_the_same() {
         let members = parse_members(THREE, "t").expect("valid");

@@ -137,6 +137,8 @@ fn pairs(settings: &str) -> impl Iterator<Item = (&str, &str)> {
     settings.split(' ').map(|setting| setting.split_once('=').expect("name=value"))
 }
 
+// Guarantee (configuration): Every setting works as a flag, as an environment variable and in a
+// configuration file.
 #[test]
 fn every_setting_works_as_flag_variable_and_line_of_a_file() {
     for (settings, effect) in EFFECTS {
@@ -161,6 +163,7 @@ fn the_table_of_effects_is_complete() {
     }
 }
 
+// Guarantee (configuration): The defaults are the same as in etcd.
 #[test]
 fn defaults_are_those_of_etcd() {
     let config = from_flags(&[]).expect("no flags are needed");
@@ -198,6 +201,8 @@ fn forms_of_go_flags() {
     assert!(from_flags(&["--name=n1", "--"]).is_ok());
 }
 
+// Guarantee (configuration): The error for an invalid value names the setting and the expected
+// value.
 #[test]
 fn wrong_values_are_named_with_what_was_expected() {
     assert_refused(&[
@@ -234,6 +239,7 @@ fn wrong_values_are_named_with_what_was_expected() {
     ]);
 }
 
+// Guarantee (configuration): An unsupported etcd setting is rejected by name.
 #[test]
 fn flags_of_etcd_that_are_missing_are_refused_by_name_from_every_source() {
     let error = from_flags(&["--discovery", "http://x"]).expect_err("unsupported");
@@ -264,6 +270,7 @@ fn every_flag_may_have_etcds_default() {
     }
 }
 
+// Guarantee (configuration): A flag takes precedence over its environment variable.
 #[test]
 fn a_flag_wins_over_its_variable_and_strange_variables_are_noted() {
     let variables = [
@@ -311,6 +318,7 @@ fn a_file_takes_numbers_switches_lists_and_tables() {
     assert_eq!(urls::join(&config.initial_cluster[1].peer_urls), "http://i:1,http://j:1");
 }
 
+// Guarantee (configuration): An error in a configuration file gives the line number.
 #[test]
 fn errors_of_a_file_name_the_line() {
     let table = [
@@ -349,6 +357,7 @@ fn unwise_settings_are_noted() {
     assert_eq!(from_flags(&["--quota-backend-bytes=-1"]).expect("valid").quota_bytes, None);
 }
 
+// Guarantee (configuration): Quotes, spaces and Windows line endings around a value are ignored.
 #[test]
 fn values_are_read_as_files_of_variables_leave_them() {
     let variables = [
@@ -440,6 +449,7 @@ fn a_directory_with_data_needs_no_initial_flags() {
     }
 }
 
+// Guarantee (configuration): Flags that contradict the data directory are ignored with a note.
 #[test]
 fn flags_that_contradict_a_directory_with_data_are_ignored_and_noted() {
     let data = directory_of_a_member();
@@ -472,6 +482,8 @@ fn another_members_directory_is_refused() {
     }
 }
 
+// Guarantee (configuration): With `--initial-cluster-state=existing`, a member joins a cluster and
+// never creates one.
 #[test]
 fn a_member_joins_a_cluster_that_exists_only_with_an_empty_directory() {
     let data = tempfile::tempdir().expect("a temporary directory");

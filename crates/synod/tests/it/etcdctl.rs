@@ -23,6 +23,8 @@ fn a_link_has_the_version_and_the_help_of_its_namesake() {
     assert!(site.ok("etcdctl completion bash").contains("_etcdctl"));
 }
 
+// Guarantee (configuration): Under the names `etcdctl` and `etcdutl`, the program uses the exit
+// codes of those tools.
 #[test]
 fn exit_codes_depend_on_the_name() {
     let site = Machine::new();

@@ -15,6 +15,7 @@ fn help_and_version_are_data() {
     assert!(machine.ok("synod --help").contains("synod dev"));
 }
 
+// Guarantee (configuration): An invalid command line gives the exit code 64.
 #[test]
 fn a_wrong_command_line_is_64() {
     let machine = Machine::new();
@@ -43,6 +44,7 @@ fn a_wrong_command_line_is_64() {
     }
 }
 
+// Guarantee (configuration): A command that reaches no endpoint gives the exit code 69.
 #[test]
 fn nobody_there_is_69() {
     let machine = Machine::new();
@@ -81,6 +83,7 @@ fn a_reader_that_leaves_is_no_panic() {
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
 }
 
+// Guarantee (configuration): A member with data starts without the flags that created its cluster.
 #[test]
 fn a_member_with_data_starts_without_the_flags_that_founded_its_cluster() {
     let machine = Machine::new();

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 
 use crate::machine::{Machine, NOTIFY, PEER, PLAIN, serve, wait_until};
 
+// Guarantee (api): A member notifies systemd when it is ready and when it stops.
 #[test]
 fn a_service_manager_is_told_when_it_is_ready_and_when_it_stops() {
     let machine = Machine::new();
@@ -26,6 +27,7 @@ fn a_service_manager_that_asks_for_it_is_told_that_the_member_is_alive() {
     manager.wait_for("WATCHDOG=1");
 }
 
+// Guarantee (node): Other users of the machine cannot read a member's files.
 #[test]
 fn what_it_writes_is_closed_to_other_users() {
     let machine = Machine::new();
@@ -85,6 +87,7 @@ fn more_idle_clients_than_the_soft_limit_of_files_hold_nobody_up() {
     machine.ok("synod put k v");
 }
 
+// Guarantee (node): A member exits on a signal even if its disk hangs.
 #[test]
 fn it_ends_though_its_disk_hangs() {
     let machine = Machine::new();
@@ -111,6 +114,7 @@ fn it_ends_though_its_disk_hangs() {
     assert!(member.log().contains("after a second signal"), "{}", member.log());
 }
 
+// Guarantee (configuration): An import extends systemd's start timeout while it makes progress.
 #[test]
 fn a_take_over_asks_for_more_time_and_a_signal_ends_it_in_order() {
     let machine = Machine::new();

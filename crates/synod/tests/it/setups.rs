@@ -124,6 +124,7 @@ fn a_member_that_lags_by_more_than_the_kept_entries_gets_a_snapshot() {
     assert_eq!(machine.ask(PLAIN2, "get k"), "k\n9\n");
 }
 
+// Guarantee (configuration): Members can switch to TLS one at a time without downtime.
 #[test]
 fn peers_change_to_tls_one_by_one() {
     let machine = Machine::new();

@@ -181,6 +181,8 @@ fn a_server_may_show_the_trusted_certificate_itself() {
     assert_eq!(meet_server(&trusting(&[&own]), &own), Ok(()));
 }
 
+// Guarantee (tls): A server's certificate is fully checked even if it is itself in the trusted
+// file.
 #[test]
 fn a_trusted_certificate_of_a_server_is_checked_as_any() {
     // The same name with another key.
@@ -208,6 +210,8 @@ fn a_client_may_show_the_trusted_certificate_itself() {
     assert_eq!(meet_client(&trusting(&[&own]), identity), Ok(()));
 }
 
+// Guarantee (tls): A client's certificate is fully checked even if it is itself in the trusted
+// file.
 #[test]
 fn a_trusted_certificate_of_a_client_is_checked_as_any() {
     let (own, other) = (authority("all", unchanged), authority("all", unchanged));
@@ -221,6 +225,7 @@ fn a_trusted_certificate_of_a_client_is_checked_as_any() {
     assert_refused(meet_client(&trusting(&[&server]), server.shown()), "InvalidPurpose");
 }
 
+// Guarantee (tls): A version 1 client certificate is accepted if a trusted CA has signed it.
 #[test]
 fn a_clients_certificate_of_version_1_is_believed_if_an_authority_signed_it() {
     let (ca, another) = (authority("ca", unchanged), authority("another", unchanged));
@@ -231,6 +236,7 @@ fn a_clients_certificate_of_version_1_is_believed_if_an_authority_signed_it() {
     assert!(matches!(wrong_key, Err(Error::InconsistentKeys(_))), "{wrong_key:?}");
 }
 
+// Guarantee (tls): A version 1 client certificate gets the same checks as any other.
 #[test]
 fn a_clients_certificate_of_version_1_is_checked_as_any() {
     let ca = authority("ca", unchanged);
@@ -309,6 +315,7 @@ fn assert_authority_not_valid(outcomes: [Result<(), Error>; 2]) {
     }
 }
 
+// Guarantee (recovery): A certificate authority is trusted only during its validity period.
 #[test]
 fn an_authority_admits_servers_and_clients_only_between_its_dates() {
     let key = KeyPair::generate().unwrap();

@@ -17,6 +17,7 @@ fn send_surely(node: &Node, to: u64, payload: &Payload) {
     });
 }
 
+// Guarantee (hostile): Frames between members arrive complete, in order and at most once.
 #[test]
 fn a_hundred_thousand_frames_arrive_in_order_both_ways() {
     const FRAMES: usize = 100_000;
@@ -120,6 +121,7 @@ fn a_peer_that_moved_is_dialed_at_its_new_address() {
     assert_eq!(elsewhere.until_frames(1), ["hello"]);
 }
 
+// Guarantee (hostile): The queue of messages for a peer is bounded.
 #[test]
 fn a_full_queue_drops_and_counts() {
     let runtime = runtime();

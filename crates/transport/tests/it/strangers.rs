@@ -52,6 +52,8 @@ fn frame(payload: &[u8]) -> Vec<u8> {
     [&encode_header(Kind::Data, [payload].into_iter())[..], payload].concat()
 }
 
+// Guarantee (hostile): A member rejects a peer that is unknown, belongs to another cluster, or
+// wants a different member.
 #[test]
 fn each_wrong_hello_is_refused_with_its_reason() {
     let (_runtime, node) = node(|_| {});
@@ -74,6 +76,7 @@ fn each_wrong_hello_is_refused_with_its_reason() {
     assert_eq!(node.counts(2).accepts, 0);
 }
 
+// Guarantee (hostile): A rejected peer learns the reason.
 #[test]
 fn a_dialer_learns_why_it_is_refused() {
     let (runtime, node) = node(|_| {});
@@ -85,6 +88,7 @@ fn a_dialer_learns_why_it_is_refused() {
     assert!(stranger.seen().links.is_empty());
 }
 
+// Guarantee (node): The cluster rejects a member that returns with a different data directory.
 #[test]
 fn a_member_with_another_directory_is_refused_and_told() {
     let homes = || Homes::new(|member| (member == 2).then_some(20));
@@ -122,6 +126,7 @@ fn half_a_hello_is_closed_after_the_timeout() {
     until_closed(stream);
 }
 
+// Guarantee (hostile): A flood of connections to the peer port cannot lock out a real member.
 #[test]
 fn a_flood_of_silent_connections_keeps_no_peer_out() {
     let (_runtime, node) = node(|config| {

@@ -148,6 +148,8 @@ fn members_of_one_authority_exchange_frames() {
     }
 }
 
+// Guarantee (tls): One self-signed certificate can serve as the CA and as the certificate of all
+// members.
 /// `certificates.rs` tests which other certificates are accepted.
 #[test]
 fn one_certificate_that_signs_itself_is_enough_for_all_members() {
@@ -179,6 +181,8 @@ fn members_may_make_their_own_certificates() {
     assert_refused(with(1, own("three")), with(2, pki.files("four")), "TLS handshake");
 }
 
+// Guarantee (tls): A member rejects an incoming peer whose certificate is from another CA.
+// Guarantee (tls): A member does not connect to a peer whose certificate is from another CA.
 #[test]
 fn a_certificate_of_another_authority_does_not_get_in() {
     let pki = Pki::new();
@@ -187,6 +191,7 @@ fn a_certificate_of_another_authority_does_not_get_in() {
     assert_refused(with(1, foreign), with(2, ours), "TLS handshake: invalid peer certificate: UnknownIssuer");
 }
 
+// Guarantee (tls): A peer's certificate must be valid for the host that was dialed.
 #[test]
 fn a_server_certificate_must_be_for_the_host_that_was_dialed() {
     let pki = Pki::new();
@@ -204,6 +209,7 @@ fn a_host_name_is_verified_as_it_was_dialed() {
     client.until_up(1);
 }
 
+// Guarantee (tls): A peer without TLS cannot connect to a peer with TLS.
 #[test]
 fn plain_and_tls_do_not_mix() {
     let pki = Pki::new();
@@ -294,6 +300,8 @@ fn bad_files_are_named_with_what_was_expected() {
     }
 }
 
+// Guarantee (tls): Peer connections use renewed certificate files, unless the new files are
+// invalid.
 #[test]
 fn renewed_files_are_used_for_new_connections_and_bad_ones_are_not() {
     let (runtime, pki, next) = (runtime(), Pki::new(), Pki::new());

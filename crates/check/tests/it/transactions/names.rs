@@ -245,6 +245,8 @@ fn names_of_cycles_of_lists_are_those_of_the_definitions() {
     names_are_right(true);
 }
 
+// Guarantee (checkers): The name of a transaction anomaly is correct for every possible order of
+// versions.
 #[test]
 fn names_of_cycles_of_registers_hold_for_every_order_of_versions() {
     names_are_right(false);

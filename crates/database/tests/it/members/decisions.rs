@@ -26,6 +26,7 @@ fn remove_at_an_election(flaws: Flaws) -> (World, Option<Reply>) {
     (world, accepted)
 }
 
+// Guarantee (recovery): A removal during an election waits until the members have responded.
 #[test]
 fn a_removal_at_an_election_waits_for_the_members_to_answer() {
     let (mut world, accepted) = remove_at_an_election(Flaws::default());
@@ -36,6 +37,8 @@ fn a_removal_at_an_election_waits_for_the_members_to_answer() {
     assert_eq!(accepted, Some(Reply::Membership(Ok(()))), "the test has no teeth");
 }
 
+// Guarantee (recovery): A member that has just failed does not count towards the majority that a
+// removal must leave.
 #[test]
 fn a_member_that_has_just_failed_does_not_count_for_a_removal() {
     let mut world = published(5);
@@ -44,6 +47,8 @@ fn a_member_that_has_just_failed_does_not_count_for_a_removal() {
     assert_eq!(world.change(leader, MembershipAction::Remove(alive)), refused(MembershipRefusal::Unhealthy));
 }
 
+// Guarantee (recovery): A removed member keeps its vote until the remaining members form a
+// majority.
 #[test]
 fn a_removed_voter_stays_while_the_others_have_no_majority() {
     let mut world = published(6);
@@ -63,6 +68,8 @@ fn a_removed_voter_stays_while_the_others_have_no_majority() {
     world.settle(&[leader, failed].into());
 }
 
+// Guarantee (recovery): A membership or alarm change takes effect only if its user is root at the
+// time when it is applied.
 #[test]
 fn members_and_alarms_are_changed_only_by_a_caller_that_is_root_when_it_is_applied() {
     let mut world = published(7);
@@ -89,6 +96,8 @@ fn members_and_alarms_are_changed_only_by_a_caller_that_is_root_when_it_is_appli
     assert_eq!(world.ask(through, removal(Caller::certified(ROOT), other)), Some(Reply::Membership(Ok(()))));
 }
 
+// Guarantee (recovery): Membership changes omit the requesting user while an older member cannot
+// read that format.
 #[test]
 fn a_change_of_members_goes_without_its_caller_while_an_older_member_is_left() {
     let mut world = published(8);
@@ -98,6 +107,7 @@ fn a_change_of_members_goes_without_its_caller_while_an_older_member_is_left() {
     assert_eq!(world.replica(leader).cluster().level, Level::MEMBERS);
 }
 
+// Guarantee (recovery): A removed member cannot raise an alarm.
 #[test]
 fn a_removed_member_raises_no_alarm() {
     let mut world = published(9);

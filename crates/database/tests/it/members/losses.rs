@@ -10,6 +10,7 @@ fn stops_with(mut world: World, expected: &str) {
     assert_stops(&[expected], || world.cluster.run(Duration::from_secs(5), |_| ()));
 }
 
+// Guarantee (recovery): A member stops if a leader contradicts its committed entries.
 #[test]
 fn a_member_ends_when_a_leader_contradicts_its_committed_entries() {
     let mut world = World::new(0, Flaws::default());
@@ -26,6 +27,7 @@ fn a_member_ends_when_a_leader_contradicts_its_committed_entries() {
     stops_with(world, "expected the leader's log to have all entries that are committed");
 }
 
+// Guarantee (recovery): A member stops if its leader relies on entries that the member has lost.
 #[test]
 fn a_member_ends_when_its_leader_counts_on_entries_that_it_has_lost() {
     let mut world = published(1);
@@ -36,6 +38,8 @@ fn a_member_ends_when_its_leader_counts_on_entries_that_it_has_lost() {
     stops_with(world, "which this member had acknowledged");
 }
 
+// Guarantee (recovery): A member on an outdated copy stops before it can give a client the result
+// of another request.
 #[test]
 fn a_member_ends_before_it_takes_the_changes_of_another_life_for_its_own() {
     let mut world = World::new(2, Flaws::default());
@@ -59,6 +63,7 @@ fn append(entries: Vec<raft::Entry>) -> Write {
     Write::Raft { group: GROUP, write: raft::Write::Append(entries) }
 }
 
+// Guarantee (recovery): A restart applies only entries that are known to be committed.
 #[test]
 fn a_replay_applies_only_entries_that_are_known_to_be_committed() {
     let publish =
@@ -82,6 +87,8 @@ fn a_replay_applies_only_entries_that_are_known_to_be_committed() {
     }
 }
 
+// Guarantee (recovery): After `--force-new-cluster`, the member is the only one in its cluster,
+// whatever its log contains.
 #[test]
 fn a_forced_member_is_the_only_one_though_its_log_has_its_own_removal() {
     let publish = |member: NodeId| {

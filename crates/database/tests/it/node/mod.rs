@@ -63,6 +63,7 @@ fn assert_waiting(driver: &Driver, proposals: usize) {
     );
 }
 
+// Guarantee (node): A node sends nothing until its boot number is durable.
 #[test]
 fn nothing_leaves_before_the_boot_number_is_durable() {
     let mut driver = Driver::new(&[ME, PEER]);
@@ -74,6 +75,7 @@ fn nothing_leaves_before_the_boot_number_is_durable() {
     assert!(matches!(driver.log().next(), Some(Write::Boot { number: 1 })));
 }
 
+// Guarantee (node): A change is acknowledged only after it is durable and applied.
 #[test]
 fn a_change_is_answered_when_it_is_durable_and_applied() {
     let mut driver = Driver::leading();
@@ -92,6 +94,7 @@ fn a_change_is_answered_when_it_is_durable_and_applied() {
     assert_waiting(&driver, 0);
 }
 
+// Guarantee (node): A replica always receives entries in log order.
 #[test]
 fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_off() {
     // With this flaw a proposal is committed in the same step.
@@ -111,6 +114,8 @@ fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_of
     assert!(matches!(driver.answers(id)[..], [Reply::Applied { revision: 2, .. }]));
 }
 
+// Guarantee (node): If a snapshot hides the result of a pending change, the client learns at once
+// that the outcome is unknown.
 #[test]
 fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     let mut driver = following();
@@ -138,6 +143,7 @@ fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     assert_waiting(&driver, 1);
 }
 
+// Guarantee (node): A change in a new format is written only when every member can read it.
 #[test]
 fn a_change_of_a_new_format_waits_until_every_member_reads_it() {
     let mut driver = following();
@@ -163,6 +169,7 @@ fn a_change_of_a_new_format_waits_until_every_member_reads_it() {
     assert_eq!(driver.ask(raise()), outdated, "another program may have come");
 }
 
+// Guarantee (node): An impossible counter value from a peer never enters the log.
 #[test]
 fn numbers_that_no_peer_can_have_reached_do_no_lasting_harm() {
     let mut driver = Driver::leading();
@@ -186,6 +193,7 @@ fn numbers_that_no_peer_can_have_reached_do_no_lasting_harm() {
     assert!(matches!(driver.ask(Command::Propose(put("k", 0)))[..], [Reply::Applied { revision: 3, .. }]));
 }
 
+// Guarantee (node): A linearizable read waits for all changes that were committed before it began.
 #[test]
 fn a_read_waits_for_what_was_committed_before_it() {
     let mut driver = Driver::leading();
@@ -197,6 +205,8 @@ fn a_read_waits_for_what_was_committed_before_it() {
     assert_eq!(found(&driver.answers(read)), Some(&b"v"[..]));
 }
 
+// Guarantee (node): A serializable read never waits, except [after a
+// crash](recovery.md#after-a-crash).
 #[test]
 fn a_serializable_read_waits_for_nothing() {
     let mut driver = Driver::new(&[ME, PEER]);
@@ -205,6 +215,7 @@ fn a_serializable_read_waits_for_nothing() {
     assert_eq!(found(&driver.ask(read)), None);
 }
 
+// Guarantee (node): A lease expires through a single log entry.
 #[test]
 fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     let mut driver = Driver::leading();
@@ -236,6 +247,7 @@ fn remaining(driver: &mut Driver, command: Command) -> Duration {
     time.remaining
 }
 
+// Guarantee (node): Each leader change extends a long lease by at most five minutes.
 #[test]
 fn a_long_lease_ends_however_often_the_leader_changes() {
     let (minute, hour) = (Duration::from_secs(60), Duration::from_secs(3_600));
@@ -269,6 +281,7 @@ fn a_long_lease_ends_however_often_the_leader_changes() {
     assert_eq!(driver.ask(Command::LeaseTime(7)), [Reply::Lease(None)]);
 }
 
+// Guarantee (node): Once a client learns that a lease has ended, it finds none of the lease's keys.
 #[test]
 fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
     let mut driver = Driver::leading();
@@ -293,6 +306,7 @@ fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
     }
 }
 
+// Guarantee (node): Acknowledged changes survive a crash.
 #[test]
 fn a_crash_keeps_what_was_acknowledged_and_begins_another_session() {
     let mut driver = Driver::leading();
@@ -311,6 +325,7 @@ fn a_crash_keeps_what_was_acknowledged_and_begins_another_session() {
     assert!(matches!(driver.ask(Command::Propose(put("k", 0)))[..], [Reply::Applied { revision: 3, .. }]));
 }
 
+// Guarantee (node): Every request ends with a result or a timeout.
 #[test]
 fn without_a_leader_requests_are_answered_when_their_time_is_up() {
     let mut driver = Driver::new(&[ME, PEER]);
@@ -329,6 +344,8 @@ fn without_a_leader_requests_are_answered_when_their_time_is_up() {
     }
 }
 
+// Guarantee (node): A response to a request from before a restart is never mistaken for a response
+// to a new request.
 #[test]
 fn an_answer_to_an_earlier_life_is_not_taken_for_one_to_this() {
     let mut driver = Driver::new(&[ME, PEER]);

@@ -53,6 +53,8 @@ fn sources(top: &str) -> Vec<(String, String)> {
     sources
 }
 
+// Guarantee (simulator): Every mechanism is tested with extreme values in each message field, and
+// must neither panic nor stop working.
 #[test]
 fn every_machine_is_tried() {
     let tests = sources("tests/it");

@@ -67,6 +67,7 @@ fn in_term(term: Term) -> Vec<Message> {
     ]
 }
 
+// Guarantee (raft): No message can exhaust the range of terms.
 /// One message with any term, to any node at any moment, neither stops the group nor uses up its
 /// terms.
 #[test]
@@ -98,6 +99,8 @@ fn no_message_uses_up_the_terms() {
     }
 }
 
+// Guarantee (raft): A member that is stuck in the highest possible term does not disturb the
+// others.
 /// A member that sends the highest possible term, again and again, does not disturb the others.
 #[test]
 fn a_member_in_the_last_term_does_not_disturb_the_others() {
@@ -127,6 +130,7 @@ fn a_member_in_the_last_term_does_not_disturb_the_others() {
     assert!(cluster::leader(&group).is_some(), "two of three elect a leader whatever the third sends");
 }
 
+// Guarantee (raft): Members reunite even after invalid messages have driven their terms far apart.
 /// Invalid messages have raised the group's term by more than one message may. A member that was
 /// down meanwhile, and one that joins, still catch up.
 #[test]
@@ -156,6 +160,7 @@ fn members_meet_again_however_far_their_terms_are_apart() {
     assert_eq!(group.reply(request), Some(&Reply::Completed));
 }
 
+// Guarantee (raft): A node never commits an entry that it does not have.
 /// A node ignores a commit index beyond its log, because its last entries may yet be replaced.
 #[test]
 fn a_commit_index_beyond_the_log_is_ignored() {
@@ -176,6 +181,7 @@ fn a_commit_index_beyond_the_log_is_ignored() {
     }
 }
 
+// Guarantee (raft): A node rejects a snapshot at an impossible position.
 /// No log could continue after these snapshots.
 #[test]
 fn a_snapshot_at_an_impossible_entry_is_refused() {

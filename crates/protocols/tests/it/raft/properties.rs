@@ -129,6 +129,7 @@ proptest! {
         prop_assert!(decode_message(cut).is_err());
     }
 
+    // Guarantee (raft): A message with a corrupted field does no harm.
     #[test]
     fn a_message_changed_anywhere_does_no_harm(message in message(), at in any::<prop::sample::Index>(), to in any::<u8>()) {
         let mut bytes = encoded(&message).to_vec();
@@ -147,6 +148,8 @@ proptest! {
         }
     }
 
+    // Guarantee (raft): During a membership change, each decision needs both the old and the new
+    // majority.
     #[test]
     fn joint_decisions_meet_those_of_either_side(
         old in btree_set((0..9u64).prop_map(NodeId), 1..7),

@@ -178,6 +178,17 @@ impl Run {
     }
 }
 
+// Guarantee (raft): Election Safety: each term has at most one leader.
+// Guarantee (raft): Leader Append-Only: a leader never changes or removes an entry in its own log.
+// Guarantee (raft): Log Matching: if two logs have an entry with the same index and term, they are
+// identical up to that entry.
+// Guarantee (raft): Leader Completeness: a new leader has every committed entry.
+// Guarantee (raft): State Machine Safety: two nodes never commit different entries at the same
+// index.
+// Guarantee (raft): A node's term and commit index never decrease.
+// Guarantee (raft): A node stores a vote or an entry on disk before it acknowledges it.
+// Guarantee (raft): A committed entry is on the disks of a majority.
+// Guarantee (raft): A group makes progress whenever a majority can communicate.
 #[test]
 fn every_invariant_holds_and_the_group_recovers() {
     let (mut notes, mut reads_served) = (BTreeMap::new(), 0);
@@ -196,6 +207,7 @@ fn every_invariant_holds_and_the_group_recovers() {
     assert!(reads_served > 0, "no read was served");
 }
 
+// Guarantee (raft): A read index covers every entry that was committed before the read began.
 /// The other known bugs are weaknesses in the laboratory.
 #[test]
 fn the_bugs_of_forwarded_reads_and_joint_changes_are_found() {

@@ -156,6 +156,15 @@ fn campaign(cluster: &mut Cluster, id: NodeId) -> Outcome<()> {
     Ok(())
 }
 
+// Guarantee (raft): A deposed leader serves no reads (script `read_stale`).
+// Guarantee (raft): A leader never commits an entry of an earlier term by counting its copies
+// (script `figure_8`).
+// Guarantee (raft): A follower behind a slow link completes its snapshot while writes continue
+// (script `snapshot_slow_link`).
+// Guarantee (raft): A follower never mixes snapshot pieces from two leaders (script
+// `snapshot_of_two_leaders`).
+// Guarantee (raft): A follower that can catch up from the log is not sent a snapshot (script
+// `snapshot_needless`).
 #[test]
 fn scripts_read_as_they_did() {
     run_scripts::<Raft, Replicas>("raft/scripts", 15);

@@ -133,6 +133,7 @@ fn multi_paxos_follows_the_scripts() {
     run_all("replicated_log/scripts", 5, || Script::<MultiPaxos>(start(&[], "")));
 }
 
+// Guarantee (raft): Raft follows the same scripts for a replicated log as Multi-Paxos.
 #[test]
 fn raft_follows_the_scripts() {
     run_all("replicated_log/scripts", 5, || Script::<Raft>(start(&[], "")));

@@ -101,6 +101,7 @@ mod tests {
         Login { token: Bytes::copy_from_slice(token.as_bytes()), user: "u".to_owned(), revision: 1 }
     }
 
+    // Guarantee (users): An unused token expires.
     #[test]
     fn a_token_dies_when_it_is_not_used() {
         let began = Instant::now();

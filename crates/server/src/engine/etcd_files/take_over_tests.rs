@@ -231,6 +231,8 @@ fn a_crash_between_the_renames_is_made_up_for() {
     assert_eq!((taken.revision, etcd.keys().len()), (None, 2));
 }
 
+// Guarantee (configuration): A member of a larger etcd cluster is imported only if it has never
+// served or if you force it.
 #[test]
 fn members_of_a_cluster_are_taken_over_if_they_never_served_or_are_forced() {
     let served = Etcd::served(3);
@@ -247,6 +249,8 @@ fn members_of_a_cluster_are_taken_over_if_they_never_served_or_are_forced() {
     assert_eq!(restored.members().len(), 3);
 }
 
+// Guarantee (configuration): An import of etcd's data includes the writes that are only in etcd's
+// log.
 #[test]
 fn writes_that_are_only_in_the_log_are_applied() {
     let mut killed = Etcd::served(1);
@@ -292,6 +296,7 @@ fn requests_that_etcd_has_refused_stay_without_effect() {
     assert_eq!(etcd.keys(), ["a=one", "b=two", "c=v"]);
 }
 
+// Guarantee (configuration): An import fails instead of dropping a change that it cannot apply.
 #[test]
 fn changes_that_cannot_be_applied_are_not_lost() {
     let mut with_role = Etcd::served(1);
@@ -426,6 +431,7 @@ fn an_etcd_that_was_killed_before_it_made_its_log_has_no_data() {
     }
 }
 
+// Guarantee (configuration): An interrupted import resumes, unless etcd has run in between.
 #[test]
 fn an_interrupted_take_over_continues_unless_etcd_has_run_since() {
     const KEYS: i64 = 200;

@@ -116,6 +116,7 @@ pub fn write<E>(bucket: &str, buckets: &mut Buckets<'_, E>, auth: &AuthState) ->
 mod tests {
     use super::*;
 
+    // Guarantee (recovery): Importing etcd's users merges multiple permissions for the same range.
     #[test]
     fn several_permissions_for_one_range_are_united() {
         let permission = |kind: Type, end: &'static str| Permission {

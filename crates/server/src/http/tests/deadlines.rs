@@ -7,6 +7,7 @@ use tonic::Code;
 use super::client::Windows;
 use super::{creation, within};
 
+// Guarantee (api): A call ends at its deadline.
 #[test]
 fn a_call_ends_at_its_deadline_and_others_go_on() {
     within(Windows::Wide, usize::MAX, async |world| {

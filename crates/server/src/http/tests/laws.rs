@@ -104,6 +104,8 @@ proptest! {
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
+    // Guarantee (hostile): No response is lost while a connection is blocked or streams are
+    // cancelled.
     #[test]
     fn nothing_owed_is_forgotten_and_windows_are_conserved(
         windows in windows(),
@@ -184,6 +186,7 @@ fn the_last_bytes_of_a_message_may_come_in_a_frame_of_their_own() {
     });
 }
 
+// Guarantee (hostile): A client that reads no responses uses a bounded amount of memory.
 #[test]
 fn who_takes_no_answers_costs_a_bound() {
     // One client stops reading its socket, the other keeps its windows closed.

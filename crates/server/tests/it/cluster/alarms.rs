@@ -21,6 +21,7 @@ async fn alarm(
     Ok(soon(maintenance.alarm(request)).await?.into_inner().alarms)
 }
 
+// Guarantee (node): A `NOSPACE` alarm applies to every member until it is cleared.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_alarm_for_space_binds_every_member_until_it_is_lowered() {
     let cluster = Cluster::start(3).await;
@@ -91,6 +92,8 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
     }
 }
 
+// Guarantee (node): A member whose data differs from the majority's is detected and stops serving
+// clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     let mut cluster = Cluster::start(3).await;
@@ -128,6 +131,7 @@ async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     assert_eq!(value(&mut kv, "a").await.unwrap(), "1");
 }
 
+// Guarantee (api): A put that would exceed the quota raises the alarm before it is rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused() {
     let mut cluster = Cluster::down(1);
@@ -147,6 +151,7 @@ async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused
     wait_for("the alarm to be lowered", async || soon(kv.put(put("b", "small"))).await.ok()).await;
 }
 
+// Guarantee (api): A corrupt member passes the liveness probe and fails the readiness probe.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_corrupt_member_lives_and_is_not_ready() {
     let cluster = Cluster::start(1).await;

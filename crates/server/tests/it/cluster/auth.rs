@@ -181,6 +181,7 @@ fn about_users() -> Vec<Row> {
     ]
 }
 
+// Guarantee (users): Each API method is available only to the users who are allowed to call it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_method_is_for_whom_it_is() {
     let cluster = Cluster::start(1).await;
@@ -224,6 +225,7 @@ fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {
     request
 }
 
+// Guarantee (users): A token is valid on every member until the password changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_of_one_member_is_good_at_all_until_the_password_changes() {
     let mut cluster = Cluster::start(3).await;
@@ -318,6 +320,8 @@ async fn add_users_to_all(cluster: &Cluster) {
     add_users(address).await;
 }
 
+// Guarantee (recovery): After a crash, a member still requires authentication and accepts no old
+// token.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_has_crashed_lets_no_stranger_in_and_knows_no_old_token() {
     let mut cluster = Cluster::start(3).await;
@@ -351,6 +355,7 @@ async fn a_member_that_has_crashed_lets_no_stranger_in_and_knows_no_old_token() 
     );
 }
 
+// Guarantee (recovery): A watch ends when its member learns late that authentication was enabled.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_when_its_member_learns_that_users_had_begun_to_count() {
     let mut cluster = Cluster::start(3).await;
@@ -373,6 +378,7 @@ async fn a_watch_ends_when_its_member_learns_that_users_had_begun_to_count() {
     assert!(!matches!(next, Ok(Some(_))), "expected the end of the stream, found {next:?}");
 }
 
+// Guarantee (recovery): Signed tokens are invalid after a restore.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn signed_tokens_of_the_original_or_of_another_cluster_do_not_count_after_a_restore() {
     let key = tempfile::NamedTempFile::new().unwrap();

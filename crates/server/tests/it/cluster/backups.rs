@@ -22,6 +22,8 @@ async fn fill(cluster: &Cluster) {
     soon(kv.put(pb::PutRequest { lease: 7, ..put("leased", "v") })).await.unwrap();
 }
 
+// Guarantee (store): A cluster that is restored from one member's backup continues from the state
+// of that backup.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_three_made_from_one_members_copy_goes_on_where_that_was() {
     let one = Cluster::start(1).await;
@@ -54,6 +56,7 @@ async fn a_cluster_of_three_made_from_one_members_copy_goes_on_where_that_was() 
     assert_eq!(three.value(follower, "new").await.unwrap(), "v");
 }
 
+// Guarantee (store): A damaged or incomplete backup cannot be restored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_that_is_damaged_or_cut_off_makes_no_member() {
     let one = Cluster::start(1).await;
@@ -111,6 +114,8 @@ async fn defragmentation_changes_nothing_that_is_seen() {
     assert_eq!(one.value(0, "key1").await.unwrap().len(), VALUE_BYTES);
 }
 
+// Guarantee (configuration): A data directory contains `member/snap/db`, and that file is rejected
+// as a backup.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_has_the_file_that_scripts_look_for_and_it_is_no_backup() {
     let one = Cluster::start(1).await;

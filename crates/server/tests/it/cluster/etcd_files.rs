@@ -56,6 +56,7 @@ async fn seen(cluster: &Cluster, member: usize, newest: i64) -> (Vec<pb::RangeRe
     (ranges, events)
 }
 
+// Guarantee (store): A snapshot in etcd's format preserves history, revisions and leases.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stock_clients_snapshot_has_history_revisions_and_leases() {
     let one = Cluster::start(1).await;

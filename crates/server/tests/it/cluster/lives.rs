@@ -42,6 +42,8 @@ pub async fn wait_until_noted(cluster: &Cluster, member: usize) {
     .await;
 }
 
+// Guarantee (recovery): A member with an empty disk gets no vote, even from a peer that has crashed
+// since it last saw that member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_disk_gets_no_vote_of_a_member_that_has_crashed() {
     let mut cluster = acquainted().await;
@@ -56,6 +58,8 @@ async fn an_empty_disk_gets_no_vote_of_a_member_that_has_crashed() {
     assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
 }
 
+// Guarantee (recovery): An outdated copy of a data directory is rejected by every peer that saw the
+// original later. An up-to-date copy is accepted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_is_admitted() {
     let mut cluster = acquainted().await;
@@ -86,6 +90,8 @@ async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_i
     assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
 }
 
+// Guarantee (recovery): After a crash, a member's reads and snapshots include every change that it
+// knew to be committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_of_a_crash_shows_its_keys_and_has_them_in_its_snapshot() {
     let mut cluster = acquainted().await;
@@ -102,6 +108,8 @@ async fn a_survivor_of_a_crash_shows_its_keys_and_has_them_in_its_snapshot() {
     assert_eq!(restore(&Cluster::down(1).config(0), file.path()).unwrap().revision, 2);
 }
 
+// Guarantee (recovery): Neither a member of the old cluster nor a leftover `--force-new-cluster`
+// flag can disrupt a restored cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_is_not_forced_and_not_ended_by_an_old_member_with_its_id() {
     let mut cluster = acquainted().await;

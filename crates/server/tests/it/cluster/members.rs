@@ -157,6 +157,7 @@ async fn one_member_becomes_two_and_a_member_that_nobody_expects_is_told() {
     assert!(!directory.exists(), "nothing is left behind");
 }
 
+// Guarantee (node): A member that was added just before a crash is still a member afterwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_was_added_shortly_before_a_crash_is_known_after_it() {
     let mut cluster = Cluster::start(3).await;
@@ -180,6 +181,7 @@ async fn who_was_added_shortly_before_a_crash_is_known_after_it() {
     assert_eq!(cluster.value(0, "k").await.unwrap(), "v");
 }
 
+// Guarantee (node): A new member serves no requests until it has heard from the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_says_nothing_before_it_has_heard_of_the_others() {
     let mut cluster = Cluster::down(3);

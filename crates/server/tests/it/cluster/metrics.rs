@@ -19,6 +19,8 @@ fn op(request: Request) -> pb::RequestOp {
     pb::RequestOp { request: Some(request) }
 }
 
+// Guarantee (api): Every member counts the operations that it applies, including those in
+// transactions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_member_counts_what_it_applies_also_in_transactions() {
     let cluster = Cluster::start(3).await;

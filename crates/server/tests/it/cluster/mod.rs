@@ -19,6 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use self::support::*;
 
+// Guarantee (node): A write that one member accepted can be read and watched on every member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_follower_took_is_read_and_watched_everywhere() {
     let cluster = Cluster::start(3).await;
@@ -47,6 +48,8 @@ async fn what_a_follower_took_is_read_and_watched_everywhere() {
     }
 }
 
+// Guarantee (node): A lease can be renewed through a follower, and its keys are deleted when it
+// ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_is_kept_alive_through_a_follower_and_its_keys_go_when_it_ends() {
     let cluster = Cluster::start(3).await;
@@ -89,6 +92,8 @@ async fn an_expired_lease_takes_its_keys_along() {
     assert!(lasted.as_secs() + 1 >= u64::try_from(ttl).unwrap(), "it ended early: {lasted:?}");
 }
 
+// Guarantee (node): A killed member restarts with its data and catches up on the writes that it
+// missed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_member_comes_back_with_its_data_and_what_it_missed() {
     let mut cluster = Cluster::start(3).await;
@@ -128,6 +133,7 @@ async fn equal_everywhere(cluster: &Cluster) {
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "replicas differ: {hashes:?}");
 }
 
+// Guarantee (node): A member shuts down cleanly and restarts with all its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_stops_in_good_order_and_starts_again() {
     let mut cluster = Cluster::start(1).await;
@@ -150,6 +156,8 @@ async fn a_members_directory_is_closed_to_other_users_whoever_made_it() {
     assert_eq!(rights(), 0o700, "as it was found open");
 }
 
+// Guarantee (node): A member refuses a data directory that belongs to another cluster, has a
+// damaged identity, or lacks its log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused() {
     let mut cluster = Cluster::start(1).await;
@@ -183,6 +191,7 @@ async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused
     assert!(matches!(again, StartError::LogLost { .. }), "found {again}");
 }
 
+// Guarantee (node): The cluster rejects a member that returns with an empty data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_comes_back_on_an_empty_directory_is_refused_by_the_others() {
     let mut cluster = Cluster::start(3).await;
@@ -200,6 +209,8 @@ async fn a_member_that_comes_back_on_an_empty_directory_is_refused_by_the_others
     assert_eq!(cluster.value(2, "k").await.unwrap(), "v");
 }
 
+// Guarantee (node): A member refuses to start if its store has lost changes that the log no longer
+// has.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_lost_its_end_is_refused_where_the_log_does_not_reach_back() {
     let mut cluster = Cluster::start(1).await;

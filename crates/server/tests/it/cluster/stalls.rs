@@ -33,6 +33,8 @@ impl Drop for Hang {
     }
 }
 
+// Guarantee (node): A leader whose disk hangs reports the problem, and another member becomes the
+// leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
     let cluster = Cluster::start(3).await;

@@ -58,6 +58,7 @@ fn writes(request: &pb::TxnRequest) -> bool {
 }
 
 proptest! {
+    // Guarantee (hostile): Arbitrary bytes from a client never cause a panic.
     #[test]
     fn arbitrary_bytes_are_refused_or_taken(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
         let bytes = Bytes::from(bytes);

@@ -27,6 +27,7 @@ async fn cut_off(server: &Server, bytes: &[u8]) {
     let _ = soon(stream.read_to_end(&mut answer)).await;
 }
 
+// Guarantee (hostile): A client that sends an incomplete request and stalls is disconnected.
 #[tokio::test]
 async fn who_says_half_of_something_is_cut_off() {
     let server = Server::with_limits(impatient()).await;
@@ -70,6 +71,7 @@ async fn nonsense_is_cut_off() {
     assert_eq!(request(server.address, "GET /health").await.0, 200);
 }
 
+// Guarantee (hostile): A client that cancels streams as fast as it opens them is disconnected.
 #[tokio::test]
 async fn who_resets_streams_as_fast_as_it_opens_them_is_cut_off() {
     let server = Server::start().await;
@@ -98,6 +100,7 @@ async fn who_resets_streams_as_fast_as_it_opens_them_is_cut_off() {
     assert_eq!(request(server.address, "GET /health").await.0, 200);
 }
 
+// Guarantee (hostile): Connections beyond the limit are closed at once.
 #[tokio::test]
 async fn connections_beyond_the_limit_are_closed_at_once() {
     let limits = Limits { connections_max: 2, ..Limits::default() };
@@ -110,6 +113,7 @@ async fn connections_beyond_the_limit_are_closed_at_once() {
     kv.put(put("a", "v")).await.unwrap();
 }
 
+// Guarantee (hostile): Requests that never end use a bounded amount of memory.
 #[tokio::test]
 async fn requests_that_never_end_hold_a_bounded_amount() {
     let limits = Limits { partial_request_bytes_max: 300_000, ..Limits::default() };

@@ -16,6 +16,7 @@ fn post(path: &str, body: &str) -> String {
     format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
+// Guarantee (api): A client that closes its sending side still receives the response.
 #[tokio::test]
 async fn a_client_that_closes_its_sending_side_is_answered() {
     let server = Server::start().await;

@@ -38,6 +38,7 @@ fn success(success: Vec<pb::RequestOp>) -> pb::TxnRequest {
     pb::TxnRequest { success, ..Default::default() }
 }
 
+// Guarantee (api): Each response header gives the cluster, the member, the revision and the term.
 #[tokio::test]
 async fn headers_tell_who_answered_at_which_revision_and_term() {
     let (server, mut kv) = start().await;
@@ -52,6 +53,8 @@ async fn headers_tell_who_answered_at_which_revision_and_term() {
     assert_eq!(old.kvs[0].value, "1");
 }
 
+// Guarantee (api): Malformed requests fail with etcd's error codes and messages, checked in etcd's
+// order.
 #[tokio::test]
 async fn malformed_requests_are_refused_in_etcds_order_and_words() {
     let (_server, mut kv) = start().await;
@@ -158,6 +161,7 @@ async fn a_transaction_has_one_revision_and_bare_headers_within() {
     assert_eq!(second.header.unwrap().revision, 2, "the branch that ran only read");
 }
 
+// Guarantee (hostile): The operations of a transaction are counted as in etcd.
 #[tokio::test]
 async fn transactions_are_counted_by_their_longest_list_and_nested_ones_by_what_is_left() {
     let (_server, mut kv) = start().await;
@@ -202,6 +206,7 @@ async fn malformed_transactions_are_refused_before_they_run() {
     kv.txn(success(vec![delete_op("a", "c"), delete_op("b", "d")])).await.unwrap();
 }
 
+// Guarantee (hostile): The size limits for requests are the same as in etcd.
 #[tokio::test]
 async fn a_request_may_have_so_many_bytes_and_a_message_a_little_more() {
     let (_server, mut kv) = start().await;
@@ -215,6 +220,7 @@ async fn a_request_may_have_so_many_bytes_and_a_message_a_little_more() {
     kv.put(put_bytes("a", 10)).await.unwrap();
 }
 
+// Guarantee (api): Only serializable reads are served without contacting other members.
 #[tokio::test]
 async fn only_serializable_reads_do_without_the_other_members() {
     let (mut server, mut kv) = start().await;
@@ -229,6 +235,7 @@ async fn only_serializable_reads_do_without_the_other_members() {
     assert!(!succeeds_at_once(kv.txn(pb::TxnRequest::default())).await);
 }
 
+// Guarantee (api): Requests that the node rejects fail with etcd's error codes and messages.
 #[test]
 fn what_the_node_refuses_has_etcds_code_and_text() {
     for (refusal, error) in [

@@ -98,6 +98,7 @@ impl Reader {
     }
 }
 
+// Guarantee (api): A large response is produced only as fast as the client reads it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_answer_is_made_as_it_is_taken() {
     let server = Server::start().await;
@@ -145,6 +146,7 @@ async fn a_large_answer_is_made_as_it_is_taken() {
     assert_eq!(answer.header.unwrap().revision, (KEYS / KEYS_PER_TXN) as i64 + 1);
 }
 
+// Guarantee (api): A large response shows the data of a single revision.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_old_revisions_and_who_goes_away() {
     let server = Server::start().await;

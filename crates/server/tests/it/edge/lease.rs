@@ -12,6 +12,7 @@ async fn start() -> (Server, LeaseClient<Channel>, Kv) {
     (server, LeaseClient::new(channel.clone()), Kv::new(channel))
 }
 
+// Guarantee (api): A lease lasts at least the minimum time to live.
 #[tokio::test]
 async fn a_lease_gets_an_identity_and_at_least_the_least_time() {
     let (_server, mut leases, _kv) = start().await;
@@ -51,6 +52,7 @@ async fn revoking_deletes_the_keys_in_one_revision() {
     assert_eq!((gone.id, gone.ttl, gone.granted_ttl), (7, -1, 0));
 }
 
+// Guarantee (api): Renewing an unknown lease returns a time to live of 0, as in etcd.
 #[tokio::test]
 async fn renewals_are_answered_one_by_one_and_an_unknown_lease_with_zero() {
     let (_server, mut leases, _kv) = start().await;

@@ -53,6 +53,8 @@ fn unknown<T: std::fmt::Debug>(answer: Result<T, Status>, text: &str) {
     assert_eq!((status.code(), status.message()), (Code::Unknown, text));
 }
 
+// Guarantee (api): A lock has one holder at a time, and waiting clients get it in the order of
+// their requests.
 #[tokio::test]
 async fn a_lock_goes_to_those_who_wait_in_their_order() {
     let (_server, channel, mut kv) = start().await;
@@ -81,6 +83,7 @@ async fn a_lock_goes_to_those_who_wait_in_their_order() {
     assert_eq!(unlock(&Bytes::from_static(b"nothing")).await.header.unwrap().revision, 6);
 }
 
+// Guarantee (api): A client that disconnects leaves the queue for a lock.
 #[tokio::test]
 async fn who_goes_away_leaves_the_line_and_the_next_does_not_notice() {
     let (server, channel, mut kv) = start().await;
@@ -122,6 +125,7 @@ async fn a_request_without_a_lease_gets_one_that_goes_with_it() {
     count(11).await;
 }
 
+// Guarantee (api): A client whose lease ends while it waits never gets the lock.
 #[tokio::test]
 async fn who_loses_the_lease_does_not_wait_on_and_does_not_win() {
     let (_server, channel, mut kv) = start().await;

@@ -43,6 +43,7 @@ async fn health_says_why_it_is_bad() {
     assert!(head.contains("allow: get"));
 }
 
+// Guarantee (api): A member that cannot serve linearizable reads fails the readiness probe.
 #[tokio::test]
 async fn a_member_that_cannot_read_through_consensus_lives_but_is_not_ready() {
     let limits = Limits { probe_timeout: Duration::from_millis(10), ..Limits::default() };

@@ -10,6 +10,8 @@ use tonic::{Request, Response, Streaming};
 
 use super::*;
 
+// Guarantee (users): Every method in the `.proto` files has a row, with its access rule, in the
+// table of methods.
 #[test]
 fn the_table_has_the_methods_of_the_protocol_files() {
     let mut described = 0;

@@ -99,6 +99,8 @@ async fn a_server_certificate_is_shown_and_no_other_asked_for() {
     }
 }
 
+// Guarantee (tls): With a trusted CA for clients, a member serves only clients whose certificates
+// that CA has signed.
 #[tokio::test]
 async fn with_an_authority_a_client_must_show_what_it_signed() {
     let authority = Authority::new();
@@ -171,6 +173,8 @@ async fn revoked_clients_and_those_with_other_names_are_refused() {
     assert!(error.contains("crl.pem") && error.contains("revocation list"), "{error}");
 }
 
+// Guarantee (users): A client certificate identifies its user over gRPC, but not over the JSON
+// gateway.
 /// etcd behaves the same, since its gateway has a certificate of its own.
 #[tokio::test]
 async fn a_certificate_names_its_user_over_grpc_and_not_over_the_gateway() {
@@ -195,6 +199,8 @@ async fn a_certificate_names_its_user_over_grpc_and_not_over_the_gateway() {
     }
 }
 
+// Guarantee (tls): The error for an invalid certificate file names the file and the expected
+// content.
 #[test]
 fn errors_name_the_file_and_what_was_expected() {
     let authority = Authority::new();
@@ -221,6 +227,8 @@ fn errors_name_the_file_and_what_was_expected() {
     says(ServerFiles { client_cert_auth: true, ..good }, &["client-cert-auth", "trusted-ca-file"]);
 }
 
+// Guarantee (tls): Client connections use renewed certificate files, unless the new files are
+// invalid.
 #[tokio::test]
 async fn renewed_files_are_shown_to_new_connections_and_bad_ones_are_not() {
     let (old, new) = (Authority::new(), Authority::new());

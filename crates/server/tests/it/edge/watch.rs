@@ -92,6 +92,8 @@ async fn identities_count_from_zero_and_a_taken_one_is_refused() {
     assert_eq!(watching.created(with_id(2)).await, 2, "it is free again");
 }
 
+// Guarantee (api): A watch id can be reused as soon as the client has requested the watch's
+// cancellation.
 #[tokio::test]
 async fn an_identity_is_free_as_soon_as_the_end_of_its_watch_was_asked_for() {
     let mut watching = Watching::start().await;
@@ -134,6 +136,7 @@ async fn an_empty_range_is_refused_in_turn_and_the_stream_goes_on() {
     assert_eq!(watching.created(all).await, 2, "an end of one zero byte is every key from there on");
 }
 
+// Guarantee (api): A watch receives its creation response before any event.
 #[tokio::test]
 async fn events_follow_the_creation_with_headers_and_what_was_asked_for() {
     let mut watching = Watching::start().await;
@@ -166,6 +169,7 @@ async fn events_follow_the_creation_with_headers_and_what_was_asked_for() {
     }
 }
 
+// Guarantee (api): A watch can start at a past or a future revision.
 #[tokio::test]
 async fn a_start_revision_is_history_or_a_promise() {
     let mut watching = Watching::start().await;
@@ -195,6 +199,8 @@ async fn a_start_revision_is_history_or_a_promise() {
     assert_eq!(seen, [(future, 6), (now, 5), (now, 6)]);
 }
 
+// Guarantee (api): A watch that starts at a compacted revision is cancelled with the compaction
+// revision.
 #[tokio::test]
 async fn a_compacted_start_is_created_then_canceled_with_the_compacted_revision() {
     let mut watching = Watching::start().await;
@@ -225,6 +231,7 @@ async fn filters_leave_out_puts_or_deletions() {
     assert_eq!((second.watch_id, second.events[0].r#type()), (deletions, EventType::Delete));
 }
 
+// Guarantee (api): The events of one revision arrive together, unless the client allows fragments.
 #[tokio::test]
 async fn a_revision_comes_whole_unless_it_is_large_and_may_be_split() {
     let mut watching = Watching::start().await;
@@ -277,6 +284,7 @@ async fn an_idle_watch_gets_the_progress_notifications_that_it_requested() {
     assert_eq!(progress.header.unwrap().revision, 1);
 }
 
+// Guarantee (hostile): The number of watches per stream is limited.
 #[tokio::test]
 async fn a_stream_has_so_many_watches_and_no_more() {
     let limits = Limits { watches_per_stream_max: 2, ..Limits::default() };
@@ -288,6 +296,7 @@ async fn a_stream_has_so_many_watches_and_no_more() {
     assert_eq!(watching.server.metrics.watchers.get(), 2);
 }
 
+// Guarantee (api): A watch client that stops reading uses bounded memory and loses no events.
 #[tokio::test]
 async fn a_client_that_does_not_read_holds_a_bounded_amount_and_loses_nothing() {
     let limits = Limits { send_buffer_bytes_max: 64 * 1024, ..Limits::default() };

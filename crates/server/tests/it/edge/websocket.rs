@@ -137,6 +137,7 @@ async fn requests_flow_again_when_the_service_has_room() {
     }
 }
 
+// Guarantee (api): A call ends when its WebSocket closes.
 #[tokio::test]
 async fn a_client_that_vanishes_stops_waiting_for_leadership() {
     let server = Server::start().await;
@@ -185,6 +186,7 @@ async fn sockets_are_closed_at_shutdown() {
     soon(stopping).await.unwrap();
 }
 
+// Guarantee (tls): A web page from another origin cannot use the token in a cookie.
 #[tokio::test]
 async fn the_token_may_be_a_subprotocol_a_header_or_the_cookie_of_an_own_page() {
     let server = Server::start().await;

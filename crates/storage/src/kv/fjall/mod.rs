@@ -571,6 +571,7 @@ mod tests {
         assert_eq!([write("a"), write("b")], [false, true]);
     }
 
+    // Guarantee (store): Installing a snapshot replaces the store atomically.
     #[test]
     fn a_switch_replaces_the_content_and_old_snapshots_stay_readable() {
         let (directory, mut kv) = create(1 << 20, false);
@@ -611,6 +612,8 @@ mod tests {
         assert_eq!(value(&open(directory.path()).unwrap(), "a"), None);
     }
 
+    // Guarantee (store): A store whose `CURRENT` file is missing or damaged is rejected, not
+    // treated as empty.
     #[test]
     fn lost_or_damaged_pointers_are_refused() {
         let directory = tempfile::tempdir().unwrap();

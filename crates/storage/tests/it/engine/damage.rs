@@ -164,6 +164,7 @@ impl Store {
     }
 }
 
+// Guarantee (recovery): A flipped bit in the store's metadata files is detected.
 #[test]
 fn each_flipped_bit_of_a_pointer_or_a_manifest_is_refused() {
     let store = Store::new(8);
@@ -212,6 +213,7 @@ fn a_table_in_the_place_of_another_is_refused() {
     }
 }
 
+// Guarantee (recovery): A missing file of the store is detected, and the error names it.
 #[test]
 fn each_missing_file_or_directory_is_refused_except_the_journal() {
     let store = Store::new(8);
@@ -226,6 +228,7 @@ fn each_missing_file_or_directory_is_refused_except_the_journal() {
     assert_eq!(accepted, [JOURNAL, "generation-4"]);
 }
 
+// Guarantee (recovery): A missing journal file never brings back old values.
 #[test]
 fn a_missing_journal_does_not_bring_old_values_back() {
     let store = Store::new(8);
@@ -267,6 +270,7 @@ fn a_keyspace_that_the_catalog_does_not_name_is_not_deleted() {
     assert!(store.refusal(renamed, "a renamed keyspace").is_some());
 }
 
+// Guarantee (recovery): Files that NFS or FUSE leave behind do no harm.
 #[test]
 fn leftovers_of_nfs_and_fuse_do_no_harm() {
     let store = Store::new(8);
@@ -288,6 +292,7 @@ fn a_leftover_stays_if_a_table_is_missing() {
     assert!(store.refusal(table, "a renamed table").is_some());
 }
 
+// Guarantee (recovery): The store never deletes an unknown file in its directory.
 #[test]
 fn a_foreign_file_or_folder_is_left_alone_or_refused_with_advice() {
     let store = Store::new(8);

@@ -45,6 +45,7 @@ fn count(kv: &FjallKv) -> u64 {
     kv.count(Space::Current, Span::ALL).unwrap()
 }
 
+// Guarantee (store): The store survives a disk that is briefly full.
 #[test]
 fn a_disk_that_is_full_for_a_moment_ends_nothing() {
     let Some((directory, mut kv)) = create_in_own_process(FjallKv::open_without_threads) else { return };
@@ -70,6 +71,7 @@ fn a_disk_that_is_full_for_a_moment_ends_nothing() {
     assert_eq!(count(&FjallKv::open(directory.path(), options()).unwrap()), 4_000);
 }
 
+// Guarantee (store): If the disk stays full, a write fails with that reason after a bounded time.
 #[test]
 fn a_writer_waits_for_a_full_disk_only_so_long_and_learns_why() {
     let Some((directory, mut kv)) = create_in_own_process(FjallKv::open_without_threads) else { return };

@@ -24,6 +24,8 @@ const STEPS: u64 = 500;
 type DiskView = View<<FjallKv as Kv>::Snapshot>;
 type MemoryView = View<<MemoryKv as Kv>::Snapshot>;
 
+// Guarantee (store): The on-disk store matches the in-memory store through flushes, merges,
+// snapshots, defragmentation, restarts, a full disk and a shortage of file descriptors.
 #[test]
 fn the_store_on_disk_is_the_store_in_memory() {
     if !is_own_process() {

@@ -63,6 +63,7 @@ fn bytes_of(directory: &Path) -> u64 {
     entries.map(|path| if path.is_dir() { bytes_of(&path) } else { fs::metadata(path).unwrap().len() }).sum()
 }
 
+// Guarantee (store): Defragmentation frees the space of all deleted and compacted data.
 #[test]
 fn a_defragmentation_gives_back_the_room_of_what_was_deleted_last() {
     let mut on_disk = OnDisk::new();
@@ -77,6 +78,7 @@ fn a_defragmentation_gives_back_the_room_of_what_was_deleted_last() {
     assert!(size < 20_000 && files < 200_000, "{size} bytes, and files of {files}, are left of {full}");
 }
 
+// Guarantee (store): Repeated defragmentation leaves only one copy of the data.
 #[test]
 fn a_defragmentation_leaves_one_copy_however_often_it_is_made() {
     let mut on_disk = OnDisk::new();
@@ -91,6 +93,7 @@ fn a_defragmentation_leaves_one_copy_however_often_it_is_made() {
     assert!(left[4] < left[0] + 5 * VALUE_BYTES, "files after each defragmentation: {left:?}");
 }
 
+// Guarantee (store): The space of obsolete data is freed automatically.
 #[test]
 fn the_room_of_dead_data_comes_back_by_itself() {
     let mut on_disk = OnDisk::new();
@@ -102,6 +105,8 @@ fn the_room_of_dead_data_comes_back_by_itself() {
     assert!(size < 3 * LAYER_BYTES, "{size} bytes for a key of one");
 }
 
+// Guarantee (store): Overwriting keys takes bounded disk space and causes a bounded amount of extra
+// writing.
 /// A few large objects that change often, among many small ones that do not.
 #[test]
 fn what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing() {

@@ -7,6 +7,7 @@ use synod_storage::{
 
 use crate::common::{apply, put, reading, transfer};
 
+// Guarantee (store): A follower that is restored from an old view ends up with the leader's data.
 /// A follower gets a view in chunks, and meanwhile the leader writes, flushes, compacts and lists.
 #[test]
 fn a_follower_made_from_an_old_view_agrees_with_the_leader() {

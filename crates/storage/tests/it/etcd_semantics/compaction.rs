@@ -12,6 +12,7 @@ fn only_forward_and_not_into_the_future() {
     assert_eq!(fixture.store.compacted(), 3);
 }
 
+// Guarantee (store): Compaction removes all obsolete versions.
 #[test]
 fn sweeping_leaves_nothing_behind_and_never_stalls() {
     let mut fixture = Fixture::new();

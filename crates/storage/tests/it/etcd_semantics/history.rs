@@ -20,6 +20,7 @@ fn events_say_what_happened_and_what_was_before() {
     assert_eq!(fixture.history(99).unwrap(), []);
 }
 
+// Guarantee (store): Watches still see a deletion at the compacted revision.
 #[test]
 fn a_deletion_at_the_compacted_revision_is_still_watchable() {
     let mut fixture = Fixture::with(&["a", "b"]);
@@ -84,6 +85,8 @@ fn check_past(fixture: &Fixture, at: &[Option<KeyValue>]) {
     }
 }
 
+// Guarantee (store): Every uncompacted revision can be read, however often its keys have changed
+// since.
 #[test]
 fn every_revision_of_a_busy_key_can_be_read_until_it_is_compacted() {
     let mut fixture = Fixture::with(&["b", "ab"]);
@@ -124,6 +127,8 @@ impl Reader for Counted {
     }
 }
 
+// Guarantee (store): An old version of a frequently written key is as cheap to read as that of any
+// other key.
 #[test]
 fn the_past_of_a_busy_key_is_as_near_as_that_of_others() {
     let mut fixture = Fixture::new();

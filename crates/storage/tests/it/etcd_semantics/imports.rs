@@ -63,6 +63,8 @@ fn run(store: &mut Store<MemoryKv>, operations: &[Operation], sweep: bool) {
 }
 
 proptest! {
+    // Guarantee (store): A store that is imported from etcd's format has the same keys, events and
+    // leases at every retained revision.
     #[test]
     fn an_imported_store_is_the_same_and_goes_on_the_same(
         before in prop::collection::vec(operation(24, 60), 1..80),

@@ -51,6 +51,7 @@ fn a_checkpoint_is_kept_until_the_lease_is_renewed_or_gone() {
     assert_eq!(fixture.store.view().lease_checkpoints().unwrap(), [], "it is another lease");
 }
 
+// Guarantee (store): Revoking a lease deletes all its keys in one revision.
 #[test]
 fn a_revoked_lease_takes_its_keys_in_one_revision() {
     let mut fixture = Fixture::with(&["free"]);

@@ -27,6 +27,7 @@ fn filled() -> (Fixture, Revision) {
     (fixture, revision)
 }
 
+// Guarantee (store): A count at an old revision reads only the changes since that revision.
 #[test]
 fn a_count_at_a_recent_revision_reads_the_changes_since() {
     let (mut fixture, revision) = filled();
@@ -46,6 +47,7 @@ fn a_count_at_a_recent_revision_reads_the_changes_since() {
     }
 }
 
+// Guarantee (store): A paged list takes linear time, also at an old revision.
 #[test]
 fn a_paged_list_takes_linear_time_however_much_was_written_since() {
     let (mut fixture, revision) = filled();

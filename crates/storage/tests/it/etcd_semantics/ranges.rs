@@ -121,6 +121,8 @@ fn keys_only_leaves_values_out_but_sorts_by_them() {
     assert!(kvs.iter().all(|kv| kv.value.is_empty() && kv.mod_revision > 0));
 }
 
+// Guarantee (store): A read at an old revision returns the data of that time, or fails if the
+// revision is compacted.
 #[test]
 fn old_revisions_answer_as_then_until_compacted() {
     let mut fixture = Fixture::with(&["a", "b"]);

@@ -9,6 +9,7 @@ fn an_empty_store_is_at_one_and_the_first_put_makes_two() {
     assert_eq!(fixture.put("a", "1").revision, 2);
 }
 
+// Guarantee (store): A request that changes nothing does not raise the revision.
 #[test]
 fn what_changes_nothing_raises_nothing() {
     let mut fixture = Fixture::with(&["a"]);
@@ -22,6 +23,8 @@ fn what_changes_nothing_raises_nothing() {
     assert_eq!(fixture.store.applied_index(), 7, "the index counts them all");
 }
 
+// Guarantee (store): A transaction raises the revision by one, and all its keys share that
+// revision.
 #[test]
 fn all_keys_of_a_transaction_share_a_revision() {
     let mut fixture = Fixture::with(&["z"]);
@@ -61,6 +64,7 @@ fn a_refused_operation_changes_the_index_only() {
     assert_eq!(after.applied_index(), before.applied_index() + 1);
 }
 
+// Guarantee (store): An entry is never applied twice.
 #[test]
 #[should_panic(expected = "expected an index beyond the applied one")]
 fn applying_an_index_twice_is_noticed() {

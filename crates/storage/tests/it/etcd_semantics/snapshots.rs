@@ -14,6 +14,8 @@ fn chunks(view: &View<synod_storage::kv::MemorySnapshot>, bytes_max: usize) -> V
     chunks
 }
 
+// Guarantee (store): A reader's view never changes, despite concurrent writes, flushes and
+// compactions.
 #[test]
 fn a_view_shows_what_was_flushed_and_never_changes() {
     let mut store = Store::open(MemoryKv::new()).unwrap();
@@ -29,6 +31,7 @@ fn a_view_shows_what_was_flushed_and_never_changes() {
     assert_eq!(read(&after)[0].value, "1");
 }
 
+// Guarantee (store): A snapshot contains all data, in pieces of bounded size.
 #[test]
 fn chunks_are_bounded_and_carry_everything() {
     let mut fixture = Fixture::with(&["a", "b", "c"]);
@@ -64,6 +67,7 @@ fn counts_do_not_travel_and_are_made_anew() {
     assert_eq!(copy.view().range(&one).unwrap().count, 3);
 }
 
+// Guarantee (store): An invalid snapshot piece is rejected and changes nothing.
 #[test]
 fn chunks_that_do_not_fit_are_refused_and_change_nothing() {
     let mut fixture = Fixture::with(&["a", "b", "c"]);
@@ -106,6 +110,7 @@ fn chunks_with_other_progress_of_a_deletion_are_refused() {
     assert!(installer.accept(&before[1]).is_ok(), "of the same view");
 }
 
+// Guarantee (store): An incomplete or outdated snapshot is never installed.
 #[test]
 fn incomplete_or_older_snapshots_are_not_installed() {
     let mut fixture = Fixture::with(&["a", "b", "c"]);

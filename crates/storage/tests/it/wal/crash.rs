@@ -143,6 +143,8 @@ impl Life {
     }
 }
 
+// Guarantee (log): Synced records survive any crash, and the log never returns a record that was
+// not written.
 #[test]
 fn no_acknowledged_record_is_lost_and_none_is_invented() {
     let cases = 1000;

@@ -46,6 +46,8 @@ fn refusal(disk: &Arc<MemoryDirectory>) -> Option<LogError> {
     reopen(disk).err()
 }
 
+// Guarantee (log): A flipped bit in acknowledged data is never served. The error names the file and
+// the offset.
 #[test]
 fn every_flipped_bit_is_repaired_or_refused_with_its_place() {
     for settled in [false, true] {
@@ -97,6 +99,7 @@ fn a_lost_sector_that_held_a_single_bit_is_a_torn_write() {
     assert!(reopen(&damaged).unwrap().1.is_empty());
 }
 
+// Guarantee (log): The log refuses to open if a segment is truncated.
 #[test]
 fn a_file_cut_at_any_byte_is_refused() {
     let (disk, _) = written(4, RECORD_BYTES, false);
@@ -111,6 +114,7 @@ fn a_file_cut_at_any_byte_is_refused() {
     }
 }
 
+// Guarantee (log): After a torn write, the log is truncated to its last complete record.
 #[test]
 fn an_unsynced_batch_torn_at_any_byte_is_cut_to_its_whole_records() {
     let (disk, mut payloads) = written(2, RECORD_BYTES, false);
@@ -184,6 +188,7 @@ fn begun_segments(disk: &Arc<MemoryDirectory>) -> Vec<String> {
     names
 }
 
+// Guarantee (log): The log refuses to open if an earlier segment is damaged.
 #[test]
 fn damage_in_an_earlier_segment_is_refused_with_its_file() {
     let (disk, _, names) = several_segments();
@@ -195,6 +200,7 @@ fn damage_in_an_earlier_segment_is_refused_with_its_file() {
     assert_eq!(file, names[1]);
 }
 
+// Guarantee (log): The log refuses to open if a segment is missing, renamed or from another log.
 #[test]
 fn a_missing_or_renamed_or_foreign_segment_is_refused() {
     let (disk, payloads, names) = several_segments();
@@ -242,6 +248,7 @@ fn remnants_behind_a_cut_never_come_back() {
     }
 }
 
+// Guarantee (log): Old records in a reused segment never reappear.
 #[test]
 fn recycled_segments_show_nothing_of_their_former_life() {
     let (disk, mut log) = create();

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 
+// Guarantee (log): After a failed sync, the log accepts no more writes.
 #[test]
 fn a_failed_sync_ends_the_log_for_ever() {
     let (disk, mut log) = create();
@@ -25,6 +26,7 @@ fn a_failed_sync_ends_the_log_for_ever() {
     assert_eq!(reopen(&disk).unwrap().1, vec![payload(0, 50)]);
 }
 
+// Guarantee (log): A failed write to the log is never retried.
 #[test]
 fn a_failed_write_ends_the_log_for_ever() {
     let (disk, mut log) = create();
@@ -36,6 +38,8 @@ fn a_failed_write_ends_the_log_for_ever() {
     assert!(reopen(&disk).unwrap().1.is_empty());
 }
 
+// Guarantee (log): If a full disk makes an overwrite fail, the log stops with that reason and keeps
+// all synced records.
 #[test]
 fn a_write_that_finds_no_room_ends_the_log_says_so_and_costs_nothing_that_was_synced() {
     let (disk, mut log) = create();
@@ -62,6 +66,7 @@ fn short_writes_are_completed() {
     assert_eq!(reopen(&disk).unwrap().1, batch);
 }
 
+// Guarantee (log): If there is no space for a new segment, only the append fails.
 #[test]
 fn a_full_disk_refuses_the_append_and_nothing_else() {
     let (disk, mut log) = create();
@@ -155,6 +160,7 @@ fn limits_are_answers_and_change_nothing() {
     assert_eq!(records, vec![largest.clone(), largest.clone(), largest, Vec::new()]);
 }
 
+// Guarantee (log): Segments are removed oldest first.
 #[test]
 fn segments_go_oldest_first_even_when_names_cannot_be_synced() {
     let (disk, mut log) = create();
@@ -182,6 +188,7 @@ fn a_segment_that_cannot_go_keeps_the_later_ones() {
     assert!(reopen(&disk.image()).unwrap().1.len() < 300);
 }
 
+// Guarantee (log): A segment is never removed while it is being read.
 #[test]
 fn nothing_is_removed_while_it_is_being_read() {
     let (disk, mut log) = create();

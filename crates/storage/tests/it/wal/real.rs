@@ -80,6 +80,7 @@ fn what_is_overwritten_stays_where_it_is() {
     }
 }
 
+// Guarantee (log): Only one process can open a log at a time.
 #[test]
 fn only_one_may_hold_a_log() {
     let directory = tempfile::tempdir().unwrap();

@@ -81,6 +81,7 @@ async fn a_watch_of_the_past_keeps_its_first_revision() {
     assert_eq!(second.created.recv().await.expect("asked").start_revision, 3);
 }
 
+// Guarantee (api): `synod watch` continues on another endpoint when a server stops responding.
 /// One server reads the request and does not answer. The next is cut off after it has confirmed the
 /// watch.
 #[tokio::test]

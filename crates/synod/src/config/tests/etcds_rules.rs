@@ -3,6 +3,7 @@
 use super::*;
 use crate::config::flags::{Question, question};
 
+// Guarantee (configuration): A zero or an empty value selects the default, as in etcd.
 #[test]
 fn zeros_and_empty_values_mean_the_default() {
     let default = from_flags(&[]).expect("valid");

@@ -63,6 +63,8 @@ fn the_purposes_of_every_certificate_in_a_chain_count() {
     }
 }
 
+// Guarantee (tls): Certificate chains are checked for dates, constraints, key usage and path
+// length, as in Go.
 #[test]
 fn a_chain_with_a_fault_is_refused() {
     let no_authority: Change = |params| params.is_ca = IsCa::ExplicitNoCa;

@@ -38,6 +38,7 @@ fn files(method: &str) -> JwtFiles {
     JwtFiles { method: method.to_owned(), ttl: Duration::from_secs(60), ..JwtFiles::default() }
 }
 
+// Guarantee (users): Changing any bit of a signed token makes it invalid.
 #[test]
 fn a_token_is_genuine_until_a_bit_of_it_changes() {
     let keys = Keys::new();
