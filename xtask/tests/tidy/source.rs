@@ -92,6 +92,8 @@ pub fn repository() -> &'static [Source] {
 fn read_repository() -> Vec<Source> {
     let mut paths = from_git().unwrap_or_else(|| from_folders(root()));
     paths.sort();
+    // During a merge, git lists a file with a conflict several times.
+    paths.dedup();
     let sources: Vec<Source> = paths
         .iter()
         .filter(|path| !path.starts_with(GENERATED))
