@@ -61,7 +61,7 @@ impl CipherSuites {
             match found {
                 Some(suite) => wished.push(*suite),
                 None if is_weak(standard) => left_out.push(name.clone()),
-                None => return Err(format!("{name:?} is no cipher suite")),
+                None => return Err(format!("{name:?} is not a known cipher suite")),
             }
         }
         let is_chosen = |suite: &SupportedCipherSuite| {
@@ -138,7 +138,7 @@ mod tests {
             choose(&["TLS_RSA_WITH_AES_128_CBC_SHA"], true, false).unwrap_err().contains("none of these")
         );
         for unknown in ["TLS_NULL", "", "ECDHE-RSA-AES128-GCM-SHA256"] {
-            assert!(choose(&[unknown], true, true).unwrap_err().contains("is no cipher suite"), "{unknown}");
+            assert!(choose(&[unknown], true, true).unwrap_err().contains("is not a known cipher suite"), "{unknown}");
         }
     }
 }

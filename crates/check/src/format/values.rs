@@ -40,7 +40,7 @@ pub(super) fn settle(entries: &mut [Entry]) -> Vec<String> {
     }
     let is_nothing = seen.nothing.filter(|_| !seen.is_nothing_given);
     if let Some(word) = &is_nothing {
-        remarks.push(format!("{word} counts as nothing, since nobody wrote it."));
+        remarks.push(format!("{word} is treated as nil, since no client wrote it."));
     }
     let are_number_keys = seen.has_number_keys && seen.has_text_keys;
     if are_numbers || is_nothing.is_some() || are_number_keys {

@@ -55,7 +55,7 @@ pub(super) fn judge(
                 Finding::Unknown { reason: format!("it is a model of transactions, and a {object} has none") }
             }
             Some(own) => own.finding.clone(),
-            None => Finding::Unknown { reason: format!("there is no checker of it for a {object}") },
+            None => Finding::Unknown { reason: format!("this model cannot be checked for a {object}") },
         });
         Explained {
             judgement: Judgement { model, finding },

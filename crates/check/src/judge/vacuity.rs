@@ -22,7 +22,7 @@ pub(super) fn keep_common(answer: &mut Answer, second: &Answer, other: &Other) {
             (Finding::Kept, Finding::Kept) | (Finding::Broken(_), Finding::Broken(_)) => continue,
             (Finding::Unknown { .. }, _) => continue,
             (_, Finding::Unknown { reason }) => reason.clone(),
-            _ => format!("it is kept or broken by what the file leaves open: {}", other.doubt),
+            _ => format!("the verdict depends on an ambiguity in the file: {}", other.doubt),
         };
         (judgement.finding, *core) = (Finding::Unknown { reason }, None);
     }

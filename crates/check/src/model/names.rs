@@ -22,7 +22,7 @@ pub enum UnknownModel {
         name: String,
     },
     /// The model is known, its parameter is not.
-    #[error("{found:?} is no parameter of {model}: expected {expected}")]
+    #[error("{found:?} is not a valid parameter of {model}: expected {expected}")]
     Parameter {
         /// The model's name.
         model: &'static str,
@@ -226,7 +226,7 @@ mod tests {
         assert!(error("causal=3").starts_with("no consistency model is called \"causal=3\""));
         assert_eq!(
             error("staleness-time=3h"),
-            "\"3h\" is no parameter of staleness-time: expected a number with a unit, as in 250us, 100ms or 2s"
+            "\"3h\" is not a valid parameter of staleness-time: expected a number with a unit, as in 250us, 100ms or 2s"
         );
         assert!(error("staleness-versions=0").contains("from 1"));
         assert!(error("staleness-time").contains("\"\" is no parameter"));

@@ -113,7 +113,7 @@ impl<'a> Budget<'a> {
     pub fn is_spent(effort: Effort<'a>) -> Option<Finding> {
         let time = effort.time.filter(|time| time.is_over())?;
         let reason =
-            format!("the time limit of {:?} was reached before this model was looked at", time.time_max);
+            format!("the time limit of {:?} was reached before this model was checked", time.time_max);
         Some(Finding::Unknown { reason })
     }
 }

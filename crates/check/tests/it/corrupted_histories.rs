@@ -28,7 +28,7 @@ fn broken_at(whole: &[u8], position: usize) -> Vec<u8> {
 
 /// An error must give the line, and say what was expected or what to do.
 fn is_helpful(refusal: &str) -> bool {
-    refusal.contains("line ") && (refusal.contains("expected") || refusal.contains("say with --spec"))
+    refusal.contains("line ") && (refusal.contains("expected") || refusal.contains("with --spec"))
 }
 
 #[test]

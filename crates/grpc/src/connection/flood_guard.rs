@@ -22,7 +22,7 @@ impl FloodGuard {
         if self.idle_frames > IDLE_FRAMES_MAX {
             return Err(Failure {
                 code: Code::ENHANCE_YOUR_CALM,
-                reason: "too many frames that ask for nothing",
+                reason: "too many frames without a request",
             });
         }
         Ok(())

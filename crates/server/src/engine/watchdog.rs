@@ -180,10 +180,10 @@ impl Watchdog {
             Part::new("segments", "the disk has not prepared the log's next segment", long, move || {
                 segments.steps()
             }),
-            Part::new("log", "the disk has not taken what the log is to keep", timeout, move || {
+            Part::new("log", "a write to the log has not completed", timeout, move || {
                 disk.disk.progress().steps()
             }),
-            Part::new("store", "the store has not written to disk what it holds", long, move || {
+            Part::new("store", "the store has not flushed its changes to disk", long, move || {
                 store.steps()
             })
             .with_retries(move || {

@@ -139,7 +139,7 @@ impl Path {
     /// Replays the path. The error says at which step the model has no such path.
     pub fn walk<M: Model>(&self, model: &M) -> Result<Walk<M>, String> {
         let lost = |step: usize, what: &str, number: usize, of: usize| {
-            format!("the path leads nowhere at step {step}: it takes {what} {number} of {of}")
+            format!("the path is invalid at step {step}: it takes {what} {number} of {of}")
         };
         let initial = model.initial();
         let state = initial.get(self.first()).cloned();

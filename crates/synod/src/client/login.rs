@@ -72,7 +72,7 @@ impl Interceptor for Token {
 pub async fn log_in(channel: transport::Channel, user: Option<&User>) -> Result<Channel, Status> {
     let Some(user) = user else { return Ok(InterceptedService::new(channel, Token(None))) };
     let token = user.token(channel.clone()).await?.map(|token| token.parse()).transpose();
-    let token = Token(token.map_err(|_| Status::internal("the server's token is no text"))?);
+    let token = Token(token.map_err(|_| Status::internal("the server's token is not valid text"))?);
     *user.last_token() = Some(token.clone());
     Ok(InterceptedService::new(channel, token))
 }

@@ -114,7 +114,7 @@ fn unknown_object(log: &Log, functions: &BTreeSet<&str>) -> String {
     } else if functions.contains("transfer") {
         "write the operations of a test of bank accounts as transactions (rw-register)"
     } else {
-        &format!("say with --spec what it is ({})", Object::names())
+        &format!("name the object with --spec ({})", Object::names())
     };
     format!("no known object has the operations {names}; {hint}")
 }
@@ -153,7 +153,7 @@ fn read_at_once(log: &Log) -> Result<Option<Object>, String> {
         (None, Some(_)) => Ok(Some(Object::Set)),
         (Some(one), Some(several)) => Err(format!(
             "the read of line {one} returned one value and that of line {several} a list, though none was \
-             written: say with --spec what it is (register or set)"
+             written: name the object with --spec (register or set)"
         )),
     }
 }

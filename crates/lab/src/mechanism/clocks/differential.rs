@@ -74,7 +74,7 @@ impl Claims for Both {
         if decoded == full {
             return Ok(());
         }
-        Err(("decoding", format!("the full vector is {full}, the differential form came to {decoded}")))
+        Err(("decoding", format!("the full vector is {full}, the differential form gives {decoded}")))
     }
 }
 

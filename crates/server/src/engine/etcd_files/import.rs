@@ -286,7 +286,7 @@ impl EtcdFile {
         let is_enabled = self.value("auth", users::ENABLED)?.is_some_and(|value| value[..] == [1]);
         if self.without_auth {
             if !changes.is_empty() {
-                notes.push("etcd's users and roles are left out: everybody may do everything.".to_owned());
+                notes.push("etcd's users and roles are left out: every client has full access.".to_owned());
             }
             return Ok(Vec::new());
         }

@@ -176,7 +176,7 @@ fn users_come_along_and_go_back() {
 fn users_are_left_out_only_if_that_is_wanted() {
     let options = RestoreOptions { without_auth: true, ..RestoreOptions::default() };
     let (_, notes, _) = restore(&snapshot(&users()), options).unwrap();
-    assert_eq!(notes, ["etcd's users and roles are left out: everybody may do everything."]);
+    assert_eq!(notes, ["etcd's users and roles are left out: every client has full access."]);
     let [enabled, ..] = users();
     let refused = error(&snapshot(&[enabled]), RestoreOptions::default());
     assert!(refused.contains("there is no user root") && refused.contains("--without-auth"), "{refused}");

@@ -105,7 +105,7 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         recorder: &mut dyn Recorder<M>,
         each: &mut dyn FnMut(Option<&State<M, H>>, Option<(&Action, Vec<u32>)>, &State<M, H>),
     ) -> Result<(), String> {
-        let lost = |step: usize| format!("the path leads nowhere at step {step}");
+        let lost = |step: usize| format!("the path is invalid at step {step}");
         let mut choices = ChoiceSequence::default();
         for _ in 0..path.first() {
             self.start(&mut choices, &mut NoRecorder);

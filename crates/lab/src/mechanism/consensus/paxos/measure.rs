@@ -17,7 +17,7 @@ const DELAY: Duration = secs(1);
 
 pub(super) const COST: Experiment = Experiment {
     name: "paxos-cost",
-    sentence: "The messages, message delays and forced writes of one decision. The only proposer is no acceptor.",
+    sentence: "The messages, message delays and forced writes of one decision. The only proposer is not an acceptor.",
     parameters: parameters![
         /// Acceptors (n), on other nodes than the proposer.
         integer("acceptors", 3, 1..=63),
