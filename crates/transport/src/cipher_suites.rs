@@ -138,7 +138,10 @@ mod tests {
             choose(&["TLS_RSA_WITH_AES_128_CBC_SHA"], true, false).unwrap_err().contains("none of these")
         );
         for unknown in ["TLS_NULL", "", "ECDHE-RSA-AES128-GCM-SHA256"] {
-            assert!(choose(&[unknown], true, true).unwrap_err().contains("is not a known cipher suite"), "{unknown}");
+            assert!(
+                choose(&[unknown], true, true).unwrap_err().contains("is not a known cipher suite"),
+                "{unknown}"
+            );
         }
     }
 }

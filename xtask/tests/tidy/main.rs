@@ -5,6 +5,7 @@
 //! what to do.
 
 mod boundaries;
+mod drivers;
 mod generated;
 mod guarantees;
 mod leftovers;
@@ -29,6 +30,11 @@ fn files_and_functions_are_short() {
 #[test]
 fn pure_code_is_pure() {
     apply(&[purity::banned_calls]);
+}
+
+#[test]
+fn every_driver_uses_the_runner() {
+    apply(&[drivers::own_sinks]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ fn run(folder: &Path) -> Output {
         .args(["run", "--quiet", "--offline"])
         .current_dir(folder)
         .env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("template"))
+        .envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_PROFILE_DEV_LTO", "off")])
         .output()
         .expect("cargo can be run")
 }

@@ -22,7 +22,9 @@ pub async fn run(backend: MemberBackend) {
         let is_quick = timeout(LEADERLESS_MIN, leaders.wait_for(Option::is_some)).await.is_ok();
         if !is_quick {
             let before = last.map_or_else(String::new, |id| format!(" since {} is lost", describe(id)));
-            tracing::warn!("there is no leader{before}: changes wait until a majority of the members is connected");
+            tracing::warn!(
+                "there is no leader{before}: changes wait until a majority of the members is connected"
+            );
             drop(leaders.wait_for(Option::is_some).await);
         }
         let leader = *leaders.borrow_and_update();

@@ -183,13 +183,11 @@ impl Watchdog {
             Part::new("log", "a write to the log has not completed", timeout, move || {
                 disk.disk.progress().steps()
             }),
-            Part::new("store", "the store has not flushed its changes to disk", long, move || {
-                store.steps()
-            })
-            .with_retries(move || {
-                let trouble = views.trouble()?;
-                Some((format!("the store fails at {}: {}", trouble.doing, trouble.cause), trouble.since))
-            }),
+            Part::new("store", "the store has not flushed its changes to disk", long, move || store.steps())
+                .with_retries(move || {
+                    let trouble = views.trouble()?;
+                    Some((format!("the store fails at {}: {}", trouble.doing, trouble.cause), trouble.since))
+                }),
             Part::new("apply", "committed entries have not been applied", long, move || {
                 apply.apply.progress().steps()
             })

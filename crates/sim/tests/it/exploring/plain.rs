@@ -116,7 +116,7 @@ fn an_eventual_property_is_checked_where_runs_end() {
 fn an_incomplete_search_is_reported_as_incomplete() {
     let bounded = Explore { states_max: 500, threads: 1, ..Explore::default() }.run(&Grid::new(100, []));
     assert!(matches!(bounded.verdict, Verdict::Incomplete(_)), "{bounded}");
-    assert!(bounded.to_string().contains("not complete: there are more than the 500 states"), "{bounded}");
+    assert!(bounded.to_string().contains("not complete: the world has more than 500 states"), "{bounded}");
     let shallow = Explore { depth_max: 10, ..Explore::default() }.run(&Grid::new(100, []));
     assert_eq!((shallow.exit_code(), shallow.counts.states), (2, 66), "{shallow}");
     let unreached = Property::sometimes("beyond", |_: &Grid, state: &(u32, u32)| state.0 == 4);
