@@ -1,10 +1,11 @@
 //! Records and other trace events as short text.
 
-use std::fmt::{self, Debug, Write};
+use std::fmt::{self, Debug};
 
 use synod_machine::{Effect, Fate, Input, Machine, Record, loss_name};
 
 use crate::TraceEvent;
+pub(crate) use crate::erased::short;
 use crate::erased::{self, Erased};
 
 /// An input.
@@ -83,31 +84,4 @@ fn write_event(event: &TraceEvent<Erased>, f: &mut fmt::Formatter<'_>) -> fmt::R
 pub(crate) fn named(what: &str, timer: &dyn Debug) -> String {
     let name = short(timer);
     if name == "()" { what.to_owned() } else { format!("{what} {name}") }
-}
-
-/// Longest text of one value.
-const SHOWN_CHARS_MAX: usize = 120;
-
-/// A value's debug form, cut off at [`SHOWN_CHARS_MAX`] without formatting the rest.
-pub(crate) fn short(value: &dyn Debug) -> String {
-    let mut cut = Cut { text: String::new(), left: SHOWN_CHARS_MAX };
-    if write!(cut, "{value:?}").is_err() {
-        cut.text.push('…');
-    }
-    cut.text
-}
-
-struct Cut {
-    text: String,
-    left: usize,
-}
-
-impl Write for Cut {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for c in text.chars() {
-            self.left = self.left.checked_sub(1).ok_or(fmt::Error)?;
-            self.text.push(c);
-        }
-        Ok(())
-    }
 }

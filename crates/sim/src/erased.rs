@@ -3,7 +3,7 @@
 //! Diagrams, timelines and trace files only print these values. They work on erased events, so that
 //! their code is compiled once, and not for every machine.
 
-use std::fmt::{self, Debug};
+use std::fmt::{self, Debug, Write};
 
 use synod_machine::{Context, Effect, Effects, Input, Machine, Needs, Record, View};
 
@@ -75,7 +75,7 @@ pub(crate) fn record<M: Machine>(record: &Record<M>, print: Print) -> Record<Era
 pub(crate) fn event<M: Machine>(event: &TraceEvent<M>) -> TraceEvent<Erased> {
     match *event {
         TraceEvent::Record { record: ref typed, role, ref kinds, ref state } => {
-            let record = record(typed, crate::display::short);
+            let record = record(typed, short);
             TraceEvent::Record { record, role, kinds: kinds.clone(), state: state.clone() }
         }
         TraceEvent::Fate { time, id, from, to, ref fate } => {
@@ -84,5 +84,32 @@ pub(crate) fn event<M: Machine>(event: &TraceEvent<M>) -> TraceEvent<Erased> {
         TraceEvent::World { time, node, kind, ref what } => {
             TraceEvent::World { time, node, kind, what: what.clone() }
         }
+    }
+}
+
+/// Longest text of one value.
+const SHOWN_CHARS_MAX: usize = 120;
+
+/// A value's debug form, cut off at [`SHOWN_CHARS_MAX`] without formatting the rest.
+pub(crate) fn short(value: &dyn Debug) -> String {
+    let mut cut = Cut { text: String::new(), left: SHOWN_CHARS_MAX };
+    if write!(cut, "{value:?}").is_err() {
+        cut.text.push('…');
+    }
+    cut.text
+}
+
+struct Cut {
+    text: String,
+    left: usize,
+}
+
+impl Write for Cut {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        for c in text.chars() {
+            self.left = self.left.checked_sub(1).ok_or(fmt::Error)?;
+            self.text.push(c);
+        }
+        Ok(())
     }
 }

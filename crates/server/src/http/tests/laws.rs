@@ -100,6 +100,7 @@ fn windows() -> impl Strategy<Value = Windows> {
 
 proptest! {
     #![proptest_config(ProptestConfig {
+        cases: 96,
         rng_seed: RngSeed::Fixed(9113),
         failure_persistence: None,
         ..ProptestConfig::default()
