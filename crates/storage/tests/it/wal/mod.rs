@@ -34,7 +34,7 @@ fn write(log: &mut Log, batch: &[Vec<u8>]) -> RecordNumber {
 
 /// Appends these records of 1,000 bytes one by one, and syncs them.
 fn fill(log: &mut Log, numbers: std::ops::Range<usize>) -> RecordNumber {
-    numbers.for_each(|number| drop(log.append(&[payload(number, 1000)]).unwrap()));
+    numbers.for_each(|number| _ = log.append(&[payload(number, 1000)]).unwrap());
     log.sync().unwrap()
 }
 

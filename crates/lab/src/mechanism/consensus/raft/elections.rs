@@ -139,7 +139,7 @@ fn figures(times: &[(Duration, bool)]) -> Vec<Measured> {
     let splits = times.iter().filter(|(_, split)| *split).count() as u64;
     let mut figures = vec![sample.mean_as("mean, ms")];
     figures.extend(
-        [5, 50, 75, 90, 95, 99].map(|p| sample.quantile_as(&format!("p{p}, ms"), f64::from(p) / 100.0)),
+        [5, 50, 75, 90, 95, 99].map(|p| sample.quantile_as(format!("p{p}, ms"), f64::from(p) / 100.0)),
     );
     figures.push(Measured::share("more than one election", splits, times.len() as u64));
     figures
