@@ -229,6 +229,6 @@ mod tests {
             "\"3h\" is not a valid parameter of staleness-time: expected a number with a unit, as in 250us, 100ms or 2s"
         );
         assert!(error("staleness-versions=0").contains("from 1"));
-        assert!(error("staleness-time").contains("\"\" is no parameter"));
+        assert!(error("staleness-time").contains("\"\" is not a valid parameter"));
     }
 }
