@@ -97,11 +97,12 @@ fn it_ends_though_its_disk_hangs() {
     wait_until(|| machine.path("a.etcd/member/wal/0000000000000002.wal").exists());
     machine.ok("mkfifo a.etcd/member/wal/preparing.tmp");
     fs::write(machine.path("value"), vec![b'v'; 1 << 20]).expect("a file");
-    let is_stalled = || member.log().contains("the disk has not taken");
+    let is_stalled = || member.log().contains("a write to the log has not completed");
     for _ in (0..100).take_while(|_| !is_stalled()) {
         let mut put = machine.start("exec synod put k <value");
         wait_until(|| is_stalled() || put.has_ended());
     }
+    assert!(is_stalled(), "{}", member.log());
     assert!(machine.http("CLIENT", "GET /livez", "").contains("503 "));
     member.terminate();
     manager.wait_for("STOPPING=1");
