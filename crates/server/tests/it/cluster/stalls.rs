@@ -50,13 +50,17 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
         let _ = soon(kv.put(put("large", &large))).await;
         let leader = cluster.running(other).backend().position().leader?;
         // A busy machine may have brought about another leader earlier.
-        let is_reported = cluster.fetch(hung, "/livez").await.contains("the disk has not taken");
+        let is_reported =
+            cluster.fetch(hung, "/livez").await.contains("a write to the log has not completed");
         (is_reported && leader != hung as u64 + 1).then_some(())
     })
     .await;
     for path in ["/livez", "/readyz", "/health"] {
         let answer = cluster.fetch(hung, path).await;
-        assert!(answer.contains("503 ") && answer.contains("the disk has not taken"), "{path}: {answer}");
+        assert!(
+            answer.contains("503 ") && answer.contains("a write to the log has not completed"),
+            "{path}: {answer}"
+        );
     }
     assert!(cluster.figure(hung, r#"synod_server_part_stalled_seconds{part="log"}"#).await > 0.0);
     soon(kv.put(put("k", "v"))).await.expect("the others go on");
