@@ -103,7 +103,8 @@
 //! group.start(client, Ntp::secondary(client, Config::default(), [server]));
 //! group.fire(client, Timer::Poll(server));
 //! group.run(Duration::from_millis(20), |_| {});
-//! let filtered = group.machine(client).unwrap().associations()[&server].filtered().expect("a sample");
+//! let associations = group.machine(client).unwrap().associations();
+//! let filtered = associations[&server].filtered().expect("a sample");
 //! assert_eq!(filtered.offset, Offset::from_nanoseconds(50_000_000));
 //! assert_eq!(filtered.delay, 0.020);
 //! ```
