@@ -178,7 +178,8 @@ impl Cluster {
         anyhow::ensure!(member.process.is_none(), "{} runs already", member.name);
         let mut words = Vec::new();
         if let Some(namespace) = &member.place.namespace {
-            // Only the network is separate: disks that are mounted or removed later must be visible.
+            // Only the network is separate: disks that are mounted or removed later must be
+            // visible.
             words.extend(["nsenter".into(), format!("--net=/run/netns/{namespace}").into()]);
         }
         words.extend(self.wrapper.iter().cloned().chain([member.program.path.clone().into()]));

@@ -37,7 +37,8 @@ pub fn output(command: &mut Command) -> anyhow::Result<String> {
     checked(command, output)
 }
 
-/// The standard output of a command that has run. Fails with its standard error unless it succeeded.
+/// The standard output of a command that has run. Fails with its standard error unless it
+/// succeeded.
 pub fn checked(command: &Command, output: std::io::Result<std::process::Output>) -> anyhow::Result<String> {
     let output = output.with_context(|| format!("cannot run {}", shown(command)))?;
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -149,7 +149,8 @@ impl<M: Machine, D> Runner<M, D> {
     }
 
     /// Records that all writes up to `ticket` are durable, and returns the actions that waited for
-    /// them. The driver carries these out, and then steps the machine with `Input::Durable(ticket)`.
+    /// them. The driver carries these out, and then steps the machine with
+    /// `Input::Durable(ticket)`.
     ///
     /// # Panics
     /// When the ticket is below an earlier one, or its write was never given to the driver.

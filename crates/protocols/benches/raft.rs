@@ -40,7 +40,7 @@ impl Group {
             group.inputs.push_back((NodeId(number), Input::Start { saved: Vec::new() }));
         }
         group.settle();
-        // Wait until the members no longer refuse votes for a leader's sake.
+        // Wait out the time in which members refuse votes because a leader may be alive.
         group.time += Duration::from_secs(10);
         group.inputs.push_back((LEADER, Input::Fire(Timer::Election)));
         group.settle();

@@ -123,7 +123,8 @@ impl Guest {
             Ok(Err(status)) if status.message().starts_with("etcdserver: permission denied") => {
                 self.shared.count("requests of the guest denied");
             }
-            // A client without a login gets another text, and a member may be down or have no leader.
+            // A client without a login gets another text, and a member may be down or have no
+            // leader.
             _ => {}
         }
     }

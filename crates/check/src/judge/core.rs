@@ -81,7 +81,7 @@ const NAMED_MAX: usize = 24;
 const KINDS_MAX: usize = 32;
 /// The relaxed condition is abandoned after so many trials in a row that refuted nothing.
 const CHEAP: Failures = Failures { unknown: 0, others: 256 };
-/// Operations before the latest ones are no longer weakened after this many undecided trials.
+/// After this many undecided trials, only the latest operations are weakened.
 const LONG_PAST: Failures = Failures { unknown: 8, others: u32::MAX };
 /// Never give up.
 const PATIENT: Failures = Failures { unknown: u32::MAX, others: u32::MAX };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// A list of [`Parameter`](super::Parameter)s, or constants for those that entries share. A row is a
-/// constructor without its last argument, or the name of a constant.
+/// A list of [`Parameter`](super::Parameter)s, or constants for those that entries share. A row is
+/// a constructor without its last argument, or the name of a constant.
 macro_rules! parameters {
     (@row $(#[doc = $line:literal])+ $kind:ident($($argument:expr),+)) => {
         $crate::entry::Parameter::$kind($($argument),+, concat!($($line),+).trim_ascii_start())

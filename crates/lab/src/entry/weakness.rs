@@ -40,7 +40,8 @@ pub enum Origin {
 pub fn nothing_more<T>(_: &mut T) {}
 
 /// The weakness of a known bug from a struct of [`flaws!`](synod_machine::flaws). It sets the
-/// parameter `bug` and any further ones: `planted!(Flaws, "reuse-ballot", SAFETY, roles = "apart")`.
+/// parameter `bug` and any further ones: `planted!(Flaws, "reuse-ballot", SAFETY, roles =
+/// "apart")`.
 #[macro_export]
 macro_rules! planted {
     ($flaws:ty, $name:literal, $violates:expr $(, $parameter:ident = $value:literal)*) => {

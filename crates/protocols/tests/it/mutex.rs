@@ -26,7 +26,8 @@ impl Stage<token_ring::Process> for Ring {
     const NOTES: Option<&[&str]> = Some(&["token_ring.refused", "token_ring.regenerated", "mutex.entered"]);
     const COMMANDS: &[&str] = &["first-token"];
 
-    /// `first-token`: the silence ends, and n1 makes the first token, which is then on its way to n2.
+    /// `first-token`: the silence ends, and n1 makes the first token, which is then on its way to
+    /// n2.
     fn run(
         world: &mut steered::World<token_ring::Process, Ring>,
         _: &str,

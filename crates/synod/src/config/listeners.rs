@@ -39,8 +39,8 @@ impl Location<'_> {
     }
 }
 
-/// One socket for each location among the URLs; a host name is no location. The unspecified addresses
-/// come last, so that they can leave IPv6 to a socket that has their port there.
+/// One socket for each location among the URLs; a host name is no location. The unspecified
+/// addresses come last, so that they can leave IPv6 to a socket that has their port there.
 pub fn sockets(urls: &[Url]) -> Vec<Socket<'_>> {
     let mut sockets: Vec<Socket<'_>> = Vec::new();
     for url in urls {

@@ -1,4 +1,5 @@
-//! Synod at its usual size and at ten times it: time and memory should grow no faster than the work.
+//! Synod at its usual size and at ten times it: time and memory should grow no faster than the
+//! work.
 
 use anyhow::{Context as _, ensure};
 use synod_api::etcdserverpb::watch_request::RequestUnion;

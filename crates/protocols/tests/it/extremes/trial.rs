@@ -131,7 +131,8 @@ impl<M: Describe<Message: Fields> + Clone> Trial<M> {
         }
     }
 
-    /// Alters each field of each kind of message, one at a time, before or after the honest message.
+    /// Alters each field of each kind of message, one at a time, before or after the honest
+    /// message.
     pub fn withstands_each_field(&self) {
         let mut run = Run::new(self, 1);
         let (mut shapes, mut tried, mut harms) = (BTreeSet::new(), 0, Vec::new());

@@ -88,7 +88,8 @@ impl Replicas {
 }
 
 impl Replica {
-    /// Goes back to the persisted state, or to the base of a new machine's log, and returns its point.
+    /// Goes back to the persisted state, or to the base of a new machine's log, and returns its
+    /// point.
     pub fn restart(&mut self, first: &Raft) -> SnapshotMeta {
         let mut persisted = std::mem::take(&mut self.persisted);
         if persisted.point.index == Index(0) {

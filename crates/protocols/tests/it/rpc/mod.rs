@@ -1,4 +1,5 @@
-//! Call semantics: scripts and extreme messages, with the client n1, the server n2 and the binder n3.
+//! Call semantics: scripts and extreme messages, with the client n1, the server n2 and the binder
+//! n3.
 
 use std::time::Duration;
 

@@ -1,21 +1,22 @@
 //! The language of the golden scripts, which steer a few machines by hand.
 //!
-//! A mechanism's description supplies its options and its clients' commands, and a [`Stage`] may add
-//! others. These commands are common to all:
+//! A mechanism's description supplies its options and its clients' commands, and a [`Stage`] may
+//! add others. These commands are common to all:
 //!
 //! - `nodes n1..n3 retry=50ms bug=reuse-ballot`: starts a group with these options.
 //! - `deliver`, `drop`, `copy`: all messages in flight, or those that `from=n1`, `to=n2`,
 //!   `kind=vote` and `count=1` name; with `order=last` the latest first.
 //! - `cut n1 n2`, `isolate n1`, `heal`; `link n1 n2 down`: n1 learns that its connection is down.
-//! - `crash n1`, with `keep=1` for a write that was not durable; `wipe n1`, `restart n1`, `sync n1`,
-//!   `work n1`.
+//! - `crash n1`, with `keep=1` for a write that was not durable; `wipe n1`, `restart n1`, `sync
+//!   n1`, `work n1`.
 //! - `fire n1 TIMER`; `pass 5s`: time passes, and timers fire; `wait 5s`: none does; `wall n1 -5s`:
 //!   its wall clock is off.
 //! - `run 5s`: time passes, timers fire, and messages arrive at once.
 //! - `choose 1`: the next choice of a machine.
 //! - `status`, `sent`, `totals`.
 //!
-//! `sync=manual`, `work=manual` and `writes=shown` can be added to any line, and hold from there on.
+//! `sync=manual`, `work=manual` and `writes=shown` can be added to any line, and hold from there
+//! on.
 //!
 //! An arrow is a message at its receipt: `n1 ─grant─▶ n2`; `✕` is one that was lost. Lines without
 //! an arrow are the replies and events of a node.
@@ -39,7 +40,8 @@ pub type Outcome<T> = Result<T, Box<dyn Error>>;
 /// The most messages or timers of one command. A command that needs more does not end.
 const EVENTS_MAX: usize = 400;
 
-/// The offset from the wall clock of a simulation to that of scripts, which begins at a round number.
+/// The offset from the wall clock of a simulation to that of scripts, which begins at a round
+/// number.
 const WALL_START_NANOS: i64 = 1_000_000 * 1_000_000_000 - EPOCH.as_nanos() as i64;
 
 /// Runs every script of a folder in this language.

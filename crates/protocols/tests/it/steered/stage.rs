@@ -71,7 +71,8 @@ pub trait Stage<M: Describe>: Default {
 
 impl<M: Describe> Stage<M> for () {}
 
-/// The environment of the nodes: it checks the description's invariants, and records lines of output.
+/// The environment of the nodes: it checks the description's invariants, and records lines of
+/// output.
 pub struct Staged<M: Describe, S> {
     pub group: Group<M>,
     pub stage: S,

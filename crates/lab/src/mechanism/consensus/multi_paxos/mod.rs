@@ -104,7 +104,8 @@ static ABOUT: About = About {
     properties: properties![
         shared::AGREEMENT,
         shared::PREFIX,
-        /// A value that a node reports as chosen is on the disks of a majority of its slot's members.
+        /// A value that a node reports as chosen is on the disks of a majority of its slot's
+        /// members.
         new("durability", "Lamport 2001, sections 2.2 and 2.5, for each slot"),
         shared::P1A,
         /// A durable vote is neither forgotten nor replaced by one of a lower ballot.

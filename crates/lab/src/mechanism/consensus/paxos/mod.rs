@@ -69,7 +69,8 @@ fn colocated(nodes: u64) -> Config {
     Config::colocated((1..=nodes).map(NodeId))
 }
 
-/// A group of proposers, acceptors and learners, in this order, given by the last node of each role.
+/// A group of proposers, acceptors and learners, in this order, given by the last node of each
+/// role.
 fn separate(proposer: u64, acceptor: u64, learner: u64) -> Config {
     let nodes = |after: u64, last: u64| (after + 1..=last).map(NodeId);
     Config::separate(nodes(0, proposer), nodes(proposer, acceptor), nodes(acceptor, learner))

@@ -168,9 +168,9 @@ pub(super) const LAN: Experiment = Experiment {
         /// Timeouts are whole multiples of this, unless it is 0s. The paper's implementation draws
         /// whole milliseconds.
         duration("tick", ms(1), ms(0)..=secs(1)),
-        /// The time of a disk write, during which a server does nothing else. An election takes five
-        /// in a row and three messages: the paper's broadcast time is roughly 15 ms, and at most
-        /// 12 ms in the quickest elections of its figure.
+        /// The time of a disk write, during which a server does nothing else. An election takes
+        /// five in a row and three messages: the paper's broadcast time is roughly 15 ms, and at
+        /// most 12 ms in the quickest elections of its figure.
         duration("write", micros(2_600), ms(0)..=secs(1)),
         /// The delay of a message.
         duration("delay", micros(200), ms(0)..=secs(10)),

@@ -66,7 +66,8 @@ fn measure(trial: &Trial<'_>) -> Result<Vec<Measured>, String> {
     Ok(figures)
 }
 
-/// Runs until dawn. Returns whether the second general was informed, and whether one attacked alone.
+/// Runs until dawn. Returns whether the second general was informed, and whether one attacked
+/// alone.
 fn attack(protocol: Protocol, loss: Odds, seed: u64) -> [bool; 2] {
     let generals = [FIRST, SECOND].map(|node| General::new(node, protocol));
     let mut driver = LeanDriver::new(seed, generals, Delay::Constant(Duration::ZERO), loss);

@@ -17,7 +17,8 @@ pub struct SideBySide {
     stores: Vec<Store>,
 }
 
-/// A replica, and the operations that its client has yet to send. A client has one operation at a time.
+/// A replica, and the operations that its client has yet to send. A client has one operation at a
+/// time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Store {
     replica: Replica,
