@@ -8,8 +8,8 @@ use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest, Request
 
 use crate::auth::AuthChange;
 use crate::types::{
-    Command, Consistency, Done, Event, GroupId, Job, LeaseTime, MemberMessage, Message, Query, Refusal,
-    Reply, ShardTimer, Timer, Write,
+    Command, Consistency, Done, Event, GroupId, GroupTimer, Job, LeaseTime, MemberMessage, Message, Query,
+    Refusal, Reply, Timer, Write,
 };
 use crate::watch::{WatchControl, WatchOutput};
 use crate::{Alarm, MemberChange, MembershipAction, MembershipChange};
@@ -113,12 +113,12 @@ impl Debug for Timer {
     }
 }
 
-impl Debug for ShardTimer {
+impl Debug for GroupTimer {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            ShardTimer::Request => "request",
-            ShardTimer::Resend => "resend",
-            ShardTimer::Lease => "lease",
+            GroupTimer::Request => "request",
+            GroupTimer::Resend => "resend",
+            GroupTimer::Lease => "lease",
         })
     }
 }

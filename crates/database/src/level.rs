@@ -51,8 +51,12 @@ impl Level {
     pub const LEASE_CHECKPOINTS: Level = Level(5);
     /// Changes of members and alarms that name their callers.
     pub const CALLERS: Level = Level(6);
+    /// Members without a vote that answer clients.
+    pub const OBSERVERS: Level = Level(7);
+    /// A keyspace that is divided into shards.
+    pub const SHARDS: Level = Level(8);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::CALLERS;
+    pub const NEWEST: Level = Level::SHARDS;
 }
 
 impl Default for Level {

@@ -5,7 +5,7 @@
 //!                     |                                         |
 //!             +-------v-----------------------------------------v-------+
 //!             | Node          routes to groups, truncates the log        |
-//!             |   Shard       pending proposals and reads, leases        |
+//!             |   Group       pending proposals and reads, leases        |
 //!             |     Raft      the order of changes                       |
 //!             +-----+----------------------+--------------------+-------+
 //!             writes | tickets back         | jobs   done back   | replies
@@ -49,6 +49,7 @@ mod cluster;
 pub mod codec;
 mod debug;
 mod flaws;
+mod group;
 pub mod lessor;
 pub mod level;
 pub mod lives;
@@ -62,13 +63,13 @@ pub mod query;
 mod replica;
 mod replicas;
 mod session;
-mod shard;
 mod types;
 pub mod watch;
 pub mod wire;
 
 pub use cluster::{Alarm, AlarmKind, ClusterState, Comparison, MemberChange};
 pub use flaws::Flaws;
+pub use group::{Group, GroupBoot, GroupConfig};
 pub use level::Level;
 pub use membership::{
     ListedMember, MEMBERS_MAX, MemberList, MembershipAction, MembershipChange, MembershipRefusal, Observed,
@@ -80,6 +81,18 @@ pub use replica::{
     member_list_of, members_of,
 };
 pub use replicas::Replicas;
-pub use shard::{Shard, ShardBoot, ShardConfig};
 pub use synod_protocols::consensus::raft;
 pub use types::*;
+
+/// The former name of [`Group`].
+#[deprecated(note = "renamed to Group")]
+pub type Shard = Group;
+/// The former name of [`GroupBoot`].
+#[deprecated(note = "renamed to GroupBoot")]
+pub type ShardBoot = GroupBoot;
+/// The former name of [`GroupConfig`].
+#[deprecated(note = "renamed to GroupConfig")]
+pub type ShardConfig = GroupConfig;
+/// The former name of [`GroupTimer`].
+#[deprecated(note = "renamed to GroupTimer")]
+pub type ShardTimer = GroupTimer;

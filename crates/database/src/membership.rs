@@ -8,7 +8,7 @@
 //! - The list changes by entries of the log, like keys do, so all replicas have the same list at
 //!   the same entry. It is in the store and in its snapshots.
 //! - It names the *desired* members. The leader compares it with the configuration of consensus,
-//!   and has consensus change that until both are equal (`shard/members.rs`). If the leader dies in
+//!   and has consensus change that until both are equal (`group/members.rs`). If the leader dies in
 //!   between, the next one continues.
 //! - Whether a change is allowed depends on facts that only the leader has: which members are
 //!   reachable, and a learner's progress. So the leader writes that into the change when it takes

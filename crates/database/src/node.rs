@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Ticket, View};
 use synod_protocols::consensus::raft::Raft;
 
+use crate::group::{Fx, Group, GroupBoot, GroupConfig, LogUsage};
 use crate::level::PeerLevels;
-use crate::shard::{Fx, LogUsage, Shard, ShardBoot, ShardConfig};
 use crate::{
     Command, Done, Event, GroupId, Job, Level, MemberMessage, Message, Remembered, Reply, Timer, Write,
 };
@@ -17,13 +17,13 @@ pub struct NodeConfig {
     /// This node. Never 0, which stands for the group itself in the session table.
     pub me: NodeId,
     /// The groups of this node, each with the state that its replica has.
-    pub groups: Vec<(GroupId, ShardConfig, ShardBoot)>,
+    pub groups: Vec<(GroupId, GroupConfig, GroupBoot)>,
 }
 
 /// One database node.
 pub struct Node {
     me: NodeId,
-    shards: BTreeMap<GroupId, Shard>,
+    groups: BTreeMap<GroupId, Group>,
     /// The number of this boot, from 1.
     boot: u64,
     /// The write with that number.
@@ -42,10 +42,10 @@ impl Node {
     /// A node that has not started yet.
     pub fn new(config: NodeConfig) -> Self {
         let me = config.me;
-        let shard = |(group, config, boot)| (group, Shard::new(group, me, config, boot));
+        let open = |(id, config, boot)| (id, Group::new(id, me, config, boot));
         Node {
             me,
-            shards: config.groups.into_iter().map(shard).collect(),
+            groups: config.groups.into_iter().map(open).collect(),
             boot: 0,
             boot_ticket: Ticket::default(),
             boot_durable: false,
@@ -57,8 +57,14 @@ impl Node {
     }
 
     /// A group, to inspect it.
-    pub fn shard(&self, group: GroupId) -> Option<&Shard> {
-        self.shards.get(&group)
+    pub fn group(&self, group: GroupId) -> Option<&Group> {
+        self.groups.get(&group)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to group")]
+    pub fn shard(&self, group: GroupId) -> Option<&Group> {
+        self.group(group)
     }
 
     /// This node.
@@ -69,8 +75,8 @@ impl Node {
     /// Passes on a replica's record of earlier boots. Call this before the node starts.
     pub fn remember(&mut self, group: GroupId, remembered: Remembered) {
         self.boot = self.boot.max(remembered.boot);
-        if let Some(shard) = self.shards.get_mut(&group) {
-            shard.raise_level(remembered.level);
+        if let Some(group) = self.groups.get_mut(&group) {
+            group.raise_level(remembered.level);
         }
     }
 
@@ -85,11 +91,11 @@ impl Node {
         self.boot += 1;
         self.boot_ticket = fx.write(Write::Boot { number: self.boot });
         self.log.last = self.boot_ticket;
-        let Node { boot, log, peers, shards, .. } = self;
+        let Node { boot, log, peers, groups, .. } = self;
         fx.hold(self.boot_ticket, |fx| {
             let mut fx = Fx { effects: fx, log, peers };
-            for (group, shard) in shards {
-                shard.start(cx, *boot, by_group.remove(group).unwrap_or_default(), &mut fx);
+            for (id, group) in groups {
+                group.start(cx, *boot, by_group.remove(id).unwrap_or_default(), &mut fx);
             }
         });
     }
@@ -102,33 +108,33 @@ impl Node {
             }
             Input::Receive { from, message } => {
                 let group = message.group();
-                self.with_shard(group, fx, |shard, fx| shard.receive(cx, from, message, fx));
+                self.with_group(group, fx, |group, fx| group.receive(cx, from, message, fx));
             }
             Input::Fire(Timer::Raft(group, timer)) => {
-                self.with_shard(group, fx, |shard, fx| shard.step_raft(cx, Input::Fire(timer), fx));
+                self.with_group(group, fx, |group, fx| group.step_raft(cx, Input::Fire(timer), fx));
             }
             Input::Fire(Timer::Shard(group, timer)) => {
-                self.with_shard(group, fx, |shard, fx| shard.fire(cx, timer, fx));
+                self.with_group(group, fx, |group, fx| group.fire(cx, timer, fx));
             }
             Input::Command { id, command } => self.command(cx, id, command, fx),
             Input::Durable(ticket) => self.durable(cx, ticket, fx),
             Input::Done(done) => {
                 let group = done.group();
-                self.with_shard(group, fx, |shard, fx| shard.done(cx, done, fx));
+                self.with_group(group, fx, |group, fx| group.done(cx, done, fx));
             }
             Input::Link { peer, up } => self.link(cx, peer, up, fx),
         }
     }
 
     /// Passes an input to its group.
-    fn with_shard(
+    fn with_group(
         &mut self,
         group: GroupId,
         fx: &mut Effects<'_, Node>,
-        act: impl FnOnce(&mut Shard, &mut Fx<'_, '_>),
+        act: impl FnOnce(&mut Group, &mut Fx<'_, '_>),
     ) {
-        match self.shards.get_mut(&group) {
-            Some(shard) => act(shard, &mut Fx { effects: fx, log: &mut self.log, peers: &self.peers }),
+        match self.groups.get_mut(&group) {
+            Some(group) => act(group, &mut Fx { effects: fx, log: &mut self.log, peers: &self.peers }),
             None => fx.note("input for a group that is not here", 1),
         }
     }
@@ -141,7 +147,7 @@ impl Node {
             command => vec![command],
         };
         let numbered = commands.into_iter().zip(id.0..).map(|(command, id)| (RequestId(id), command));
-        self.with_shard(group, fx, |shard, fx| shard.commands(cx, numbered, fx));
+        self.with_group(group, fx, |group, fx| group.commands(cx, numbered, fx));
     }
 
     fn durable(&mut self, cx: &Context<'_>, ticket: Ticket, fx: &mut Effects<'_, Node>) {
@@ -157,7 +163,7 @@ impl Node {
             if self.log.unsynced.get(&group).is_some_and(|last| *last <= ticket) {
                 self.log.unsynced.remove(&group);
             }
-            self.with_shard(group, fx, |shard, fx| shard.step_raft(cx, Input::Durable(ticket), fx));
+            self.with_group(group, fx, |group, fx| group.step_raft(cx, Input::Durable(ticket), fx));
         }
     }
 
@@ -177,8 +183,8 @@ impl Node {
             self.peers.disconnect(peer);
         }
         let mut fx = Fx { effects: fx, log: &mut self.log, peers: &self.peers };
-        for shard in self.shards.values_mut() {
-            shard.step_raft(cx, Input::Link { peer, up }, &mut fx);
+        for group in self.groups.values_mut() {
+            group.step_raft(cx, Input::Link { peer, up }, &mut fx);
         }
     }
 
@@ -188,7 +194,7 @@ impl Node {
             return;
         }
         let needed =
-            self.shards.keys().map(|group| self.log.needed.get(group).copied().unwrap_or_default()).min();
+            self.groups.keys().map(|group| self.log.needed.get(group).copied().unwrap_or_default()).min();
         let Some(needed) = needed.filter(|needed| *needed > self.truncated) else { return };
         if self.boot_ticket < needed {
             // The boot number is written again, behind the truncated part. The old copy survives
@@ -240,10 +246,10 @@ impl Machine for Node {
     }
 
     fn inspect(&self, view: &mut View) {
-        for (place, (group, shard)) in self.shards.iter().enumerate() {
+        for (place, (id, group)) in self.groups.iter().enumerate() {
             match place {
-                0 => shard.inspect(view),
-                _ => view.scope(&format!("g{}", group.0), |view| shard.inspect(view)),
+                0 => group.inspect(view),
+                _ => view.scope(&format!("g{}", id.0), |view| group.inspect(view)),
             }
         }
         view.show("boot", self.boot);

@@ -37,7 +37,7 @@ impl<K: Kv> Replicas<K> {
 impl<K: Kv> Worker<Node> for Replicas<K> {
     fn work(&mut self, _: Mono, job: Job, out: &mut Output<Node>) {
         let group = job.group();
-        let replica = self.replicas.get_mut(&group).expect("a shard only gives jobs for its own replica");
+        let replica = self.replicas.get_mut(&group).expect("a group only gives jobs for its own replica");
         replica.work(job, out);
     }
 

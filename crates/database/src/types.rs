@@ -116,13 +116,13 @@ pub struct LeaseTime {
 pub enum Timer {
     /// A timer of a group's consensus.
     Raft(GroupId, raft::Timer),
-    /// A timer of a group's shard.
-    Shard(GroupId, ShardTimer),
+    /// A timer of the group itself. The variant has the former name of [`Group`](crate::Group).
+    Shard(GroupId, GroupTimer),
 }
 
-/// The timers of a shard.
+/// The timers of a group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ShardTimer {
+pub enum GroupTimer {
     /// The oldest pending request times out.
     Request,
     /// Unanswered requests are sent to the leader again.
@@ -432,7 +432,7 @@ pub enum Done {
     Applied {
         /// The group.
         group: GroupId,
-        /// The changes that a shard needs.
+        /// The changes that a group needs.
         applied: Applied,
     },
     /// Applied entries are durable in the store, so the log does not need them any more.
@@ -467,7 +467,7 @@ pub enum Done {
     },
 }
 
-/// The results of applied entries that a shard needs.
+/// The results of applied entries that a group needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Applied {
     /// The last applied entry.

@@ -1,4 +1,4 @@
-//! The replica's reports to its shard about leases.
+//! The replica's reports to its group about leases.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ impl<K: Kv> Replica<K> {
         Ok(leases.into_iter().map(|(id, ttl)| (id, seconds(ttl))).collect())
     }
 
-    /// The checkpoints that the store has, for a shard that knows none.
+    /// The checkpoints that the store has, for a group that knows none.
     pub(super) fn recorded_leases(&self) -> Applied {
         let recorded = expect_engine(self.store.view().lease_checkpoints()).into_iter();
         let checkpoints = recorded.map(|(id, remaining)| (id, Some(seconds(remaining)))).collect();

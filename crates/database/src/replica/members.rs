@@ -88,7 +88,7 @@ impl<K: Kv> Replica<K> {
         self.members_changed += 1;
     }
 
-    /// Reports to the shard which configuration the list requires.
+    /// Reports to the group which configuration the list requires.
     pub(super) fn report_list(&self, out: &mut Output<Node>) {
         if let Some(list) = &self.list {
             let mut configuration = list.configuration();

@@ -33,7 +33,7 @@ use crate::proposal::{Change, Envelope};
 use crate::session::{INTERNAL, Sessions};
 use crate::watch::{Hub, HubOutput, WatchControl};
 use crate::{
-    Applied, Attributes, ClusterState, Done, Flaws, GroupId, Job, Level, MemberList, Node, Reply, ShardBoot,
+    Applied, Attributes, ClusterState, Done, Flaws, GroupBoot, GroupId, Job, Level, MemberList, Node, Reply,
     query,
 };
 
@@ -113,7 +113,7 @@ pub struct Replica<K: Kv> {
     cluster: ClusterState,
     auth: AuthState,
     hub: Hub,
-    /// The node's boot number, which its shard passes on. Clients wait for the proposals of this
+    /// The node's boot number, which its group passes on. Clients wait for the proposals of this
     /// boot.
     boot: u64,
     unpersisted: Unpersisted,
@@ -199,16 +199,16 @@ impl<K: Kv> Replica<K> {
         Ok(replica)
     }
 
-    /// The state from which the group's shard starts.
+    /// The state from which the group starts.
     ///
     /// # Errors
     /// When the engine cannot be read.
-    pub fn boot(&self) -> Result<ShardBoot, StoreError> {
+    pub fn boot(&self) -> Result<GroupBoot, StoreError> {
         let mut applied = self.point.clone();
         if self.config.flaws.apply_again_after_restart {
             applied.index = Index(applied.index.0.saturating_sub(3));
         }
-        Ok(ShardBoot { applied, leases: self.leases()? })
+        Ok(GroupBoot { applied, leases: self.leases()? })
     }
 
     /// The facts about earlier boots that the node needs besides [`Replica::boot`].
@@ -429,7 +429,7 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    /// Writes a batch to the engine, and then notifies clients, watches and the shard.
+    /// Writes a batch to the engine, and then notifies clients, watches and the group.
     fn finish_batch(&mut self, batch: Batch, out: &mut Output<Node>) {
         self.flush();
         // Replies follow the flush: a client must be able to read the revision in its reply.

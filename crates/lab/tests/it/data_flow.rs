@@ -110,7 +110,7 @@ impl Player {
         let config = ReplicaConfig::new(me, GROUP, raft::Configuration::of(NODES));
         let replica = Replica::open(config, MemoryKv::new()).expect("an empty store");
         let groups =
-            vec![(GROUP, ShardConfig::new(raft::Config::default()), replica.boot().expect("it is new"))];
+            vec![(GROUP, GroupConfig::new(raft::Config::default()), replica.boot().expect("it is new"))];
         self.0.environment.replicas.insert(me, Replicas::new([(GROUP, replica)]));
         self.0.start(me, Node::new(NodeConfig { me, groups }));
     }
@@ -162,14 +162,14 @@ impl Player {
     }
 
     fn status(&self, node: NodeId) -> String {
-        let Some(shard) = self.0.machine(node).and_then(|machine| machine.shard(GROUP)) else {
+        let Some(group) = self.0.machine(node).and_then(|machine| machine.group(GROUP)) else {
             return format!("{node} down");
         };
         let replica = self.0.environment.replicas[&node].get(GROUP).expect("the only group");
         let query = Query::Range(RangeRequest { range: KeyRange::key("x"), ..RangeRequest::default() });
         let (_, Ok(Answer::Range(range))) = replica.answer(&query) else { panic!("expected keys") };
         let value = range.kvs.first().map_or("empty".into(), |kv| format!("x={}", kv.value.escape_ascii()));
-        let raft = shard.raft();
+        let raft = group.raft();
         let (last, durable, commit) = (raft.last_index().0, raft.durable_index().0, raft.commit().0);
         let (role, term) = (raft.role(), raft.term().0);
         format!(
@@ -202,6 +202,6 @@ fn a_put_passes_through_all_parts_as_the_figure_shows() {
         assert!(played == figure.script, "the script is out of date; the nodes answer:\n{played}");
     }
     assert!(matches!(player.0.replies[..], [(_, NodeId(3), _, Reply::Applied { outcome: Ok(_), .. })]));
-    assert_eq!(player.0.machine(NodeId(3)).and_then(|node| node.shard(GROUP)?.leader()), Some(NodeId(2)));
+    assert_eq!(player.0.machine(NodeId(3)).and_then(|node| node.group(GROUP)?.leader()), Some(NodeId(2)));
     assert!(NODES.iter().all(|node| player.status(*node).ends_with("store x=5")));
 }

@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use synod_database::raft::EntryId;
-use synod_database::{Command, Event, Job, Node, Shard, Timer, wire};
+use synod_database::{Command, Event, Group, Job, Node, Timer, wire};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
@@ -99,8 +99,8 @@ impl Core {
             }
             CoreInput::Done(done) => self.step(Input::Done(done)),
             CoreInput::Inspect => {
-                if let Some(shard) = self.shard() {
-                    self.shared.inspection.log.answer(LogView::of(shard, self.now()));
+                if let Some(group) = self.group() {
+                    self.shared.inspection.log.answer(LogView::of(group, self.now()));
                 }
             }
             CoreInput::RecordState => self.record(None, Vec::new()),
@@ -167,24 +167,24 @@ impl Core {
     }
 
     fn record(&self, input: Option<Item>, effects: Vec<Item>) {
-        let step = Step { input, effects, state: self.shard().map(Words::state) };
+        let step = Step { input, effects, state: self.group().map(Words::state) };
         self.network.recorder.add(record::Event::Step(step));
     }
 
-    fn shard(&self) -> Option<&Shard> {
-        self.node.shard(synod_database::GroupId::default())
+    fn group(&self) -> Option<&Group> {
+        self.node.group(synod_database::GroupId::default())
     }
 
     /// Notes the progress of this round, before any client of it is answered.
     fn mark(&self) {
-        let Some(shard) = self.shard().filter(|_| self.shared.clients.waiting() > 0) else { return };
+        let Some(group) = self.group().filter(|_| self.shared.clients.waiting() > 0) else { return };
         self.shared.inspection.timeline.add(Mark {
             at: self.began + self.stepped.since_start(),
-            term: shard.raft().term().0,
-            has_leader: shard.leader().is_some(),
+            term: group.raft().term().0,
+            has_leader: group.leader().is_some(),
             next_request: self.next_request,
-            last: shard.raft().last_index().0,
-            durable: shard.raft().durable_index().0,
+            last: group.raft().last_index().0,
+            durable: group.raft().durable_index().0,
             commits: OwnCommits::among(&self.jobs, self.me),
         });
     }
@@ -280,16 +280,16 @@ impl Core {
     }
 
     fn publish(&self) {
-        if let Some(shard) = self.shard() {
-            let index = shard.raft().commit();
-            let last_committed = EntryId { term: shard.raft().log().term(index).unwrap_or_default(), index };
+        if let Some(group) = self.group() {
+            let index = group.raft().commit();
+            let last_committed = EntryId { term: group.raft().log().term(index).unwrap_or_default(), index };
             self.shared.update_raft_status(|raft| {
                 assert!(
                     index.0 >= raft.committed,
                     "expected a commit index of at least {}, found {index}",
                     raft.committed
                 );
-                (raft.committed, raft.applied) = (index.0, shard.applied().0);
+                (raft.committed, raft.applied) = (index.0, group.applied().0);
                 (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
             });
         }
@@ -326,9 +326,9 @@ impl QueueWorker for Core {
         while let Some((timer, due)) = self.runner.next_timer().filter(|(_, due)| *due <= now).cloned() {
             self.runner.disarm(&timer);
             if let Timer::Raft(group, synod_database::raft::Timer::Heartbeat) = timer
-                && let Some(shard) = self.node.shard(group)
+                && let Some(group) = self.node.group(group)
             {
-                self.shared.metrics.late_heartbeats.inc_by(shard.late_heartbeats(now.since(due)));
+                self.shared.metrics.late_heartbeats.inc_by(group.late_heartbeats(now.since(due)));
             }
             self.step(Input::Fire(timer));
         }

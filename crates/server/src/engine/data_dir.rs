@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_database::{GroupId, Level, Replica, ReplicaConfig, ShardBoot, Write, raft, wire};
+use synod_database::{GroupBoot, GroupId, Level, Replica, ReplicaConfig, Write, raft, wire};
 use synod_machine::NodeId;
 use synod_storage::Progress;
 use synod_storage::kv::{FjallKv, FjallOptions, FjallViews};
@@ -34,8 +34,8 @@ pub struct DataDir {
     /// The content of the log.
     pub saved: Vec<Write>,
     pub replica: Replica<Engine>,
-    /// The state from which the replica's shard starts.
-    pub boot: ShardBoot,
+    /// The state from which the replica's group starts.
+    pub boot: GroupBoot,
     pub views: FjallViews,
     /// The progress of the engine's commits.
     pub commit_progress: Arc<Progress>,

@@ -9,7 +9,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use synod_database::lives::Mismatch;
 use synod_database::{
-    Attributes, Command, GroupId, Level, Node, NodeConfig, Replica, Replicas, Reply, ShardBoot, ShardConfig,
+    Attributes, Command, GroupBoot, GroupConfig, GroupId, Level, Node, NodeConfig, Replica, Replicas, Reply,
     Write, raft, wire,
 };
 use synod_machine::{NodeId, Ticket};
@@ -315,7 +315,7 @@ fn create_node(
     config: &MemberConfig,
     retained_entries_max: Option<usize>,
     replica: &Replica<Engine>,
-    boot: ShardBoot,
+    boot: GroupBoot,
 ) -> Result<Node, StartError> {
     let default = raft::Config::default();
     let raft = raft::Config {
@@ -328,7 +328,7 @@ fn create_node(
     };
     raft.validate().map_err(|error| StartError::Config(error.to_string()))?;
     let group = GroupId::default();
-    let groups = vec![(group, ShardConfig::new(raft), boot)];
+    let groups = vec![(group, GroupConfig::new(raft), boot)];
     let mut node = Node::new(NodeConfig { me: NodeId(config.member_id), groups });
     node.remember(group, replica.remembered());
     Ok(node)

@@ -71,7 +71,8 @@ impl KeyRange {
         self.end.is_empty()
     }
 
-    pub(super) fn span(&self) -> Span {
+    /// The same keys as a span.
+    pub fn span(&self) -> Span {
         let end = match &self.end[..] {
             [] => Some(successor(&self.key)),
             [0] => None,

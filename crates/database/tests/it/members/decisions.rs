@@ -54,8 +54,8 @@ fn a_removed_voter_stays_while_the_others_have_no_majority() {
     let mut world = published(6);
     let (leader, [removed, failed]) = world.roles();
     world.cluster.command(leader, removal(Caller::Nobody, removed));
-    let logged = world.shard(leader).raft().last_index();
-    while world.shard(leader).raft().last_index() == logged {
+    let logged = world.group(leader).raft().last_index();
+    while world.group(leader).raft().last_index() == logged {
         assert!(world.cluster.advance());
     }
     world.crash(failed);

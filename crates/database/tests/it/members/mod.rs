@@ -38,8 +38,8 @@ impl World {
         let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..config(me, &FOUNDERS) };
         let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
-        let shard = ShardConfig { flaws: self.flaws, ..ShardConfig::new(raft) };
-        let groups = vec![(GROUP, shard, replica.boot().unwrap())];
+        let group = GroupConfig { flaws: self.flaws, ..GroupConfig::new(raft) };
+        let groups = vec![(GROUP, group, replica.boot().unwrap())];
         let mut node = Node::new(NodeConfig { me, groups });
         node.remember(GROUP, replica.remembered());
         self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
@@ -71,8 +71,8 @@ impl World {
         self.cluster.machines().map(|(id, _)| id).collect()
     }
 
-    fn shard(&self, id: NodeId) -> &Shard {
-        self.cluster.machine(id).unwrap().shard(GROUP).unwrap()
+    fn group(&self, id: NodeId) -> &Group {
+        self.cluster.machine(id).unwrap().group(GROUP).unwrap()
     }
 
     fn replica(&self, id: NodeId) -> &Replica<MemoryKv> {
@@ -81,7 +81,7 @@ impl World {
 
     fn leader(&mut self) -> NodeId {
         for _ in 0..100 {
-            let leads = |id: &NodeId| self.shard(*id).raft().is_established();
+            let leads = |id: &NodeId| self.group(*id).raft().is_established();
             if let Some(leader) = self.up().into_iter().find(leads) {
                 return leader;
             }
@@ -154,7 +154,7 @@ impl World {
         for id in expected {
             let list = self.replica(*id).member_list().expect("it has changed");
             assert_eq!(list.members.keys().copied().collect::<BTreeSet<_>>(), *expected, "at {id}");
-            assert_eq!(self.shard(*id).raft().configuration(), &list.configuration(), "at {id}");
+            assert_eq!(self.group(*id).raft().configuration(), &list.configuration(), "at {id}");
             for key in &self.acknowledged {
                 let range = KeyRange { key: key.clone().into(), ..KeyRange::default() };
                 let found = self.replica(*id).view().range(&RangeRequest { range, ..Default::default() });
@@ -204,11 +204,11 @@ fn a_learner_joins_and_is_promoted_and_the_leader_is_removed() {
     assert_eq!(early, refused(MembershipRefusal::LearnerNotReady), "it has not started");
     world.start(joins);
     world.publish(joins);
-    assert!(world.shard(joins).raft().configuration().learners.contains(&joins));
+    assert!(world.group(joins).raft().configuration().learners.contains(&joins));
     assert_eq!(world.change(joins, MembershipAction::Promote(joins)), Reply::Membership(Ok(())));
     assert_eq!(world.change(follower, MembershipAction::Remove(leader)), Reply::Membership(Ok(())));
     world.run(2_000);
-    assert!(!world.shard(leader).raft().is_established(), "who is no member does not lead");
+    assert!(!world.group(leader).raft().is_established(), "who is no member does not lead");
     world.crash(leader);
     world.put(joins, "after".to_owned());
     assert_eq!(world.acknowledged.len(), 2);

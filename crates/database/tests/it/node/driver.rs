@@ -44,7 +44,7 @@ impl Driver {
 
     fn start(&mut self, voters: &[NodeId], raft: raft::Config, engine: MemoryKv) {
         let replica = Replica::open(config(ME, voters), engine).unwrap();
-        let groups = vec![(GROUP, ShardConfig::new(raft), replica.boot().unwrap())];
+        let groups = vec![(GROUP, GroupConfig::new(raft), replica.boot().unwrap())];
         self.environment.0.insert(ME, Replicas::new([(GROUP, replica)]));
         self.0.start(ME, Node::new(NodeConfig { me: ME, groups }));
     }
@@ -55,7 +55,7 @@ impl Driver {
         driver.run();
         driver.fire_next();
         driver.run();
-        assert_eq!(driver.shard().leader(), Some(ME), "one voter elects itself");
+        assert_eq!(driver.group().leader(), Some(ME), "one voter elects itself");
         driver
     }
 
@@ -68,8 +68,8 @@ impl Driver {
         self.start(voters, raft::Config::default(), engine);
     }
 
-    pub fn shard(&self) -> &Shard {
-        self.machine(ME).unwrap().shard(GROUP).unwrap()
+    pub fn group(&self) -> &Group {
+        self.machine(ME).unwrap().group(GROUP).unwrap()
     }
 
     pub fn replica(&self) -> &Replica<MemoryKv> {

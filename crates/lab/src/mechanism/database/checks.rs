@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use synod_check::etcd::LeaseEnd;
 use synod_database::raft::{self, invariants};
-use synod_database::{Job, Message, Node, Shard, wire};
+use synod_database::{Group, Job, Message, Node, wire};
 use synod_machine::{Effect, NodeId};
 use synod_sim::{Clients, InputKind, Step, Violation};
 
@@ -32,7 +32,7 @@ impl Database {
     /// Checks a step of a node of the present cluster.
     pub(super) fn check_step(&mut self, view: &dyn Nodes, step: &Step<'_, Node>) -> Result<(), Violation> {
         let (node, now) = (step.node, step.time.since_start());
-        let shard = view.shard(node).expect("a node that steps is up");
+        let group = view.group(node).expect("a node that steps is up");
         match step.given {
             InputKind::Start => {
                 if let Some(inheritance) = self.driver.take_inheritance() {
@@ -47,7 +47,7 @@ impl Database {
             }
             _ => {}
         }
-        self.check_consensus(shard, step)?;
+        self.check_consensus(group, step)?;
         for effect in step.effects {
             match effect {
                 Effect::Work(Job::Apply { entries, .. }) => self.committed(node, now, entries)?,
@@ -61,8 +61,8 @@ impl Database {
         Ok(())
     }
 
-    fn check_consensus(&mut self, shard: &Shard, step: &Step<'_, Node>) -> Result<(), Violation> {
-        let (node, raft) = (step.node, shard.raft());
+    fn check_consensus(&mut self, group: &Group, step: &Step<'_, Node>) -> Result<(), Violation> {
+        let (node, raft) = (step.node, group.raft());
         if self.driver.has_lost_data(node) {
             self.pool.applied.remove(&node);
             // Its broken promises do no harm until a member sends it a message.
@@ -72,7 +72,7 @@ impl Database {
         } else {
             // An entry that a majority has can be applied before this node's own disk has it.
             let applied = self.pool.applied.entry(node).or_default();
-            *applied = shard.applied().min(raft.durable_index()).0.max(*applied);
+            *applied = group.applied().min(raft.durable_index()).0.max(*applied);
         }
         match self.consensus.check_step(raft) {
             // A member that joins a forced cluster replays entries whose majority is gone.

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use synod_database::raft::Configuration;
-use synod_database::{MembershipAction, Node, Replica, Shard};
+use synod_database::{Group, MembershipAction, Node, Replica};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 
@@ -160,7 +160,7 @@ impl Incidents {
             operator.remove(lost);
             return Stage::Over;
         }
-        let leads = |node: &NodeId| view.shard(*node).and_then(Shard::leader) == Some(*node);
+        let leads = |node: &NodeId| view.group(*node).and_then(Group::leader) == Some(*node);
         if let Some(leader) = operator.members.iter().copied().find(leads)
             && self.draw.below(4) > 0
         {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_database::{GroupId, Node, Replica, Shard};
+use synod_database::{Group, GroupId, Node, Replica};
 use synod_machine::NodeId;
 use synod_sim::{ClusterView, Subject};
 use synod_storage::kv::MemoryKv;
@@ -16,8 +16,8 @@ pub const GROUP: GroupId = GroupId(0);
 pub trait Nodes {
     /// The time since the start of the run.
     fn time(&self) -> Duration;
-    /// The shard of a node that is up.
-    fn shard(&self, node: NodeId) -> Option<&Shard>;
+    /// The group of a node that is up.
+    fn group(&self, node: NodeId) -> Option<&Group>;
     /// The replica of a node that is up.
     fn replica(&self, node: NodeId) -> Option<&Replica<MemoryKv>>;
     /// The number of durable records that were written to a node's log.
@@ -29,8 +29,8 @@ impl<S: Subject<Machine = Node, Worker = GuardedReplicas>> Nodes for ClusterView
         self.now().since_start()
     }
 
-    fn shard(&self, node: NodeId) -> Option<&Shard> {
-        self.machine(node)?.shard(GROUP)
+    fn group(&self, node: NodeId) -> Option<&Group> {
+        self.machine(node)?.group(GROUP)
     }
 
     fn replica(&self, node: NodeId) -> Option<&Replica<MemoryKv>> {

@@ -78,7 +78,7 @@ impl Recovery {
         let expected = list.map_or_else(|| self.founders.clone(), |list| list.configuration());
         self.survivors = up().filter(|node| expected.members().any(|member| member == *node)).collect();
         for node in &self.survivors {
-            let found = view.shard(*node).map(|shard| shard.raft().configuration());
+            let found = view.group(*node).map(|group| group.raft().configuration());
             if found != Some(&expected) {
                 return Err(format!("consensus at {node} has {found:?}, and the members are {expected:?}"));
             }

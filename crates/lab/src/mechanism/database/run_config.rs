@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use synod_database::{Flaws, ShardConfig, raft};
+use synod_database::{Flaws, GroupConfig, raft};
 use synod_sim::{Plan, Stream};
 
 use super::scenario;
@@ -16,7 +16,7 @@ use super::scenario;
 #[derive(Clone, Debug)]
 pub struct RunConfig {
     /// The configuration of each node's group.
-    pub shard: ShardConfig,
+    pub shard: GroupConfig,
     /// The number of applied entries after which a replica persists.
     pub persist_entries: u64,
     /// The number of compacted changes that are deleted in one step.
@@ -112,7 +112,7 @@ impl RunConfig {
     /// Draws the configuration of a plan.
     pub fn draw(plan: &Plan) -> RunConfig {
         let mut draw = Stream::named(plan.workload, "setting");
-        let mut shard = draw_shard(plan, &mut draw);
+        let mut shard = draw_group(plan, &mut draw);
         let persist_entries = *draw.pick(&[5, 20, 60, 200]);
         let is_lazy = Stream::named(plan.workload, "lazy store").below(LAZY_WORLDS_BETWEEN) == 0;
         let persist_entries = if is_lazy && plan.safety < LONG { NEVER } else { persist_entries };
@@ -178,9 +178,9 @@ fn draw_raft(plan: &Plan, draw: &mut Stream) -> raft::Config {
     }
 }
 
-fn draw_shard(plan: &Plan, draw: &mut Stream) -> ShardConfig {
+fn draw_group(plan: &Plan, draw: &mut Stream) -> GroupConfig {
     let ms = Duration::from_millis;
-    let mut shard = ShardConfig::new(draw_raft(plan, draw));
+    let mut shard = GroupConfig::new(draw_raft(plan, draw));
     shard.request_time = ms(draw.between(500, 7_000));
     shard.resend_after = ms(draw.between(30, 600));
     shard.proposals_max = *draw.pick(&[6, 100, 5_000]);

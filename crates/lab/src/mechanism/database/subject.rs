@@ -404,6 +404,6 @@ impl Subject for Database {
     }
 
     fn role(&self, machine: &Node) -> char {
-        machine.shard(GROUP).map_or('·', |shard| shard.raft().role_letter())
+        machine.group(GROUP).map_or('·', |shard| shard.raft().role_letter())
     }
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use synod_database::Shard;
+use synod_database::Group;
 use synod_database::raft::{Index, Mode, Raft};
 use synod_machine::Mono;
 
@@ -45,8 +45,8 @@ struct Follower {
 }
 
 impl LogView {
-    pub fn of(shard: &Shard, now: Mono) -> LogView {
-        let raft = shard.raft();
+    pub fn of(group: &Group, now: Mono) -> LogView {
+        let raft = group.raft();
         let followers = raft.progress().into_iter().flatten().filter(|(id, _)| **id != raft.id());
         let followers = followers.map(|(id, progress)| Follower {
             id: id.0,
@@ -66,11 +66,11 @@ impl LogView {
             last: raft.last_index().0,
             durable: raft.durable_index().0,
             commit: raft.commit().0,
-            applied: shard.applied().0,
+            applied: group.applied().0,
             bytes: raft.log().bytes(),
             terms: term_runs(raft),
             followers: followers.collect(),
-            leases: shard.lease_count(),
+            leases: group.lease_count(),
         }
     }
 

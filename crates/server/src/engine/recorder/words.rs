@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_database::auth::Caller;
 use synod_database::proposal::{Change, Envelope};
 use synod_database::raft::{self, Entry, Payload};
-use synod_database::{Command, Done, Job, Message, Node, Shard, Write};
+use synod_database::{Command, Done, Group, Job, Message, Node, Write};
 use synod_machine::{Effect, Input, NodeId, SendId, Ticket};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RequestOp, TxnRequest};
 use synod_transport::FrameId;
@@ -80,15 +80,15 @@ impl Words {
         effects.iter().filter_map(describe).collect()
     }
 
-    pub fn state(shard: &Shard) -> State {
-        let raft = shard.raft();
+    pub fn state(group: &Group) -> State {
+        let raft = group.raft();
         let runs = term_runs(raft).into_iter().map(|run| format!("{}-{}@{}", run.first, run.last, run.term));
         State {
             role: role_name(raft.role(), raft.configuration().learners.contains(&raft.id())).to_owned(),
             term: raft.term().0,
             leader: raft.leader().map_or(0, |leader| leader.0),
             commit: raft.commit().0,
-            applied: shard.applied().0,
+            applied: group.applied().0,
             durable: raft.durable_index().0,
             log: runs.collect::<Vec<_>>().join(" "),
         }

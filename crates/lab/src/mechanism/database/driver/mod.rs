@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use synod_database::peers::Peers;
 use synod_database::raft::{Configuration, EntryId};
-use synod_database::{Command, Consistency, Job, Node, Query, Replica, Shard};
+use synod_database::{Command, Consistency, Group, Job, Node, Query, Replica};
 use synod_machine::{Effect, NodeId, RequestId};
 use synod_sim::{Clients, InputKind, Intervention, LogSource, Plan, Step, Stream, Violation};
 use synod_storage::kv::MemoryKv;
@@ -207,7 +207,7 @@ impl Driver {
     /// Notes the commit indices, and repeats the reads that clients wait for.
     pub fn tick(&mut self, view: &dyn Nodes) {
         for (node, directory) in &mut self.directories {
-            let Some(raft) = view.shard(*node).map(Shard::raft) else { continue };
+            let Some(raft) = view.group(*node).map(Group::raft) else { continue };
             if let Some(term) = raft.log().term(raft.commit())
                 && self.draw.below(self.notes_between) == 0
             {

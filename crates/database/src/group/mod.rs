@@ -1,13 +1,13 @@
 //! One group at one node: Raft, and the pending requests of this node's clients.
 //!
-//! The shard translates clients' commands for Raft, tracks pending requests, and passes committed
+//! The group translates clients' commands for Raft, tracks pending requests, and passes committed
 //! entries to the replica:
 //! - [`proposals`]: changes are sent to the leader until they are applied here or time out;
 //! - [`members`]: the configuration of consensus follows the replicated list of members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
 //!
-//! The number of pending requests is limited ([`ShardConfig`]); further ones are refused at once.
+//! The number of pending requests is limited ([`GroupConfig`]); further ones are refused at once.
 //! Each is answered within its time limit. Messages may get lost: one that reaches the wrong node
 //! is dropped, and its sender sends it again.
 
@@ -32,7 +32,7 @@ use crate::lessor::Lessor;
 use crate::pending_proposals::PendingProposals;
 use crate::pending_reads::{LeaseRequest, PendingRead, PendingReads};
 use crate::proposal::{Change, ChangeName};
-use crate::{Command, Consistency, Done, Flaws, GroupId, Job, Level, Message, Refusal, Reply, ShardTimer};
+use crate::{Command, Consistency, Done, Flaws, GroupId, GroupTimer, Job, Level, Message, Refusal, Reply};
 
 use self::members::Inquiry;
 use self::scope::RaftOutput;
@@ -41,7 +41,7 @@ pub use self::scope::{Fx, LogUsage};
 
 /// The configuration of a group at a node.
 #[derive(Clone, Debug)]
-pub struct ShardConfig {
+pub struct GroupConfig {
     /// The configuration of Raft.
     pub raft: raft::Config,
     /// How long a client's request may take before it times out.
@@ -66,10 +66,10 @@ pub struct ShardConfig {
     pub flaws: Flaws,
 }
 
-impl ShardConfig {
+impl GroupConfig {
     /// The defaults, with a configuration of Raft.
     pub fn new(raft: raft::Config) -> Self {
-        ShardConfig {
+        GroupConfig {
             raft,
             request_time: Duration::from_secs(7),
             resend_after: Duration::from_millis(500),
@@ -84,9 +84,9 @@ impl ShardConfig {
     }
 }
 
-/// The durable state of a replica, from which its shard starts.
+/// The durable state of a replica, from which its group starts.
 #[derive(Clone, Debug, Default)]
-pub struct ShardBoot {
+pub struct GroupBoot {
     /// The last entry in the store, with the membership at that entry.
     pub applied: raft::SnapshotMeta,
     /// The leases of that state, with their times to live.
@@ -94,10 +94,10 @@ pub struct ShardBoot {
 }
 
 /// One group at one node.
-pub struct Shard {
+pub struct Group {
     group: GroupId,
     me: NodeId,
-    config: ShardConfig,
+    config: GroupConfig,
     raft: Raft,
     /// The number of this boot.
     boot: u64,
@@ -169,13 +169,13 @@ enum RaftRequest {
     Configure,
 }
 
-impl Shard {
+impl Group {
     /// A group in the state of its replica.
-    pub fn new(group: GroupId, me: NodeId, config: ShardConfig, boot: ShardBoot) -> Self {
+    pub fn new(group: GroupId, me: NodeId, config: GroupConfig, boot: GroupBoot) -> Self {
         let raft = Raft::new(me, config.raft.clone(), boot.applied.clone());
         let mut lessor = Lessor::default().with_checkpoints(config.lease_checkpoint_every);
         lessor.replace(boot.leases, Mono::ZERO);
-        Shard {
+        Group {
             group,
             me,
             config,
@@ -374,11 +374,11 @@ impl Shard {
         self.run_raft(cx, fx);
     }
 
-    /// Handles a timer of the shard.
-    pub fn fire(&mut self, cx: &Context<'_>, timer: ShardTimer, fx: &mut Fx<'_, '_>) {
+    /// Handles a timer of the group.
+    pub fn fire(&mut self, cx: &Context<'_>, timer: GroupTimer, fx: &mut Fx<'_, '_>) {
         match timer {
-            ShardTimer::Request => self.expire_requests(cx, fx),
-            ShardTimer::Resend => {
+            GroupTimer::Request => self.expire_requests(cx, fx),
+            GroupTimer::Resend => {
                 self.resend_timer = false;
                 self.wake_raft();
                 self.send_proposals(cx, Some(self.config.resend_after), fx);
@@ -387,7 +387,7 @@ impl Shard {
                 self.configure(cx, fx);
                 self.repeat_inquiries(fx);
             }
-            ShardTimer::Lease => {
+            GroupTimer::Lease => {
                 self.lease_timer = None;
                 self.revoke_expired(cx, fx);
                 self.checkpoint_leases(cx, fx);

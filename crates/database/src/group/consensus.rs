@@ -1,6 +1,6 @@
 //! Runs the group's Raft.
 //!
-//! Raft is stepped in one place, [`Shard::run_raft`]. Inputs that arise while the shard handles
+//! Raft is stepped in one place, [`Group::run_raft`]. Inputs that arise while the group handles
 //! Raft's outputs are queued. A step at that moment would put its outputs before the remaining ones
 //! of the last step.
 
@@ -8,10 +8,10 @@ use synod_machine::{Context, Input, Machine, RequestId};
 use synod_protocols::consensus::raft::{self, Raft, Role};
 
 use super::scope::{RaftOutput, RaftScope};
-use super::{Fx, RaftRequest, Shard};
+use super::{Fx, Group, RaftRequest};
 use crate::{Event, Job, Refusal, Reply};
 
-impl Shard {
+impl Group {
     /// Passes an input to Raft.
     pub fn step_raft(&mut self, cx: &Context<'_>, input: Input<Raft>, fx: &mut Fx<'_, '_>) {
         self.raft_inputs.push_back(input);
@@ -32,7 +32,7 @@ impl Shard {
                 self.resume_member_changes(cx, fx);
             }
             let Some(input) = self.raft_inputs.pop_front() else { return };
-            let Shard { group, raft, raft_outputs, .. } = self;
+            let Group { group, raft, raft_outputs, .. } = self;
             let mut scope = RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log };
             fx.effects.scope(&mut scope, |fx| raft.step(cx, input, fx));
             self.check_leader();

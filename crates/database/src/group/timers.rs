@@ -1,13 +1,13 @@
-//! The shard's timers. Each is armed for the oldest pending request, and disarmed while there is
+//! The group's timers. Each is armed for the oldest pending request, and disarmed while there is
 //! none.
 
 use synod_machine::{Context, RequestId};
 
-use super::{Fx, Shard};
+use super::{Fx, Group};
 use crate::pending_reads::PendingRead;
-use crate::{Refusal, Reply, ShardTimer, Timer};
+use crate::{GroupTimer, Refusal, Reply, Timer};
 
-impl Shard {
+impl Group {
     pub(super) fn expire_requests(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         self.request_timer = false;
         let limit = self.config.request_time;
@@ -39,7 +39,7 @@ impl Shard {
             [self.proposals.oldest(), self.reads.oldest(), oldest_lease_request, oldest_awaiting_lease_entry];
         if let Some(oldest) = oldest.into_iter().flatten().min() {
             let wait = (oldest + self.config.request_time).since(cx.now);
-            fx.arm(Timer::Shard(self.group, ShardTimer::Request), wait..=wait);
+            fx.arm(Timer::Shard(self.group, GroupTimer::Request), wait..=wait);
             self.request_timer = true;
         }
     }
@@ -52,7 +52,7 @@ impl Shard {
             || self.must_configure();
         if waits && !self.resend_timer {
             let after = self.config.resend_after;
-            fx.arm(Timer::Shard(self.group, ShardTimer::Resend), after..=after + after / 4);
+            fx.arm(Timer::Shard(self.group, GroupTimer::Resend), after..=after + after / 4);
             self.resend_timer = true;
         }
     }
@@ -63,7 +63,7 @@ impl Shard {
             return;
         }
         self.lease_timer = next;
-        let timer = Timer::Shard(self.group, ShardTimer::Lease);
+        let timer = Timer::Shard(self.group, GroupTimer::Lease);
         match next {
             Some(deadline) => {
                 let wait = deadline.since(cx.now);

@@ -3,11 +3,11 @@
 use synod_machine::{Context, RequestId};
 use synod_protocols::consensus::raft;
 
-use super::{Fx, RaftRequest, Shard};
+use super::{Fx, Group, RaftRequest};
 use crate::Job;
 use crate::pending_reads::PendingRead;
 
-impl Shard {
+impl Group {
     /// Requests a read index for the waiting reads, unless a round is in progress.
     pub(super) fn request_read_index(&mut self, fx: &mut Fx<'_, '_>) {
         if self.leader.is_none() {

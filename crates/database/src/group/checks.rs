@@ -2,11 +2,11 @@
 
 use synod_protocols::consensus::raft::Contradiction;
 
-use super::Shard;
+use super::Group;
 use crate::level::exit_with;
 use crate::lives::REPLACE;
 
-impl Shard {
+impl Group {
     /// Ends the member if its leader has contradicted its log.
     pub(super) fn check_leader(&self) {
         let Some(contradiction) = self.raft.contradiction() else { return };

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId};
 use synod_protocols::consensus::raft::{self, Progress};
 
-use super::{Fx, RaftRequest, Shard};
+use super::{Fx, Group, RaftRequest};
 use crate::proposal::Envelope;
 use crate::{Level, MembershipAction, Observed};
 
@@ -32,7 +32,7 @@ pub(super) struct Inquiry {
     round: u64,
 }
 
-impl Shard {
+impl Group {
     /// A member that keeps changes of this level from being written, because it does not read them
     /// as far as this node knows.
     pub(super) fn outdated_member(&self, level: Level, fx: &Fx<'_, '_>) -> Option<NodeId> {

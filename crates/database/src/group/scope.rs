@@ -1,7 +1,7 @@
 //! Translates Raft's effects into those of the node.
 //!
-//! Messages, timers, writes and jobs are wrapped with the group. Events and replies for the shard
-//! are queued until Raft's step is over: a shard that handled them at once would step Raft within
+//! Messages, timers, writes and jobs are wrapped with the group. Events and replies for the group
+//! are queued until Raft's step is over: a group that handled them at once would step Raft within
 //! Raft.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -13,7 +13,7 @@ use synod_protocols::consensus::raft::{self, Raft};
 use crate::level::PeerLevels;
 use crate::{GroupId, Job, Message, Node, Timer, Write};
 
-/// The node's effects, and the state that its shards share.
+/// The node's effects, and the state that its groups share.
 pub struct Fx<'a, 'f> {
     pub effects: &'a mut Effects<'f, Node>,
     pub log: &'a mut LogUsage,
@@ -47,7 +47,7 @@ pub struct LogUsage {
     pub needed_changed: bool,
 }
 
-/// An output of Raft for its shard during a step.
+/// An output of Raft for its group during a step.
 pub(super) enum RaftOutput {
     Event(raft::Event),
     Reply(RequestId, raft::Reply),

@@ -11,13 +11,13 @@ use synod_machine::{Context, Mono, RequestId};
 use synod_protocols::consensus::raft;
 use synod_storage::mvcc::{LeaseId, Operation};
 
-use super::{ClientLeaseRequest, Fx, RaftRequest, Shard};
+use super::{ClientLeaseRequest, Fx, Group, RaftRequest};
 use crate::pending_reads::{LeaseRequest, PendingRead};
 use crate::proposal::{Change, Envelope};
 use crate::session::INTERNAL;
 use crate::{LeaseTime, Level, Message, Refusal, Reply};
 
-impl Shard {
+impl Group {
     pub(super) fn request_lease(
         &mut self,
         cx: &Context<'_>,

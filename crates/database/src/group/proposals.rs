@@ -12,7 +12,7 @@ use synod_machine::{Context, NodeId, RequestId};
 use synod_protocols::consensus::raft;
 use synod_storage::mvcc::Operation;
 
-use super::{Fx, RaftRequest, Shard};
+use super::{Fx, Group, RaftRequest};
 use crate::lessor::LEASE_SECONDS_MAX;
 use crate::proposal::{Change, Envelope};
 use crate::session::INTERNAL;
@@ -23,7 +23,7 @@ const BOOTS_MAX: u64 = 1 << 32;
 /// No node gets more requests in one boot.
 const SEQUENCES_MAX: u64 = 1 << 62;
 
-impl Shard {
+impl Group {
     pub(super) fn propose(&mut self, cx: &Context<'_>, id: RequestId, change: Change, fx: &mut Fx<'_, '_>) {
         assert!(id.0 >= self.next_sequence, "command ids must grow: {} after {}", id.0, self.next_sequence);
         self.first_sequence.get_or_insert(id.0);
