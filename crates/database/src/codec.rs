@@ -14,7 +14,8 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes};
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::consensus::raft::{self, Index, Term};
-use synod_storage::mvcc::{KeyRange, StoreError};
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{KeyRange, Operation, StoreError};
 
 /// A type with a binary form.
 pub trait Codec: Sized {
@@ -150,6 +151,7 @@ forms! {
     <T> for Option<T>:
         |option, out| { option.is_some().encode(out); present::encode(option, out) },
         |bytes| if decode(bytes)? { present::decode(bytes) } else { Some(None) };
+    <T> for Box<T>: |value, out| T::encode(value, out), |bytes| decode(bytes).map(Box::new);
     <T> for Vec<T>: |list, out| put_all(list.iter(), out, T::encode), |bytes| take_all(bytes);
     <T: Ord> for BTreeSet<T>: |set, out| put_all(set.iter(), out, T::encode), |bytes| take_all(bytes);
     <K: Ord, V> for BTreeMap<K, V>:
@@ -157,6 +159,9 @@ forms! {
         |bytes| take_all(bytes);
 
     // These have encodings of their own, and take all remaining bytes without a copy.
+    for Operation:
+        |operation, out| out.put_slice(&Operation::encode(operation)),
+        |bytes| Operation::decode(std::mem::take(bytes)).ok();
     for raft::Message:
         |message, out| raft::wire::encode_message(message, out),
         |bytes| raft::wire::decode_message(std::mem::take(bytes)).ok();
@@ -170,6 +175,7 @@ record!(RequestId { 0 });
 record!(Index { 0 });
 record!(Term { 0 });
 record!(KeyRange { key, end });
+record!(Span { start, end });
 record!(raft::EntryId { term, index });
 record!(raft::Configuration { voters, outgoing, learners });
 record!(raft::SnapshotMeta { index, term, configuration });

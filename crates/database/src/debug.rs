@@ -7,6 +7,9 @@ use synod_protocols::words::text;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
 use crate::auth::AuthChange;
+use crate::replica::describe;
+use crate::routing::{ROUTER, ToNode, ToReplica};
+use crate::shard_map::ShardChange;
 use crate::types::{
     Command, Consistency, Done, Event, GroupId, GroupTimer, Job, LeaseTime, MemberMessage, Message, Query,
     Refusal, Reply, Timer, Write,
@@ -93,6 +96,9 @@ impl Debug for Message {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Message::Raft { message, .. } => message.fmt(f),
+            Message::Forward { group: ROUTER, envelopes } => {
+                f.write_str(&describe(envelopes.concat().into()).0)
+            }
             Message::Forward { envelopes, .. } => write!(f, "forward {}", proposals(envelopes)),
             Message::Lease { lease, renew: true, .. } => write!(f, "lease? {lease:x}, renew"),
             Message::Lease { lease, renew: false, .. } => write!(f, "lease? {lease:x}"),
@@ -108,6 +114,7 @@ impl Debug for Timer {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Timer::Raft(_, timer) => timer.fmt(f),
+            Timer::Shard(ROUTER, _) => f.write_str("shard tick"),
             Timer::Shard(_, timer) => timer.fmt(f),
         }
     }
@@ -165,6 +172,12 @@ fn auth_change(change: &AuthChange) -> impl Display + '_ {
     fmt::from_fn(move |f| match change {
         AuthChange::Membership(change) => write!(f, "{:?}", change.action),
         AuthChange::Alarm(change) => write!(f, "{change:?}"),
+        AuthChange::Shards(ShardChange::Plan(plan)) => write!(f, "plan {} shards", plan.shards.len()),
+        AuthChange::Shards(ShardChange::Settle(_)) => f.write_str("settle shards"),
+        AuthChange::Decided(decided) if decided.is_outdated => {
+            write!(f, "outdated {}", operation(&decided.operation))
+        }
+        AuthChange::Decided(decided) => write!(f, "decided {}", operation(&decided.operation)),
         AuthChange::Enable => f.write_str("enable auth"),
         AuthChange::Disable => f.write_str("disable auth"),
         AuthChange::Login { user, .. } => write!(f, "log in {user}"),
@@ -280,7 +293,14 @@ impl Debug for Job {
             Job::WatchTaken { outputs, .. } => write!(f, "{outputs} watch outputs read"),
             Job::WatchClosed { .. } => f.write_str("close watches"),
             Job::AwaitCompaction { revision, .. } => write!(f, "await compaction {revision}"),
-            Job::Snapshot { job, .. } => job.fmt(f),
+            Job::Snapshot { job, .. } => match ToReplica::of(self) {
+                Some(ToReplica::Tick { .. }) => f.write_str("shard tick"),
+                Some(ToReplica::Receive { messages, .. }) => f.write_str(&describe(messages).0),
+                Some(ToReplica::Link { peer, up }) => {
+                    write!(f, "{peer} is {}", if up { "up" } else { "down" })
+                }
+                None => job.fmt(f),
+            },
             Job::Persist { .. } => f.write_str("persist"),
         }
     }
@@ -293,7 +313,15 @@ impl Debug for Done {
             Done::Persisted { point, .. } => write!(f, "persisted {point:?}"),
             Done::Restored { leases, .. } => write!(f, "restored, {} leases", leases.len()),
             Done::Listed { configuration, .. } => write!(f, "members {configuration:?}"),
-            Done::Snapshot { done, .. } => done.fmt(f),
+            Done::Snapshot { done, .. } => match ToNode::of(self) {
+                Some(ToNode::Status(status)) => write!(f, "{} shards unavailable", status.unavailable.len()),
+                Some(ToNode::Send { to, messages }) => write!(f, "for {to}: {}", describe(messages).0),
+                Some(ToNode::Settle(_)) => f.write_str("settle shards"),
+                Some(ToNode::Decided { decided, .. }) => {
+                    write!(f, "decided {}", operation(&decided.operation))
+                }
+                None => done.fmt(f),
+            },
         }
     }
 }

@@ -40,6 +40,10 @@
 //! Users and roles are replicated with the store, and each change is checked when it is applied
 //! (see [`auth`]).
 //!
+//! # Shards
+//! The keys can be divided among the members, while the log stays one (see [`shard_map`]). Then a
+//! replica applies its part of each change, and calls other replicas for the keys that it lacks.
+//!
 //! # Before there is a leader
 //! A driver brings a replica up to its log with [`Replica::replay`], keeps links to the members
 //! that [`peers`] names, and admits only those that pass the checks of [`lives`].
@@ -48,6 +52,7 @@ pub mod auth;
 mod cluster;
 pub mod codec;
 mod debug;
+pub mod decided;
 mod flaws;
 mod group;
 pub mod lessor;
@@ -62,7 +67,9 @@ pub mod proposal;
 pub mod query;
 mod replica;
 mod replicas;
+pub mod routing;
 mod session;
+pub mod shard_map;
 mod types;
 pub mod watch;
 pub mod wire;
@@ -77,8 +84,8 @@ pub use membership::{
 };
 pub use node::{Node, NodeConfig};
 pub use replica::{
-    Founding, Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring, Tally,
-    member_list_of, members_of,
+    Founding, Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring, ShardFlaw,
+    ShardingConfig, Tally, held_keys_of, member_list_of, members_of,
 };
 pub use replicas::Replicas;
 pub use synod_protocols::consensus::raft;

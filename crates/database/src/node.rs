@@ -7,6 +7,7 @@ use synod_protocols::consensus::raft::Raft;
 
 use crate::group::{Fx, Group, GroupBoot, GroupConfig, LogUsage};
 use crate::level::PeerLevels;
+use crate::routing::ROUTER;
 use crate::{
     Command, Done, Event, GroupId, Job, Level, MemberMessage, Message, Remembered, Reply, Timer, Write,
 };
@@ -113,6 +114,9 @@ impl Node {
             Input::Fire(Timer::Raft(group, timer)) => {
                 self.with_group(group, fx, |group, fx| group.step_raft(cx, Input::Fire(timer), fx));
             }
+            Input::Fire(Timer::Shard(ROUTER, _)) => {
+                self.with_group(ROUTER, fx, |group, fx| group.tick(cx, fx))
+            }
             Input::Fire(Timer::Shard(group, timer)) => {
                 self.with_group(group, fx, |group, fx| group.fire(cx, timer, fx));
             }
@@ -133,7 +137,7 @@ impl Node {
         fx: &mut Effects<'_, Node>,
         act: impl FnOnce(&mut Group, &mut Fx<'_, '_>),
     ) {
-        match self.groups.get_mut(&group) {
+        match self.groups.get_mut(&group.or_default_for_router()) {
             Some(group) => act(group, &mut Fx { effects: fx, log: &mut self.log, peers: &self.peers }),
             None => fx.note("input for a group that is not here", 1),
         }
@@ -185,6 +189,7 @@ impl Node {
         let mut fx = Fx { effects: fx, log: &mut self.log, peers: &self.peers };
         for group in self.groups.values_mut() {
             group.step_raft(cx, Input::Link { peer, up }, &mut fx);
+            group.link(peer, up, &mut fx);
         }
     }
 
@@ -262,6 +267,9 @@ impl Machine for Node {
     fn is_routine_message(message: &Message) -> bool {
         match message {
             Message::Raft { message, .. } => Raft::is_routine_message(message),
+            Message::Forward { group: ROUTER, envelopes } => {
+                envelopes.iter().all(|it| crate::replica::describe(it.clone()).1)
+            }
             Message::Member(_) => true,
             _ => false,
         }

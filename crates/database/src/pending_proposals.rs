@@ -48,6 +48,13 @@ impl PendingProposals {
         assert!(former.is_none(), "expected a new sequence number, found {sequence} again");
     }
 
+    /// Replaces the envelope of a proposal, if it is pending. The new one is due at once.
+    pub fn replace(&mut self, sequence: u64, change: impl FnOnce(Bytes) -> Bytes) {
+        if let Some(pending) = self.pending.get_mut(&sequence) {
+            (pending.envelope, pending.sent) = (change(pending.envelope.clone()), None);
+        }
+    }
+
     /// Removes a proposal that was applied. Returns whether it was pending.
     pub fn remove(&mut self, sequence: u64) -> bool {
         self.pending.remove(&sequence).is_some()

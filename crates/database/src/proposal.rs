@@ -69,6 +69,7 @@ impl Change {
             Change::Store(_) | Change::Publish(_) => Level::FIRST,
             Change::Member(_) => Level::ALARMS,
             Change::Auth(_, AuthChange::Membership(_) | AuthChange::Alarm(_)) => Level::CALLERS,
+            Change::Auth(_, AuthChange::Shards(_) | AuthChange::Decided(_)) => Level::SHARDS,
             Change::Guarded(..) | Change::Auth(..) => Level::AUTH,
             Change::Membership(_) => Level::MEMBERS,
             Change::LeaseCheckpoint(_) => Level::LEASE_CHECKPOINTS,
@@ -79,6 +80,7 @@ impl Change {
     pub fn operation(&self) -> Option<&Operation> {
         match self {
             Change::Store(operation) | Change::Guarded(_, operation) => Some(operation),
+            Change::Auth(_, AuthChange::Decided(decided)) => Some(&decided.operation),
             _ => None,
         }
     }

@@ -1,9 +1,10 @@
 //! Answers queries from a view of a replica's store.
 
-use synod_storage::kv::Reader;
-use synod_storage::mvcc::{Revision, StoreError, View};
+use synod_storage::kv::{Reader, Span};
+use synod_storage::mvcc::{RequestOp, Revision, StoreError, TxnRequest, View};
 
 use crate::replica::metadata::members_of;
+use crate::shard_map::SpanSet;
 use crate::{Answer, Query};
 
 /// Answers a query from a view, on any thread. Also returns the view's revision.
@@ -25,4 +26,25 @@ pub fn answer<S: Reader>(view: &View<S>, query: &Query) -> (Revision, Result<Ans
         Query::Hash => view.hash().map(Answer::Hash),
     };
     (view.revision(), answer)
+}
+
+impl Query {
+    /// Whether a store that holds these keys can answer it alone.
+    pub fn is_within(&self, held: &SpanSet) -> bool {
+        match self {
+            Query::Range(request) => held.covers(&request.range.span()),
+            Query::Txn(txn) => is_within(txn, held),
+            Query::LeaseKeys(_) => held.covers(&Span::ALL),
+            _ => true,
+        }
+    }
+}
+
+fn is_within(txn: &TxnRequest, held: &SpanSet) -> bool {
+    txn.compare.iter().all(|compare| held.covers(&compare.range.span()))
+        && txn.success.iter().chain(&txn.failure).all(|op| match op {
+            RequestOp::Range(request) => held.covers(&request.range.span()),
+            RequestOp::Txn(nested) => is_within(nested, held),
+            RequestOp::Put(_) | RequestOp::Delete(_) => true,
+        })
 }

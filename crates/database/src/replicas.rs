@@ -36,7 +36,7 @@ impl<K: Kv> Replicas<K> {
 
 impl<K: Kv> Worker<Node> for Replicas<K> {
     fn work(&mut self, _: Mono, job: Job, out: &mut Output<Node>) {
-        let group = job.group();
+        let group = job.group().or_default_for_router();
         let replica = self.replicas.get_mut(&group).expect("a group only gives jobs for its own replica");
         replica.work(job, out);
     }

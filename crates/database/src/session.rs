@@ -70,6 +70,15 @@ impl Sessions {
         true
     }
 
+    /// Whether [`Sessions::admit`] would let a change take effect.
+    pub(crate) fn is_new(&self, envelope: &Envelope) -> bool {
+        self.sessions.get(&envelope.origin).is_none_or(|session| {
+            let is_new_in_boot =
+                envelope.sequence >= session.floor && !session.applied.contains(&envelope.sequence);
+            envelope.boot > session.boot || (envelope.boot == session.boot && is_new_in_boot)
+        })
+    }
+
     /// The changes of a node's boot that are in this table and not in an earlier one.
     pub fn decided_since(&self, earlier: &Sessions, node: NodeId, boot: u64) -> Vec<u64> {
         let of = |table: &Sessions| {

@@ -8,6 +8,8 @@ use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};
 use crate::codec::{Codec, variants};
+use crate::decided::Decided;
+use crate::shard_map::ShardChange;
 use crate::{MemberChange, MembershipChange};
 
 /// The most bytes of all users and roles. The state is one record of the store, which snapshots
@@ -90,6 +92,19 @@ pub enum AuthChange {
     Membership(MembershipChange),
     /// Raise or lower an alarm.
     Alarm(MemberChange),
+    /// Change the shard map.
+    Shards(ShardChange),
+    /// Change keys by a decision. It needs the permissions of its operation, not the role root. A
+    /// node makes it from a client's proposal.
+    Decided(Box<Decided>),
+}
+
+impl AuthChange {
+    /// Whether it may change what some caller is permitted.
+    pub(crate) fn may_change_rights(&self) -> bool {
+        use AuthChange::{Alarm, Decided, Login, Membership, Shards};
+        !matches!(self, Login { .. } | Membership(_) | Alarm(_) | Shards(_) | Decided(_))
+    }
 }
 
 variants!(AuthChange {
@@ -108,6 +123,8 @@ variants!(AuthChange {
     12 => RevokePermission { role, range },
     13 => Membership(change),
     14 => Alarm(change),
+    15 => Shards(change),
+    16 => Decided(decided),
 });
 
 impl AuthState {
@@ -122,7 +139,11 @@ impl AuthState {
             return Err(AuthError::TooLarge);
         }
         match change {
-            AuthChange::Login { .. } | AuthChange::Membership(_) | AuthChange::Alarm(_) => return Ok(None),
+            AuthChange::Login { .. }
+            | AuthChange::Membership(_)
+            | AuthChange::Alarm(_)
+            | AuthChange::Shards(_)
+            | AuthChange::Decided(_) => return Ok(None),
             AuthChange::Enable => return self.enable().map(|()| None),
             AuthChange::Disable if !self.version.enabled => return Ok(None),
             AuthChange::Disable => {

@@ -68,6 +68,10 @@ impl Caller {
     pub fn certified(name: &str) -> Caller {
         Caller::User { name: name.to_owned(), revision: u64::MAX }
     }
+
+    pub(crate) fn is_same_user(&self, other: &Caller) -> bool {
+        matches!((self, other), (Caller::User { name, .. }, Caller::User { name: other, .. }) if name == other)
+    }
 }
 
 /// Distinguishes any two states in a cluster's history.
@@ -189,6 +193,8 @@ pub enum AuthError {
     InvalidManagement,
     #[error("there are too many users and roles")]
     TooLarge,
+    #[error(transparent)]
+    Shards(crate::shard_map::ShardError),
 }
 
 record!(AuthState { version, logins_since, users, roles, allowed as skipped });

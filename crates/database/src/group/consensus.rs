@@ -31,7 +31,14 @@ impl Group {
             if self.raft_inputs.is_empty() {
                 self.resume_member_changes(cx, fx);
             }
-            let Some(input) = self.raft_inputs.pop_front() else { return };
+            let Some(mut input) = self.raft_inputs.pop_front() else { return };
+            if let Input::Command { id, command: raft::Command::ProposeBatch(batch) } = &mut input {
+                self.validate(cx, batch, fx);
+                if batch.is_empty() {
+                    self.raft_requests.remove(id);
+                    continue;
+                }
+            }
             let Group { group, raft, raft_outputs, .. } = self;
             let mut scope = RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log };
             fx.effects.scope(&mut scope, |fx| raft.step(cx, input, fx));
@@ -63,6 +70,7 @@ impl Group {
                     self.established = None;
                     self.forwarded.clear();
                     self.inquiries.clear();
+                    self.reservations = Default::default();
                     if !self.config.flaws.lessor_outlives_leadership {
                         self.lessor.demote();
                     }

@@ -164,7 +164,7 @@ impl Group {
     }
 
     /// Proposes a change of this leader's own, which no later leader may make in its name.
-    fn propose_internal(&mut self, request: RaftRequest, change: Change) {
+    pub(super) fn propose_internal(&mut self, request: RaftRequest, change: Change) {
         self.request_raft(request, raft::Command::ProposeInTerm(self.term, internal(change)));
     }
 }

@@ -5,6 +5,7 @@
 //! - [`proposals`]: changes are sent to the leader until they are applied here or time out;
 //! - [`members`]: the configuration of consensus follows the replicated list of members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
+//! - [`routing`] and [`validation`]: the work for a divided keyspace;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
 //!
 //! The number of pending requests is limited ([`GroupConfig`]); further ones are refused at once.
@@ -18,8 +19,10 @@ mod leases;
 mod members;
 mod proposals;
 mod reads;
+mod routing;
 mod scope;
 mod timers;
+mod validation;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -32,10 +35,12 @@ use crate::lessor::Lessor;
 use crate::pending_proposals::PendingProposals;
 use crate::pending_reads::{LeaseRequest, PendingRead, PendingReads};
 use crate::proposal::{Change, ChangeName};
+use crate::routing::{ROUTER, Status, ToNode};
 use crate::{Command, Consistency, Done, Flaws, GroupId, GroupTimer, Job, Level, Message, Refusal, Reply};
 
 use self::members::Inquiry;
 use self::scope::RaftOutput;
+use self::validation::Reservations;
 
 pub use self::scope::{Fx, LogUsage};
 
@@ -129,6 +134,9 @@ pub struct Group {
     /// behind. This only saves work: the session table lets only the first copy take effect in any
     /// case.
     forwarded: BTreeSet<ChangeName>,
+    /// The replica's last status, once the keyspace is divided.
+    divided: Option<Status>,
+    reservations: Reservations,
     reads: PendingReads,
     lessor: Lessor,
     /// Unanswered lease requests of this node's clients.
@@ -197,6 +205,8 @@ impl Group {
             next_sequence: 0,
             proposals: PendingProposals::default(),
             forwarded: BTreeSet::new(),
+            divided: None,
+            reservations: Reservations::default(),
             reads: PendingReads::default(),
             lessor,
             lease_requests: BTreeMap::new(),
@@ -264,7 +274,7 @@ impl Group {
             Command::Propose(operation) => self.propose(cx, id, Change::Store(operation), fx),
             Command::Publish(attributes) => self.propose(cx, id, Change::Publish(attributes), fx),
             Command::Read { query, consistency: Consistency::Serializable } => {
-                fx.work(Job::Read { group, id, query });
+                fx.work(Job::Read { group: if self.is_divided() { ROUTER } else { group }, id, query });
             }
             Command::Read { query, consistency: Consistency::Linearizable } => {
                 if self.reads.len() >= self.config.reads_max {
@@ -307,6 +317,7 @@ impl Group {
         let group = self.group;
         match message {
             Message::Raft { message, .. } => self.raft_inputs.push_back(Input::Receive { from, message }),
+            Message::Forward { group: ROUTER, envelopes } => self.receive_routed(from, envelopes, fx),
             // Otherwise the message is dropped. Its sender sends it again when it knows the leader.
             Message::Forward { envelopes, .. } if self.role == Role::Leader => {
                 self.propose_forwarded(cx, from, envelopes, fx);
@@ -368,6 +379,9 @@ impl Group {
             Done::Listed { configuration, .. } => {
                 self.listed = Some(configuration);
                 self.configure(cx, fx);
+            }
+            Done::Snapshot { group: ROUTER, .. } => {
+                self.handle_routed(cx, ToNode::of(&done).expect("the replica has encoded it"), fx)
             }
             Done::Snapshot { done, .. } => self.raft_inputs.push_back(Input::Done(done)),
         }

@@ -32,6 +32,9 @@ impl Group {
             fx.reply(id, Reply::Refused(Refusal::Overloaded));
             return;
         }
+        if let Some(Err(error)) = change.operation().map(|operation| self.check_replicas(operation)) {
+            return fx.reply(id, Reply::Denied(error));
+        }
         let floor = self.proposals.floor(id.0);
         let envelope = Envelope { origin: self.me, boot: self.boot, sequence: id.0, floor, change };
         self.proposals.add(id.0, envelope.encode(), cx.now);

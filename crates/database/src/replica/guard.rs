@@ -1,7 +1,8 @@
 //! Checks changes of keys and leases against the users' permissions, and changes the users.
 
+use bytes::Bytes;
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{Operation, StoreError};
+use synod_storage::mvcc::{LeaseId, Operation, StoreError};
 
 use super::{Replica, expect_engine};
 use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION};
@@ -16,6 +17,16 @@ impl<K: Kv> Replica<K> {
 
     /// Whether a caller may do this, as of the present entry.
     pub(super) fn check(&self, caller: &Caller, operation: &Operation) -> Result<(), AuthError> {
+        self.check_with(caller, operation, &|id| expect_engine(self.store.lease_keys(id)))
+    }
+
+    /// The same, with the keys that count as attached to a lease.
+    pub(super) fn check_with(
+        &self,
+        caller: &Caller,
+        operation: &Operation,
+        lease_keys: &dyn Fn(LeaseId) -> Vec<Bytes>,
+    ) -> Result<(), AuthError> {
         if !self.auth.version().enabled {
             return Ok(());
         }
@@ -23,8 +34,7 @@ impl<K: Kv> Replica<K> {
             Caller::User { name, .. } if self.config.flaws.outdated_logins_count => &Caller::certified(name),
             caller => caller,
         };
-        let lease_keys = |id| expect_engine(self.store.lease_keys(id));
-        self.auth.rights(caller)?.check(operation, &lease_keys)
+        self.auth.rights(caller)?.check(operation, lease_keys)
     }
 
     pub(super) fn change_auth(

@@ -13,6 +13,7 @@ mod members;
 pub(crate) mod metadata;
 mod recovery;
 mod restore;
+mod sharding;
 mod snapshots;
 mod tally;
 
@@ -30,6 +31,7 @@ use synod_storage::mvcc::{
 use crate::auth::{AuthChange, AuthState, Caller};
 use crate::level::{exit_with, too_new};
 use crate::proposal::{Change, Envelope};
+use crate::routing::{ROUTER, ToReplica};
 use crate::session::{INTERNAL, Sessions};
 use crate::watch::{Hub, HubOutput, WatchControl};
 use crate::{
@@ -44,6 +46,8 @@ use crate::codec::{decode_stored, unknown_version};
 pub use self::metadata::{member_list_of, members_of};
 pub use self::recovery::Replayed;
 pub use self::restore::{Founding, Importing, Restored, Restoring};
+pub(crate) use self::sharding::describe;
+pub use self::sharding::{ShardFlaw, ShardingConfig, held_keys_of};
 pub use self::tally::Tally;
 
 /// The most watch outputs that are read from history before other jobs have their turn.
@@ -113,6 +117,7 @@ pub struct Replica<K: Kv> {
     cluster: ClusterState,
     auth: AuthState,
     hub: Hub,
+    sharding: Box<sharding::Sharding>,
     /// The node's boot number, which its group passes on. Clients wait for the proposals of this
     /// boot.
     boot: u64,
@@ -184,6 +189,7 @@ impl<K: Kv> Replica<K> {
             cluster: ClusterState::default(),
             auth: AuthState::default(),
             hub: Hub::default(),
+            sharding: Box::default(),
             boot: 0,
             unpersisted: Unpersisted::default(),
             persisting: None,
@@ -288,6 +294,9 @@ impl<K: Kv> Replica<K> {
     pub fn work(&mut self, job: Job, out: &mut Output<Node>) {
         match job {
             Job::Apply { boot, entries, .. } => self.apply(boot, entries, out),
+            Job::Read { group, id, query } if !self.can_answer(&query) => {
+                self.gather(id, query, group == ROUTER, out)
+            }
             Job::Read { id, query, .. } => {
                 let (revision, answer) = self.answer(&query);
                 out.reply(id, Reply::Read { revision, answer });
@@ -302,8 +311,12 @@ impl<K: Kv> Replica<K> {
                     out.reply(id, Reply::Completed);
                 }
             }
+            Job::Snapshot { group: ROUTER, .. } => {
+                self.routed(ToReplica::of(&job).expect("the node has encoded it"), out)
+            }
             Job::Snapshot { job, .. } => self.snapshot(job, out),
         }
+        self.finish_routing(out);
     }
 
     /// Whether the engine is making something durable. [`Replica::idle`] reports when it is done.
@@ -419,6 +432,9 @@ impl<K: Kv> Replica<K> {
             // Persist soon, so that an older program refuses the store at its start.
             self.unpersisted.entries = self.config.persist_entries;
         }
+        if self.is_divisible(&envelope) {
+            return self.apply_divided(index, envelope, batch);
+        }
         if !self.sessions.admit(&envelope) {
             return;
         }
@@ -474,6 +490,7 @@ impl<K: Kv> Replica<K> {
 
     /// Requests that the engine makes everything so far durable, without waiting.
     fn begin_persist(&mut self, out: &mut Output<Node>) {
+        self.note_persisting_holdings();
         self.persisting = Some((expect_engine(self.store.begin_persist()), self.point.clone()));
         self.unpersisted = Unpersisted::default();
         self.sweep_steps = 0;
@@ -496,6 +513,12 @@ impl<K: Kv> Replica<K> {
                     return Reply::Denied(error);
                 }
                 self.change(index, origin, Change::Auth(caller, change).without_caller(), batch)
+            }
+            Change::Auth(caller, AuthChange::Shards(change)) => {
+                match self.auth.rights(&caller).and_then(|it| it.all()) {
+                    Ok(()) => self.change_shards(index, change),
+                    Err(error) => Reply::Denied(error),
+                }
             }
             Change::Auth(caller, change) => self.change_auth(&caller, change, &mut batch.applied),
             Change::LeaseCheckpoint(leases) => {
@@ -565,7 +588,17 @@ impl<K: Kv> Replica<K> {
         expect_engine(self.store.persist());
         self.unpersisted = Unpersisted::default();
         self.persisting = None;
-        out.done(Done::Persisted { group: self.config.group, point: self.point.clone() });
+        self.note_persisting_holdings();
+        self.report_persisted(self.point.clone(), out);
+    }
+
+    fn report_persisted(&mut self, point: SnapshotMeta, out: &mut Output<Node>) {
+        self.note_persisted_holdings(point.index);
+        if self.is_divided() {
+            // The node has to know the truncation point before it truncates.
+            self.report_status(out);
+        }
+        out.done(Done::Persisted { group: self.config.group, point });
     }
 
     /// Reports what has become durable.
@@ -574,7 +607,7 @@ impl<K: Kv> Replica<K> {
         if expect_engine(self.store.persisted()) >= sequence
             && let Some((_, point)) = self.persisting.take()
         {
-            out.done(Done::Persisted { group: self.config.group, point });
+            self.report_persisted(point, out);
         }
     }
 
@@ -603,7 +636,7 @@ impl<K: Kv> Replica<K> {
         self.load_auth()?;
         self.list = decode_stored(self.store.meta(META_MEMBERSHIP)?, "listed members")?;
         self.members_changed += 1;
-        Ok(())
+        self.load_shards()
     }
 }
 

@@ -49,6 +49,7 @@ impl<K: Kv> Replica<K> {
         for batch in log[..known].chunks(BATCH_ENTRIES_MAX) {
             self.apply(self.boot, batch.iter().copied().cloned().collect(), &mut Output::default());
         }
+        self.forget_status();
         let may_be_behind =
             self.point.index < committed.index || log[known..].iter().any(|entry| is_change(entry));
         Replayed { entries: known, may_be_behind }

@@ -7,7 +7,7 @@
 //! use of their own.
 
 use synod_storage::mvcc::{
-    DeleteRequest, Operation, Outcome, PutRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse,
+    DeleteRequest, Operation, Outcome, Part, PutRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 
 /// Counts of applied operations.
@@ -28,6 +28,10 @@ pub struct Tally {
     pub compactions: u64,
     /// Learners that became voters.
     pub promotions: u64,
+    /// Requests of this member's clients that needed other members' keys or results.
+    pub passed_on: u64,
+    /// Decisions about operations over several shards that this member has proposed.
+    pub decisions: u64,
     /// For each kind in [`Tally::OPERATIONS`], the operations that failed and those that succeeded.
     pub operations: [[u64; 2]; Tally::OPERATIONS.len()],
 }
@@ -44,6 +48,12 @@ impl Tally {
         tally.ranges += comparisons;
         tally.txns = u64::from(tally.ranges > 1);
         tally
+    }
+
+    /// Counts an operation of which this member has applied some parts; `None` if it was refused.
+    pub(super) fn count_parts(&mut self, operation: &Operation, parts: Option<&[Part]>) {
+        let path = parts.map(|parts| parts.first().map_or(&[][..], |part| &part.path));
+        self.count(operation, path.map(|path| operation.outcome(0, path, Vec::new())).as_ref(), 0);
     }
 
     /// Counts an operation; `outcome` is `None` if it was refused. `lease_keys` is the number of

@@ -43,11 +43,12 @@ pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_pr
 pub fn stand_back() {
     lower_priority();
 }
+pub(crate) use self::merge::merged;
+pub use self::tree::successor;
 pub use self::{
     count_cache::CountCache,
     memory::{MemoryKv, MemorySnapshot},
 };
-pub(crate) use self::{merge::merged, tree::successor};
 
 /// The longest key that every engine accepts, in bytes. None accepts an empty one.
 pub const ENGINE_KEY_BYTES_MAX: usize = u16::MAX as usize - 1;
@@ -114,7 +115,7 @@ impl Space {
 }
 
 /// A half-open range of keys.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Span {
     /// The first key of the span.
     pub start: Bytes,
@@ -142,6 +143,18 @@ impl Span {
     /// Whether `key` is in it.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && self.end.as_ref().is_none_or(|end| key < &end[..])
+    }
+
+    /// The keys that are in both spans.
+    pub fn intersection(&self, other: &Self) -> Self {
+        let end = self.end.iter().chain(&other.end).min().cloned();
+        Self { start: (&self.start).max(&other.start).clone(), end }
+    }
+
+    /// Whether every key of `other` is in it.
+    pub fn covers(&self, other: &Self) -> bool {
+        let ends_within = |end| other.end.as_ref().is_some_and(|other| other <= end);
+        self.start <= other.start && self.end.as_ref().is_none_or(ends_within)
     }
 
     /// Whether some key may be in both spans.

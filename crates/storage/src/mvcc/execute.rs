@@ -17,7 +17,8 @@ use bytes::Bytes;
 
 use super::{
     Compare, CompareResult, CompareTarget, DeleteRequest, DeleteResponse, Event, EventKind, KeyValue,
-    LeaseId, PutRequest, PutResponse, RequestOp, ResponseOp, Revision, StoreError, TxnRequest, TxnResponse,
+    LeaseId, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, Revision,
+    StoreError, TxnRequest, TxnResponse,
     check::check_key,
     overlay::Overlay,
     range::range,
@@ -37,6 +38,8 @@ pub(super) struct Execution<'a, K> {
     /// The state before the operation.
     before: State,
     changes: u32,
+    /// The number of the present step, in a divided keyspace (`parts.rs`).
+    step: Option<u32>,
     events: Option<Vec<Event>>,
     /// Keys that were created (true) or deleted (false), in order.
     created_or_deleted: Vec<(Bytes, bool)>,
@@ -45,7 +48,7 @@ pub(super) struct Execution<'a, K> {
 impl<'a, K: Reader> Execution<'a, K> {
     pub fn new(overlay: &'a mut Overlay<K>, before: State, collect_events: bool) -> Self {
         let events = collect_events.then(Vec::new);
-        Self { overlay, before, changes: 0, events, created_or_deleted: Vec::new() }
+        Self { overlay, before, changes: 0, step: None, events, created_or_deleted: Vec::new() }
     }
 
     /// The store's revision after the operation, its events, and the keys that it created (true) or
@@ -55,6 +58,11 @@ impl<'a, K: Reader> Execution<'a, K> {
         let mut events = self.events.unwrap_or_default();
         use_first_previous(&mut events);
         (revision, events, self.created_or_deleted)
+    }
+
+    /// Gives the changes that follow this sub-revision.
+    pub fn begin_step(&mut self, number: u32) {
+        self.step = Some(number);
     }
 
     fn revision(&self) -> Revision {
@@ -138,11 +146,19 @@ impl<'a, K: Reader> Execution<'a, K> {
         Ok(DeleteResponse { deleted, prev_kvs })
     }
 
-    pub fn revoke(&mut self, id: LeaseId) -> Result<(), StoreError> {
+    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
+        // The counts of blocks are updated after the operation.
+        let counts_are_current = self.created_or_deleted.is_empty();
+        let window = Window { newest: self.revision(), counts_are_current, ..Window::of(&self.before) };
+        range(&self.overlay.live(), window, request)
+    }
+
+    /// Ends a lease, and deletes its keys for which `is_held` is true.
+    pub fn revoke(&mut self, id: LeaseId, is_held: impl Fn(&[u8]) -> bool) -> Result<(), StoreError> {
         if self.overlay.get(Space::Lease, &lease_key(id))?.is_none() {
             return Err(StoreError::LeaseNotFound(id));
         }
-        for key in attached_keys(&self.overlay.live(), id)? {
+        for key in attached_keys(&self.overlay.live(), id)?.into_iter().filter(|key| is_held(key)) {
             if let Some((_, value)) = self.newest(&key, self.needs_previous_value(false))? {
                 self.delete_key(key, value, false)?;
             }
@@ -169,11 +185,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         for operation in operations {
             let response = match operation {
                 RequestOp::Range(request) => {
-                    // The counts of blocks are updated after the operation.
-                    let counts_are_current = self.created_or_deleted.is_empty();
-                    let window =
-                        Window { newest: self.revision(), counts_are_current, ..Window::of(&self.before) };
-                    let response = range(&self.overlay.live(), window, request)?;
+                    let response = self.range(request)?;
                     ResponseOp::Range { revision: self.revision(), response }
                 }
                 RequestOp::Put(request) => {
@@ -209,7 +221,11 @@ impl<'a, K: Reader> Execution<'a, K> {
         self.overlay.remove(Space::Current, key.clone());
         self.created_or_deleted.push((key.clone(), false));
         self.overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
-        self.overlay.put(Space::Log, position.key(), LoggedChange::encode_delete(pointer, &key));
+        let (log_key, logged_key) = match self.step {
+            Some(_) => (LoggedChange::expanded_log_key(position, &key), &[][..]),
+            None => (position.key(), &key[..]),
+        };
+        self.overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, logged_key));
         if self.events.is_none() && !wanted {
             return Ok(None);
         }
@@ -256,7 +272,7 @@ impl<'a, K: Reader> Execution<'a, K> {
     }
 
     fn next_position(&mut self) -> Position {
-        let position = Position { main: self.next_revision(), sub: self.changes };
+        let position = Position { main: self.next_revision(), sub: self.step.unwrap_or(self.changes) };
         self.changes += 1;
         position
     }
@@ -401,7 +417,7 @@ fn check_previous(request: &PutRequest, previous: Option<&Version>) -> Result<()
     if needs_previous && previous.is_none() { Err(StoreError::KeyNotFound) } else { Ok(()) }
 }
 
-fn check_lease<R: Reader>(reader: &R, request: &PutRequest) -> Result<(), StoreError> {
+pub(super) fn check_lease<R: Reader>(reader: &R, request: &PutRequest) -> Result<(), StoreError> {
     if request.lease != 0
         && !request.ignore_lease
         && reader.get(Space::Lease, &lease_key(request.lease))?.is_none()
@@ -413,7 +429,7 @@ fn check_lease<R: Reader>(reader: &R, request: &PutRequest) -> Result<(), StoreE
 
 /// Over a range the comparison must hold for every key. Without any key, it is made with zeros and
 /// no value.
-fn compare_holds<R: Reader>(reader: &R, compare: &Compare) -> Result<bool, StoreError> {
+pub(super) fn compare_holds<R: Reader>(reader: &R, compare: &Compare) -> Result<bool, StoreError> {
     if compare.range.is_single() {
         let version = match compare.target {
             CompareTarget::Value(_) => newest_version(reader, &compare.range.key)?,
@@ -432,7 +448,7 @@ fn compare_holds<R: Reader>(reader: &R, compare: &Compare) -> Result<bool, Store
     Ok(any || holds_for(compare, None))
 }
 
-fn holds_for(compare: &Compare, version: Option<&Version>) -> bool {
+pub(super) fn holds_for(compare: &Compare, version: Option<&Version>) -> bool {
     let number = |field: fn(&Version) -> i64| version.map_or(0, field);
     let order = match &compare.target {
         CompareTarget::Version(than) => number(|version| version.version).cmp(than),

@@ -17,6 +17,7 @@ mod import;
 mod key_counts;
 mod operation;
 mod overlay;
+mod parts;
 mod range;
 mod range_counts;
 mod range_pages;
@@ -24,6 +25,7 @@ mod range_tombstones;
 mod record;
 mod snapshot;
 mod state;
+mod steps;
 mod store;
 mod types;
 mod version_cache;
@@ -39,9 +41,11 @@ pub use self::{
     history::{HistoryLimits, HistoryPage},
     import::{Importer, InPlace},
     operation::TXN_LIST_ITEMS_MAX,
+    parts::{AppliedParts, Part},
     range_pages::{RangeCursor, RangePage, RangeTotal},
     record::KEY_BYTES_MAX,
     snapshot::{ChunkSummary, Installer, SnapshotChunk, SnapshotCursor},
+    steps::{Decision, Step},
     store::{Applied, Events, RANGE_TOMBSTONE_KEYS_MIN, Store},
     types::*,
     view::View,

@@ -80,6 +80,61 @@ impl KeyRange {
         };
         Span { start: self.key.clone(), end }
     }
+
+    /// The keys that are also in `span`.
+    pub fn within(&self, span: &Span) -> KeyRange {
+        if self.is_single() && span.contains(&self.key) {
+            self.clone()
+        } else {
+            self.span().intersection(span).into()
+        }
+    }
+}
+
+impl From<Span> for KeyRange {
+    fn from(span: Span) -> KeyRange {
+        // No key is empty, and the two lowest ends have special meanings in a range.
+        let key = if span.start.is_empty() { UNBOUNDED } else { span.start };
+        match span.end {
+            None => KeyRange { key, end: UNBOUNDED },
+            Some(end) if end <= key => {
+                KeyRange { key: Bytes::from_static(&[1]), end: Bytes::from_static(&[1]) }
+            }
+            Some(end) if end.split_last() == Some((&0, &key)) => KeyRange::key(key),
+            Some(end) => KeyRange { key, end },
+        }
+    }
+}
+
+impl RangeRequest {
+    /// Whether the keys are read from the last to the first.
+    pub fn is_backward(&self) -> bool {
+        self.sort_order == SortOrder::Descend && self.sort_target == SortTarget::Key
+    }
+
+    /// Whether the answer needs only the first `limit + 1` keys, in the direction of reading.
+    pub fn stops_at_limit(&self) -> bool {
+        !has_filters(self) && (self.sort_order == SortOrder::None || self.sort_target == SortTarget::Key)
+    }
+
+    /// The request whose answers for the parts of the range suffice for [`Self::answer_from`].
+    pub fn for_part(&self) -> RangeRequest {
+        RangeRequest {
+            limit: if self.limit > 0 { self.limit.saturating_add(1) } else { 0 },
+            keys_only: self.keys_only && self.sort_target != SortTarget::Value,
+            sort_target: if self.stops_at_limit() { SortTarget::Key } else { self.sort_target },
+            ..self.clone()
+        }
+    }
+
+    /// The answer, from the keys that the parts of the range have given and their total `count`.
+    pub fn answer_from(&self, mut kvs: Vec<KeyValue>, count: i64) -> RangeResponse {
+        let backward = self.is_backward();
+        kvs.sort_by(|a, b| if backward { b.key.cmp(&a.key) } else { a.key.cmp(&b.key) });
+        let candidates = kvs.into_iter().map(|kv| Ok(Candidate::Found(kv)));
+        let response = collect(candidates, self, backward, |_| Ok(0)).expect("these keys are decoded");
+        RangeResponse { count, ..response }
+    }
 }
 
 /// The lowest key, which as the end of a range means that it has no end.
@@ -128,7 +183,7 @@ fn answer<R: Reader>(
         let count = count_at(reader, window, &span, revision)? as i64;
         return Ok(RangeResponse { count, ..RangeResponse::default() });
     }
-    let backward = request.sort_order == SortOrder::Descend && request.sort_target == SortTarget::Key;
+    let backward = request.is_backward();
     let direction = if backward { Direction::Backward } else { Direction::Forward };
     let count_beyond = |key: &[u8]| {
         let rest = match direction {
@@ -152,11 +207,13 @@ fn answer<R: Reader>(
 enum Candidate {
     Encoded(Bytes, Bytes),
     Decoded((Bytes, Version)),
+    Found(KeyValue),
 }
 
 impl Candidate {
     fn decode(self) -> Result<KeyValue, StoreError> {
         match self {
+            Self::Found(kv) => Ok(kv),
             Self::Decoded((key, version)) => Ok(version.into_key_value(key)),
             Self::Encoded(key, value) => {
                 let version = Version::decode_current(value).map_err(damaged(Space::Current))?;

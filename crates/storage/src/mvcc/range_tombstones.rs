@@ -129,7 +129,7 @@ impl RangeTombstones {
             let start = decoder.bytes("start of a range tombstone")?;
             let has_end = decoder.flag("end of a range tombstone")?;
             let end = Some(decoder.bytes("end of a range tombstone")?).filter(|_| has_end);
-            if tombstones.last().is_some_and(|before| before.position >= position) {
+            if tombstones.last().is_some_and(|before| before.position > position) {
                 return Err(DecodeError::OutOfRange { what: "position of a range tombstone" });
             }
             tombstones.push(RangeTombstone { span: Span { start, end }, position });

@@ -31,7 +31,7 @@ use super::{
     record::{Lease, Position, damaged, lease_key, meta_key},
     state::{STATE_KEY, State, load_state},
 };
-use crate::kv::{Kv, Reader, Space};
+use crate::kv::{Kv, Reader, Space, Span};
 
 /// A multi-version store over an engine.
 #[derive(Clone, Debug)]
@@ -317,7 +317,7 @@ impl<K: Kv> Store<K> {
                 Outcome::Txn(execution.txn(request)?)
             }
             Operation::LeaseRevoke { id } => {
-                execution.revoke(*id)?;
+                execution.revoke(*id, |_| true)?;
                 Outcome::LeaseRevoke
             }
             &Operation::Compact { revision } => {
@@ -335,7 +335,7 @@ impl<K: Kv> Store<K> {
 
     /// Whether a deletion writes a range tombstone. All replicas decide alike: the number of keys
     /// does not depend on what is expanded.
-    fn needs_range_tombstone(&self, request: &DeleteRequest) -> Result<bool, StoreError> {
+    pub(super) fn needs_range_tombstone(&self, request: &DeleteRequest) -> Result<bool, StoreError> {
         let span = request.range.span();
         if request.prev_kv
             || span.is_empty()
@@ -346,14 +346,20 @@ impl<K: Kv> Store<K> {
         Ok(count(&self.overlay.live(), &span)? >= self.range_tombstone_keys_min)
     }
 
-    fn write_range_tombstone(&mut self, request: &DeleteRequest) -> Result<Applied, StoreError> {
+    /// Deletes the keys of a span at the next revision, and returns their number.
+    pub(super) fn add_range_tombstone(&mut self, span: Span) -> Result<i64, StoreError> {
         while self.overlay.tombstones.len() >= RANGE_TOMBSTONES_MAX {
             self.expand_oldest(usize::MAX, usize::MAX)?;
         }
-        let revision = self.state.revision + 1;
-        let span = request.range.span();
         let deleted = self.counts.clear(&mut self.overlay, &span)? as i64;
-        self.overlay.tombstones.push(RangeTombstone { span, position: Position { main: revision, sub: 0 } });
+        let position = Position { main: self.state.revision + 1, sub: 0 };
+        self.overlay.tombstones.push(RangeTombstone { span, position });
+        Ok(deleted)
+    }
+
+    fn write_range_tombstone(&mut self, request: &DeleteRequest) -> Result<Applied, StoreError> {
+        let revision = self.state.revision + 1;
+        let deleted = self.add_range_tombstone(request.range.span())?;
         Ok(Applied {
             outcome: Ok(Outcome::Delete(DeleteResponse { deleted, prev_kvs: Vec::new() })),
             revision,

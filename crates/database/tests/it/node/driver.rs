@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+use synod_database::Group;
 use synod_database::*;
 use synod_machine::*;
 use synod_sim::manual::{Cluster, Workers};

@@ -1,0 +1,91 @@
+//! An operation whose conditions were evaluated before it was proposed.
+//!
+//! # Problem
+//! A transaction may compare keys of one shard and write keys of another. The replicas of the
+//! second shard cannot evaluate its conditions.
+//!
+//! # Rules
+//! 1. Such an operation has no effect when it is applied bare, and the session table does not
+//!    record it.
+//! 2. Its origin reads the conditions from the replicas, as of the last entry that it has applied.
+//!    It proposes the operation again under the same name, with the decision and that index.
+//! 3. The leader looks through the entries after that index. If one of them may have changed what
+//!    was read, it marks the decision as outdated, and rules 1 and 2 apply again
+//!    (`group/validation.rs`).
+//!
+//! An entry is committed only with the entries that its leader had before it. So a decision that
+//! counts is the one that a store of all keys would make at that entry, and no replica ever waits
+//! for another. This is optimistic validation (Kung and Robinson, 1981), as in FoundationDB.
+//!
+//! A user may attach a key to a lease, or end it, only if the user may write all its keys. These
+//! can be in any shard, so that permission is part of the decision.
+
+use std::collections::BTreeSet;
+
+use synod_protocols::consensus::raft::Index;
+use synod_storage::mvcc::{Decision, KeyRange, LeaseId, Operation, Step};
+
+use crate::auth::{AuthChange, Caller};
+use crate::codec::record;
+use crate::proposal::Change;
+
+/// An operation with the decision about it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Decided {
+    /// The decision holds after this entry.
+    pub read_at: Index,
+    /// The keys on which it rests.
+    pub keys: Vec<KeyRange>,
+    /// The leases of these keys.
+    pub leases: BTreeSet<LeaseId>,
+    /// Whether the caller may write the keys of the operation's leases; `None` if the caller needs
+    /// no such check.
+    pub may_use_leases: Option<bool>,
+    /// Set by the leader: the entry has no effect.
+    pub is_outdated: bool,
+    /// The course of the operation.
+    pub decision: Decision,
+    /// The operation.
+    pub operation: Operation,
+}
+
+record!(Decided { read_at, keys, leases, may_use_leases, is_outdated, decision, operation });
+record!(Decision { path, missing });
+
+impl Decided {
+    /// Whether a later change may make this decision of `caller`'s wrong.
+    pub(crate) fn conflicts_with(&self, caller: &Caller, later: &Change) -> bool {
+        let (writer, path) = match later {
+            Change::Auth(_, AuthChange::Decided(other)) if other.is_outdated => return false,
+            Change::Auth(writer, AuthChange::Decided(other)) => (writer, Some(&other.decision.path[..])),
+            Change::Auth(_, change) => return change.may_change_rights(),
+            Change::Guarded(writer, _) => (writer, None),
+            _ => (&Caller::Nobody, None),
+        };
+        let Some(operation) = later.operation() else { return false };
+        if let Operation::LeaseRevoke { id } = operation {
+            return self.leases.contains(id);
+        }
+        // A key that the same user has attached is one that this user may write.
+        let is_stranger = self.may_use_leases.is_some() && !caller.is_same_user(writer);
+        let used = if is_stranger { leases_of(&self.operation) } else { BTreeSet::new() };
+        operation.steps(path).iter().filter(|step| step.writes()).any(|step| {
+            let span = step.span();
+            matches!(step, Step::Put(put) if used.contains(&put.lease))
+                || self.keys.iter().any(|read| read.span().overlaps(&span))
+        })
+    }
+}
+
+/// The leases that an operation ends, or attaches keys to on any of its branches.
+pub(crate) fn leases_of(operation: &Operation) -> BTreeSet<LeaseId> {
+    if let Operation::LeaseRevoke { id } = operation {
+        return [*id].into();
+    }
+    let lease = |step| match step {
+        Step::Put(put) if put.lease != 0 => Some(put.lease),
+        _ => None,
+    };
+    operation.steps(None).into_iter().filter_map(lease).collect()
+}

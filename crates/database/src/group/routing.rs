@@ -1,0 +1,80 @@
+//! The group's part in a divided keyspace: it carries the replica's messages and proposals, gives
+//! it the time, and refuses changes of shards that have too few replicas.
+
+use bytes::Bytes;
+use synod_machine::{Context, NodeId};
+use synod_storage::mvcc::Operation;
+
+use super::{Fx, Group, RaftRequest};
+use crate::auth::{AuthChange, AuthError, Caller};
+use crate::proposal::{Change, Envelope};
+use crate::routing::{ROUTER, Status, ToNode, ToReplica, carrier};
+use crate::shard_map::{ShardChange, ShardError};
+use crate::{GroupTimer, Timer};
+
+impl Group {
+    /// Whether the keyspace is divided, as far as the replica has said.
+    pub fn is_divided(&self) -> bool {
+        self.divided.is_some()
+    }
+
+    pub(super) fn handle_routed(&mut self, cx: &Context<'_>, output: ToNode, fx: &mut Fx<'_, '_>) {
+        match output {
+            ToNode::Status(status) => {
+                if self.divided.replace(status).is_none() {
+                    self.tick(cx, fx);
+                }
+            }
+            ToNode::Send { to, messages } => fx.send(to, carrier(messages)),
+            ToNode::Settle(settlement) if self.established.is_some() => {
+                let change = AuthChange::Shards(ShardChange::Settle(settlement));
+                self.propose_internal(RaftRequest::Untracked, Change::Auth(Caller::Member, change));
+            }
+            ToNode::Settle(_) => {}
+            ToNode::Decided { sequence, caller, decided } => {
+                let change = Change::Auth(caller, AuthChange::Decided(decided));
+                self.proposals.replace(sequence, |pending| {
+                    let envelope = Envelope::decode(pending).expect("this node has encoded it");
+                    Envelope { change, ..envelope }.encode()
+                });
+                self.send_proposals(cx, None, fx);
+            }
+        }
+    }
+
+    pub(super) fn receive_routed(&mut self, from: NodeId, carried: Vec<Bytes>, fx: &mut Fx<'_, '_>) {
+        for messages in carried {
+            fx.work(ToReplica::Receive { from, messages }.into_job());
+        }
+    }
+
+    /// Tells the replica of a link that has come up or gone down.
+    pub(crate) fn link(&mut self, peer: NodeId, up: bool, fx: &mut Fx<'_, '_>) {
+        if self.is_divided() {
+            fx.work(ToReplica::Link { peer, up }.into_job());
+        }
+    }
+
+    pub(crate) fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        let Some(Status { tick, .. }) = self.divided else { return };
+        fx.arm(Timer::Shard(ROUTER, GroupTimer::Resend), tick..=tick);
+        fx.work(ToReplica::Tick { leader: self.leader }.into_job());
+        self.expire_reservations(cx);
+        self.run_raft(cx, fx);
+    }
+
+    /// Refuses an operation that may change a shard of which most replicas are out of touch. Its
+    /// entry would have fewer copies than promised. The end of a lease is never refused.
+    pub(super) fn check_replicas(&self, operation: &Operation) -> Result<(), AuthError> {
+        let unavailable = self.divided.iter().flat_map(|status| &status.unavailable);
+        for (span, (in_touch, replicas)) in unavailable {
+            if operation.steps(None).iter().any(|step| step.writes() && step.span().overlaps(span)) {
+                return Err(AuthError::Shards(ShardError::TooFewReplicas {
+                    in_touch: *in_touch,
+                    replicas: *replicas,
+                }));
+            }
+        }
+        Ok(())
+    }
+}

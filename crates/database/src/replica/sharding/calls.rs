@@ -1,0 +1,195 @@
+//! Calls: a request to one of several members, and its response.
+//!
+//! A request names an entry of the log, and its receiver answers once it has applied that entry.
+//! Requests have no effects, so a call simply goes to the next member when one is slow or lacks the
+//! keys. Its owner gets exactly one response, or `None` when all members have failed. A member
+//! calls itself in the same way, without a message.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{NodeId, Output};
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::Kv;
+
+use super::ShardFlaw;
+use super::messages::{CallName, Request, Response, ShardMessage, decode_all};
+use crate::codec::Codec;
+use crate::routing::ToNode;
+use crate::{Node, Replica};
+
+/// The most requests that wait until this member has applied their entries.
+const PARKED_MAX: usize = 65_536;
+/// The last member of a call gets this multiple of the timeout, as all of them may be behind.
+const LAST_TIMEOUTS: u32 = 4;
+
+/// The work that waits for the response to a call.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Owner {
+    /// A part of a scan of a read.
+    Read { read: u64, scan: usize, part: usize },
+    /// A part of the result of an entry.
+    Result { entry: Index, part: usize },
+}
+
+#[derive(Default)]
+pub(super) struct Calls {
+    last: u64,
+    open: BTreeMap<u64, Call>,
+    /// Requests of other members, by the entry that they wait for and their arrival.
+    parked: BTreeMap<(Index, u64), Parked>,
+    /// Messages of this member to itself.
+    local: VecDeque<ShardMessage>,
+    /// Encoded messages that leave at the end of the job, in frames.
+    outgoing: BTreeMap<NodeId, Vec<Vec<u8>>>,
+}
+
+struct Call {
+    owner: Owner,
+    index: Index,
+    request: Request,
+    /// The member that was asked last, and then the remaining ones.
+    members: VecDeque<NodeId>,
+    deadline: Duration,
+}
+
+struct Parked {
+    from: NodeId,
+    call: CallName,
+    request: Request,
+    deadline: Duration,
+}
+
+impl<K: Kv> Replica<K> {
+    /// Sends a request to the first of `members`, and if need be to the others in turn.
+    pub(super) fn call(&mut self, owner: Owner, members: Vec<NodeId>, index: Index, request: Request) {
+        let calls = &mut self.sharding.calls;
+        calls.last += 1;
+        let number = calls.last;
+        calls.open.insert(
+            number,
+            Call { owner, index, request, members: members.into(), deadline: Duration::ZERO },
+        );
+        self.ask(number);
+    }
+
+    /// Asks the first member of a call. A call without one fails at the next tick.
+    fn ask(&mut self, number: u64) {
+        let Some(call) = self.sharding.calls.open.get_mut(&number) else { return };
+        let Some(&member) = call.members.front() else { return };
+        let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS } else { 1 };
+        call.deadline = self.sharding.now + self.sharding.config.call_timeout * timeouts;
+        let (index, request) = (call.index, call.request.clone());
+        self.send(member, ShardMessage::Request { call: (self.boot, number), index, request });
+    }
+
+    fn ask_next(&mut self, number: u64, out: &mut Output<Node>) {
+        let Some(call) = self.sharding.calls.open.get_mut(&number) else { return };
+        call.members.pop_front();
+        if call.members.is_empty() { self.end_call(number, None, out) } else { self.ask(number) }
+    }
+
+    fn end_call(&mut self, number: u64, response: Option<Response>, out: &mut Output<Node>) {
+        let Some(call) = self.sharding.calls.open.remove(&number) else { return };
+        match call.owner {
+            Owner::Read { read, scan, part } => self.take_page(read, (scan, part), response, out),
+            Owner::Result { entry, part } => self.take_result(entry, part, response, out),
+        }
+    }
+
+    fn serve(&mut self, request: Request) -> Response {
+        match request {
+            Request::Page(request) => self.serve_page(request),
+            Request::LeaseKeys { lease, span } => self.serve_lease_keys(lease, &span),
+            Request::Result { entry, start, offset } => self.serve_result(entry, start, offset),
+        }
+    }
+
+    pub(super) fn send(&mut self, to: NodeId, message: ShardMessage) {
+        let calls = &mut self.sharding.calls;
+        if to == self.config.me {
+            return calls.local.push_back(message);
+        }
+        let frames = calls.outgoing.entry(to).or_default();
+        match frames.last_mut().filter(|frame| frame.len() < self.sharding.config.page_bytes) {
+            Some(frame) => message.encode(frame),
+            None => frames.push(message.to_bytes().into()),
+        }
+    }
+
+    pub(super) fn receive(&mut self, from: NodeId, messages: Bytes, out: &mut Output<Node>) {
+        self.note_heard(from);
+        decode_all(messages).for_each(|message| self.handle(from, message, out));
+    }
+
+    fn handle(&mut self, from: NodeId, message: ShardMessage, out: &mut Output<Node>) {
+        let (now, calls) = (self.sharding.now, &mut self.sharding.calls);
+        match message {
+            ShardMessage::Request { call, index, request } if calls.parked.len() < PARKED_MAX => {
+                calls.last += 1;
+                let index = if self.sharding.config.flaw == Some(ShardFlaw::ReadSkipsReplica) {
+                    Index(0)
+                } else {
+                    index
+                };
+                let deadline = now + self.sharding.config.call_timeout * 2 * LAST_TIMEOUTS;
+                calls.parked.insert((index, calls.last), Parked { from, call, request, deadline });
+            }
+            ShardMessage::Request { call, .. } => {
+                self.send(from, ShardMessage::Response { call, response: Response::Lacking })
+            }
+            ShardMessage::Response { call: (boot, _), .. } if boot != self.boot => {}
+            ShardMessage::Response { call: (_, number), response: Response::Lacking } => {
+                if calls.open.get(&number).is_some_and(|call| call.members.front() == Some(&from)) {
+                    self.ask_next(number, out);
+                }
+            }
+            ShardMessage::Response { call: (_, number), response } => {
+                self.end_call(number, Some(response), out)
+            }
+            ShardMessage::Report(report) => self.take_report(from, report),
+        }
+    }
+
+    /// Answers the requests whose entries are applied, and hands all messages to the node.
+    pub(super) fn deliver(&mut self, out: &mut Output<Node>) {
+        loop {
+            let calls = &mut self.sharding.calls;
+            if let Some(message) = calls.local.pop_front() {
+                self.handle(self.config.me, message, out);
+            } else if let Some(first) =
+                calls.parked.first_entry().filter(|first| first.key().0 <= self.point.index)
+            {
+                let Parked { from, call, request, .. } = first.remove();
+                let response = self.serve(request);
+                self.send(from, ShardMessage::Response { call, response });
+            } else {
+                break;
+            }
+        }
+        for (to, frames) in std::mem::take(&mut self.sharding.calls.outgoing) {
+            frames
+                .into_iter()
+                .for_each(|frame| out.done(ToNode::Send { to, messages: frame.into() }.into_done()));
+        }
+    }
+
+    pub(super) fn tick_calls(&mut self, out: &mut Output<Node>) {
+        let now = self.sharding.now;
+        self.sharding.calls.parked.retain(|_, parked| parked.deadline >= now);
+        self.pass_on(|call| call.deadline < now, out);
+    }
+
+    /// Moves the calls away from a member whose link is down.
+    pub(super) fn fail_calls_to(&mut self, member: NodeId, out: &mut Output<Node>) {
+        self.pass_on(|call| call.members.front() == Some(&member), out);
+    }
+
+    fn pass_on(&mut self, has_failed: impl Fn(&Call) -> bool, out: &mut Output<Node>) {
+        let failed = self.sharding.calls.open.iter().filter(|(_, call)| has_failed(call));
+        for number in failed.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.ask_next(number, out);
+        }
+    }
+}

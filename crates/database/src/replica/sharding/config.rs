@@ -1,0 +1,57 @@
+//! The configuration of a replica's work in a divided keyspace.
+
+use std::time::Duration;
+
+/// The times and sizes of the work in a divided keyspace.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ShardingConfig {
+    /// The unit of all times below.
+    pub tick: Duration,
+    /// The time between two reports of a member.
+    pub report_every: Duration,
+    /// A member that was silent for this time is out of touch.
+    pub silence: Duration,
+    /// After this time without an answer, a call goes to the next replica.
+    pub call_timeout: Duration,
+    /// A client's request fails after this time without any progress.
+    pub patience: Duration,
+    /// The approximate size of an answer to a call, in bytes.
+    pub page_bytes: usize,
+    /// The most bytes of results that are kept for other members.
+    pub results_bytes_max: usize,
+    /// A known bug, switched on by tests.
+    #[doc(hidden)]
+    pub flaw: Option<ShardFlaw>,
+}
+
+impl Default for ShardingConfig {
+    fn default() -> Self {
+        ShardingConfig {
+            tick: Duration::from_millis(100),
+            report_every: Duration::from_millis(500),
+            silence: Duration::from_secs(2),
+            call_timeout: Duration::from_millis(500),
+            patience: Duration::from_secs(3),
+            page_bytes: 1 << 20,
+            results_bytes_max: 64 << 20,
+            flaw: None,
+        }
+    }
+}
+
+/// A known bug of a divided keyspace. Tests switch one on and require the simulator to find it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ShardFlaw {
+    /// The leader takes a decision without a look at the entries since its reads.
+    DecisionUnchecked,
+    /// A second decision about an operation counts like the first.
+    LastDecisionCounts,
+    /// A decision rests on the users as of the reads, and is not checked again when it is applied.
+    DecisionKeepsPermission,
+    /// A replica answers a read from the state that it has, without waiting for the caller's index.
+    ReadSkipsReplica,
+    /// The origin answers a change from the keys that it holds, before it has the other results.
+    ResultTooEarly,
+}

@@ -1,0 +1,125 @@
+//! The messages between the replicas of a divided keyspace.
+
+use bytes::Bytes;
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{KeyValue, LeaseId, RangeResponse, Revision};
+
+use crate::codec::{Codec, record, variants};
+use crate::shard_map::Report;
+
+/// Names a call: the caller's boot number, and a number within that boot.
+pub(super) type CallName = (u64, u64);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ShardMessage {
+    /// To be answered once the receiver has applied the entry at `index`.
+    Request {
+        call: CallName,
+        index: Index,
+        request: Request,
+    },
+    Response {
+        call: CallName,
+        response: Response,
+    },
+    Report(Report),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Request {
+    /// Answered by [`Response::Page`] or [`Response::Compacted`].
+    Page(PageRequest),
+    /// The first keys of a lease in a span. Answered by [`Response::Page`].
+    LeaseKeys { lease: LeaseId, span: Span },
+    /// The encoded result of an entry in the shard that began at `start`, from `offset` on.
+    Result { entry: Index, start: Bytes, offset: u64 },
+}
+
+/// Asks for the first keys of a span, or for the last ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PageRequest {
+    pub span: Span,
+    pub revision: Revision,
+    /// The most keys. With 0 the keys are only counted.
+    pub limit: u64,
+    pub keys_only: bool,
+    pub backward: bool,
+    /// Whether to count all keys of the span.
+    pub counts: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Response {
+    /// The receiver lacks what was asked for. The call goes to the next replica.
+    Lacking,
+    /// The receiver's history begins at this later revision.
+    Compacted(Revision),
+    Page(RangeResponse),
+    Result {
+        bytes: Bytes,
+        is_last: bool,
+    },
+}
+
+variants!(ShardMessage {
+    0 => Request { call, index, request },
+    1 => Response { call, response },
+    2 => Report(report),
+});
+variants!(Request {
+    0 => Page(request),
+    1 => LeaseKeys { lease, span },
+    2 => Result { entry, start, offset },
+});
+variants!(Response {
+    0 => Lacking,
+    1 => Compacted(revision),
+    2 => Page(page),
+    3 => Result { bytes, is_last },
+});
+record!(PageRequest { span, revision, limit, keys_only, backward, counts });
+record!(RangeResponse { kvs, more, count });
+record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
+
+/// The messages that follow each other in `bytes`, up to the first invalid one.
+pub(super) fn decode_all(mut bytes: Bytes) -> impl Iterator<Item = ShardMessage> {
+    std::iter::from_fn(move || ShardMessage::decode(&mut bytes))
+}
+
+/// A short text for encoded messages, and whether they are routine.
+pub(crate) fn describe(bytes: Bytes) -> (String, bool) {
+    let messages: Vec<ShardMessage> = decode_all(bytes).collect();
+    let is_report = |message: &&ShardMessage| matches!(message, ShardMessage::Report(_));
+    let mut others = messages.iter().filter(|message| !is_report(message));
+    let text = match others.next() {
+        Some(ShardMessage::Request { request, .. }) => request.text(),
+        Some(ShardMessage::Response { response, .. }) => response.text(),
+        _ => return ("shard report".to_owned(), true),
+    };
+    match others.count() {
+        0 => (text, false),
+        more => (format!("{text} and {more} more"), false),
+    }
+}
+
+impl Request {
+    fn text(&self) -> String {
+        match self {
+            Request::Page(PageRequest { revision, .. }) => format!("keys at {revision}?"),
+            Request::LeaseKeys { lease, .. } => format!("keys of lease {lease:x}?"),
+            Request::Result { entry, .. } => format!("result of {entry:?}?"),
+        }
+    }
+}
+
+impl Response {
+    fn text(&self) -> String {
+        match self {
+            Response::Lacking => "not held".to_owned(),
+            Response::Compacted(revision) => format!("compacted at {revision}"),
+            Response::Page(page) => format!("{} keys", page.kvs.len()),
+            Response::Result { .. } => "result".to_owned(),
+        }
+    }
+}

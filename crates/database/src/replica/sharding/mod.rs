@@ -1,0 +1,121 @@
+//! The replica's work in a divided keyspace ([`shard_map`](crate::shard_map)).
+//!
+//! - [`apply`]: of each entry, the parts that concern the held shards;
+//! - [`calls`]: requests to other replicas, which keep no state about them;
+//! - [`reads`]: reads, and decisions about operations, from the keys of several members;
+//! - [`results`]: the results of this node's changes, from the members that have applied them;
+//! - [`reports`]: which members are in touch, and what they hold;
+//! - [`holdings`]: the keys that this member holds.
+//!
+//! The time is the sum of the node's ticks. None of this runs while the keyspace is whole.
+
+mod apply;
+mod calls;
+mod config;
+mod holdings;
+mod messages;
+mod reads;
+mod reports;
+mod results;
+mod scan;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_machine::{NodeId, Output};
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::StoreError;
+
+use super::Replica;
+use crate::auth::AuthError;
+use crate::codec::{Codec, decode_stored};
+use crate::routing::{Status, ToReplica};
+use crate::shard_map::{META_SHARDS, ShardChange, ShardMap};
+use crate::{Node, Reply};
+
+pub use config::{ShardFlaw, ShardingConfig};
+pub use holdings::held_keys_of;
+pub(crate) use messages::describe;
+
+/// The state of a replica about shards.
+#[derive(Default)]
+pub(super) struct Sharding {
+    config: ShardingConfig,
+    map: ShardMap,
+    now: Duration,
+    /// The leader that the node knew at the last tick.
+    leader: Option<NodeId>,
+    /// The last status that the node was given.
+    status: Option<Status>,
+    holdings: holdings::Holdings,
+    calls: calls::Calls,
+    reads: reads::Reads,
+    results: results::Results,
+    reports: reports::Reports,
+}
+
+impl Sharding {
+    fn has(&self, flaw: ShardFlaw) -> bool {
+        self.config.flaw == Some(flaw)
+    }
+}
+
+impl<K: Kv> Replica<K> {
+    /// The shard map.
+    pub fn shard_map(&self) -> &ShardMap {
+        &self.sharding.map
+    }
+
+    /// Whether some member may lack some shard.
+    pub fn is_divided(&self) -> bool {
+        self.sharding.map.is_divided()
+    }
+
+    /// Replaces the default configuration. Call this before the first job.
+    pub fn set_sharding(&mut self, config: ShardingConfig) {
+        self.sharding.config = config;
+    }
+
+    pub(super) fn load_shards(&mut self) -> Result<(), StoreError> {
+        self.sharding.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
+        self.load_holdings()
+    }
+
+    pub(super) fn change_shards(&mut self, index: Index, change: ShardChange) -> Reply {
+        let members: BTreeSet<NodeId> = match &self.list {
+            Some(list) => list.members.keys().copied().collect(),
+            None => self.point.configuration.members().collect(),
+        };
+        if let Err(error) = self.sharding.map.change(index, change, &members) {
+            return Reply::Denied(AuthError::Shards(error));
+        }
+        self.store.set_meta(META_SHARDS, Some(self.sharding.map.to_bytes()));
+        self.follow_map();
+        Reply::Completed
+    }
+
+    pub(super) fn routed(&mut self, input: ToReplica, out: &mut Output<Node>) {
+        match input {
+            ToReplica::Tick { leader } => {
+                self.sharding.now += self.sharding.config.tick;
+                self.sharding.leader = leader;
+                self.tick_reports(out);
+                self.tick_calls(out);
+                self.tick_reads(out);
+                self.tick_results(out);
+            }
+            ToReplica::Receive { from, messages } => self.receive(from, messages, out),
+            ToReplica::Link { peer, up } => self.link(peer, up, out),
+        }
+    }
+
+    /// Finishes a job: answers the calls that can be answered now, and sends what has piled up.
+    pub(super) fn finish_routing(&mut self, out: &mut Output<Node>) {
+        if self.is_divided() {
+            self.report_status(out);
+            self.begin_reads(out);
+            self.deliver(out);
+        }
+    }
+}

@@ -1,0 +1,340 @@
+//! Reads of keys that other members hold, for clients and for decisions.
+//!
+//! A read takes the last entry that this member has applied, and reads all its ranges at the
+//! revision of that entry. The replicas answer once they have applied it too. If they have
+//! compacted that revision by then, the read begins again with a later one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_machine::{Output, RequestId};
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{
+    Decision, KeyRange, KeyValue, LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, Step,
+    StoreError,
+};
+
+use super::calls::Owner;
+use super::messages::Response;
+use super::scan::Scan;
+use crate::auth::{AuthError, Caller};
+use crate::decided::{Decided, leases_of};
+use crate::routing::ToNode;
+use crate::shard_map::ShardError;
+use crate::{Answer, Applied, Done, Node, Query, Refusal, Replica, Reply};
+
+/// The most reads that wait for other members.
+const READS_MAX: usize = 50_000;
+
+#[derive(Default)]
+pub(super) struct Reads {
+    last: u64,
+    open: BTreeMap<u64, Read>,
+    /// The open decisions, by the sequence numbers of their proposals.
+    decisions: BTreeMap<u64, u64>,
+    /// Reads that begin at the end of the job, when the applied entries can be read.
+    waiting: Vec<Read>,
+}
+
+struct Read {
+    /// The client's request. For a decision this is the sequence number of the proposal.
+    id: RequestId,
+    purpose: Purpose,
+    is_serializable: bool,
+    index: Index,
+    revision: Revision,
+    scans: Vec<Scan>,
+    /// A replica has compacted up to here. The read begins again once this member has got there.
+    outrun: Option<Revision>,
+    deadline: Duration,
+}
+
+enum Purpose {
+    Range(RangeRequest),
+    LeaseKeys(LeaseId),
+    /// A transaction that only reads: first its conditions, then the ranges on its path.
+    Txn(Operation, Option<Decision>),
+    Decision {
+        caller: Caller,
+        operation: Operation,
+        checks_leases: bool,
+    },
+}
+
+impl<K: Kv> Replica<K> {
+    /// Whether this member can answer a query from its own store.
+    pub(in crate::replica) fn can_answer(&self, query: &Query) -> bool {
+        !self.is_divided() || query.is_within(self.held_keys())
+    }
+
+    /// Begins to answer a query that needs keys of other members.
+    pub(in crate::replica) fn gather(
+        &mut self,
+        id: RequestId,
+        query: Query,
+        is_serializable: bool,
+        out: &mut Output<Node>,
+    ) {
+        if self.sharding.reads.open.len() >= READS_MAX {
+            return out.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
+        self.tally.passed_on += 1;
+        let purpose = match query {
+            Query::Range(request) => Purpose::Range(request),
+            Query::Txn(txn) => Purpose::Txn(Operation::Txn(txn), None),
+            Query::LeaseKeys(lease) => Purpose::LeaseKeys(lease),
+            query => unreachable!("expected a query about keys, found {query:?}"),
+        };
+        self.add_read(id, purpose, is_serializable);
+    }
+
+    /// Begins to decide about a proposal of this node, in place of an earlier attempt.
+    pub(super) fn begin_decision(&mut self, sequence: u64, caller: Caller, operation: Operation) {
+        let reads = &self.sharding.reads;
+        if !reads.decisions.contains_key(&sequence) && !reads.waiting.iter().any(|read| read.id.0 == sequence)
+        {
+            self.add_read(
+                RequestId(sequence),
+                Purpose::Decision { caller, operation, checks_leases: false },
+                false,
+            );
+        }
+    }
+
+    /// Gives up the decision about a proposal that has been applied.
+    pub(super) fn end_decision(&mut self, sequence: u64) {
+        let reads = &mut self.sharding.reads;
+        reads.waiting.retain(|read| read.id.0 != sequence);
+        if let Some(number) = reads.decisions.remove(&sequence) {
+            reads.open.remove(&number);
+        }
+    }
+
+    fn add_read(&mut self, id: RequestId, purpose: Purpose, is_serializable: bool) {
+        let (index, revision, deadline) = (Index(0), 0, self.patience_ends());
+        let read =
+            Read { id, purpose, is_serializable, index, revision, scans: Vec::new(), outrun: None, deadline };
+        self.sharding.reads.waiting.push(read);
+    }
+
+    /// Begins the waiting reads at the last applied entry.
+    pub(super) fn begin_reads(&mut self, out: &mut Output<Node>) {
+        for mut read in std::mem::take(&mut self.sharding.reads.waiting) {
+            (read.index, read.revision) = self.read_point(read.is_serializable);
+            read.outrun = None;
+            let (ranges, leases) = match &mut read.purpose {
+                Purpose::Range(request) => (vec![request.clone()], Vec::new()),
+                Purpose::LeaseKeys(lease) => (Vec::new(), vec![*lease]),
+                Purpose::Txn(operation, decision) => {
+                    *decision = None;
+                    (operation.conditions(), Vec::new())
+                }
+                Purpose::Decision { caller, operation, checks_leases } => {
+                    *checks_leases = self.needs_lease_check(caller, operation);
+                    (
+                        operation.conditions(),
+                        leases_of(operation).into_iter().filter(|_| *checks_leases).collect(),
+                    )
+                }
+            };
+            self.scan(read, ranges, leases, out);
+        }
+    }
+
+    /// The entry and the revision at which a read is done. Without a leader, a replica may never
+    /// learn that this member's last entries are committed. Then a serializable read takes a point
+    /// that some replica of each shard has reached.
+    fn read_point(&self, is_serializable: bool) -> (Index, Revision) {
+        let own = (self.point.index, self.store.revision());
+        if !is_serializable || self.sharding.leader.is_some() {
+            return own;
+        }
+        let furthest = |rank| {
+            let reports = self.sources(rank).into_iter().filter_map(|member| self.report_of(member));
+            reports.map(|report| (report.applied, report.revision)).max()
+        };
+        (0..self.sharding.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
+    }
+
+    fn scan(
+        &mut self,
+        mut read: Read,
+        ranges: Vec<RangeRequest>,
+        leases: Vec<LeaseId>,
+        out: &mut Output<Node>,
+    ) {
+        let (current, compacted) = (read.revision, self.store.compacted());
+        for requested in ranges.iter().map(|request| request.revision).filter(|revision| *revision > 0) {
+            if requested > current {
+                return reply(&read, Err(StoreError::FutureRevision { requested, current }), out);
+            } else if requested < compacted {
+                return reply(&read, Err(StoreError::Compacted { requested, compacted }), out);
+            }
+        }
+        let map = &self.sharding.map;
+        let all = || RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
+        read.scans = ranges.into_iter().map(|request| Scan::new(request, None, map)).collect();
+        read.scans.extend(leases.into_iter().map(|lease| Scan::new(all(), Some(lease), map)));
+        let reads = &mut self.sharding.reads;
+        reads.last += 1;
+        let number = reads.last;
+        if matches!(read.purpose, Purpose::Decision { .. }) {
+            reads.decisions.insert(read.id.0, number);
+        }
+        reads.open.insert(number, read);
+        self.advance(number, out);
+    }
+
+    /// Requests the next pages of a read, or concludes it.
+    fn advance(&mut self, number: u64, out: &mut Output<Node>) {
+        let Some(read) = self.sharding.reads.open.get_mut(&number) else { return };
+        let (index, mut requests) = (read.index, Vec::new());
+        for (scan, progress) in read.scans.iter_mut().enumerate() {
+            requests.extend(
+                progress.requests(read.revision, &self.sharding.map).into_iter().map(|it| (scan, it)),
+            );
+        }
+        if read.scans.iter().all(Scan::is_done)
+            && let Some(read) = self.close(number)
+        {
+            self.conclude(read, out);
+        }
+        for (scan, (part, rank, request)) in requests {
+            self.call(Owner::Read { read: number, scan, part }, self.sources(rank), index, request);
+        }
+    }
+
+    fn close(&mut self, number: u64) -> Option<Read> {
+        let read = self.sharding.reads.open.remove(&number)?;
+        self.sharding.reads.decisions.remove(&read.id.0);
+        Some(read)
+    }
+
+    pub(super) fn take_page(
+        &mut self,
+        number: u64,
+        at: (usize, usize),
+        response: Option<Response>,
+        out: &mut Output<Node>,
+    ) {
+        let deadline = self.patience_ends();
+        let Some(read) = self.sharding.reads.open.get_mut(&number) else { return };
+        let scan = &mut read.scans[at.0];
+        match response {
+            Some(Response::Page(page)) => {
+                scan.take(at.1, Some(page));
+                read.deadline = deadline;
+                self.advance(number, out);
+            }
+            Some(Response::Compacted(compacted)) if scan.request.revision > 0 => {
+                let error = StoreError::Compacted { requested: scan.request.revision, compacted };
+                self.close(number).inspect(|read| reply(read, Err(error), out));
+            }
+            Some(Response::Compacted(compacted)) => read.outrun = Some(compacted),
+            _ => scan.take(at.1, None),
+        }
+    }
+
+    fn conclude(&mut self, mut read: Read, out: &mut Output<Node>) {
+        let scans = std::mem::take(&mut read.scans).into_iter();
+        let mut found: Vec<_> =
+            scans.map(|scan| (scan.lease, scan.request.range.clone(), scan.into_result())).collect();
+        let decide = |operation: &Operation| {
+            let of = |range: &KeyRange| found.iter().find(|it| it.0.is_none() && it.1 == *range);
+            Decision::of(operation, |range| of(range).map_or(&[], |it| &it.2.kvs))
+        };
+        let answer = match &mut read.purpose {
+            Purpose::Range(request) => {
+                let RangeResponse { kvs, count, .. } = found.swap_remove(0).2;
+                Ok(Answer::Range(request.answer_from(kvs, count)))
+            }
+            Purpose::LeaseKeys(_) => {
+                Ok(Answer::LeaseKeys(found.swap_remove(0).2.kvs.into_iter().map(|kv| kv.key).collect()))
+            }
+            Purpose::Txn(operation, Some(decision)) => {
+                let results = vec![found.into_iter().map(|it| it.2).collect()];
+                match operation.outcome(read.revision, &decision.path, results) {
+                    Outcome::Txn(response) => Ok(Answer::Txn(response)),
+                    outcome => unreachable!("expected the outcome of a transaction, found {outcome:?}"),
+                }
+            }
+            Purpose::Txn(operation, open) => {
+                let path = &open.insert(decide(operation)).path;
+                let range = |step| if let Step::Range(request) = step { Some(request.clone()) } else { None };
+                match operation.steps(Some(path)).into_iter().map(range).collect() {
+                    Some(ranges) => return self.scan(read, ranges, Vec::new(), out),
+                    None => Err(StoreError::WriteInReadOnlyTxn),
+                }
+            }
+            Purpose::Decision { caller, operation, checks_leases } => {
+                let mut decided = Decided {
+                    read_at: read.index,
+                    keys: found.iter().filter(|it| it.0.is_none()).map(|it| it.1.clone()).collect(),
+                    leases: found
+                        .iter()
+                        .flat_map(|it| &it.2.kvs)
+                        .map(|kv| kv.lease)
+                        .filter(|id| *id != 0)
+                        .collect(),
+                    may_use_leases: None,
+                    is_outdated: false,
+                    decision: decide(operation),
+                    operation: operation.clone(),
+                };
+                if *checks_leases {
+                    let attached = found.iter().filter(|it| it.0.is_some()).flat_map(|it| &it.2.kvs);
+                    let forbidden = self.first_forbidden(caller, attached);
+                    decided.may_use_leases = Some(forbidden.is_none());
+                    decided.keys.extend(forbidden);
+                }
+                let (sequence, caller) = (read.id.0, caller.clone());
+                self.tally.decisions += 1;
+                return out
+                    .done(ToNode::Decided { sequence, caller, decided: Box::new(decided) }.into_done());
+            }
+        };
+        reply(&read, answer, out);
+    }
+
+    /// The first of these keys that a caller may not write. If the users have changed since the
+    /// read began, the leader finds the decision outdated.
+    fn first_forbidden<'k>(
+        &self,
+        caller: &Caller,
+        kvs: impl Iterator<Item = &'k KeyValue>,
+    ) -> Option<KeyRange> {
+        let rights = self.auth.rights(caller).ok()?;
+        kvs.map(|kv| KeyRange::key(kv.key.clone())).find(|key| rights.write(key).is_err())
+    }
+
+    pub(super) fn tick_reads(&mut self, out: &mut Output<Node>) {
+        for number in self.sharding.reads.open.keys().copied().collect::<Vec<_>>() {
+            let Some(read) = self.sharding.reads.open.get_mut(&number) else { continue };
+            let is_late = read.deadline < self.sharding.now;
+            let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= self.store.revision());
+            let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&self.sharding.map));
+            let lacks_leader = read.is_serializable && self.sharding.leader.is_none();
+            let index = read.index;
+            let is_too_new = lacks_leader && self.read_point(true).0 < index;
+            if !is_late && !has_caught_up && fits_map && !is_too_new {
+                self.advance(number, out);
+            } else if let Some(read) = self.close(number) {
+                if is_late { self.give_up(&read, out) } else { self.sharding.reads.waiting.push(read) }
+            }
+        }
+    }
+
+    fn give_up(&self, read: &Read, out: &mut Output<Node>) {
+        out.reply(read.id, Reply::Denied(AuthError::Shards(ShardError::Unreachable)));
+        if matches!(read.purpose, Purpose::Decision { .. }) {
+            let applied =
+                Applied { index: self.point.index, sequences: vec![read.id.0], ..Applied::default() };
+            out.done(Done::Applied { group: self.config.group, applied });
+        }
+    }
+}
+
+fn reply(read: &Read, answer: Result<Answer, StoreError>, out: &mut Output<Node>) {
+    out.reply(read.id, Reply::Read { revision: read.revision, answer });
+}

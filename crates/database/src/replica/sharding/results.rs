@@ -1,0 +1,252 @@
+//! The results of this node's changes, from the members that have applied them.
+//!
+//! A replica keeps the result of each part that it applies for a while. The origin applies the same
+//! entry with the same map, so it knows the parts, and fetches those that it lacks. If no replica
+//! has one any more, the client hears that the outcome is unknown.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{NodeId, Output, RequestId};
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::{Kv, Span};
+use synod_storage::mvcc::{Operation, Part, Revision, StoreError};
+
+use super::calls::Owner;
+use super::messages::{Request, Response};
+use crate::codec::{Codec, record, variants};
+use crate::replica::Batch;
+use crate::{Node, Refusal, Replica, Reply};
+
+/// Results are kept for this multiple of the patience of their origins, which may lag.
+const KEPT_PATIENCES: u32 = 3;
+/// The memory of a kept result beside its bytes.
+const KEPT_BYTES: usize = 128;
+
+#[derive(Default)]
+pub(super) struct Results {
+    /// Encoded results by entry and start of the shard, each with the time when it is dropped.
+    kept: BTreeMap<(Index, Bytes), (Bytes, Duration)>,
+    kept_bytes: usize,
+    awaited: BTreeMap<Index, Awaited>,
+}
+
+/// A change of this node's that was applied, and lacks results.
+struct Awaited {
+    id: RequestId,
+    revision: Revision,
+    operation: Operation,
+    /// The parts by the starts of their shards.
+    known: BTreeMap<Bytes, Part>,
+    lacked: Vec<Lacked>,
+    deadline: Duration,
+}
+
+struct Lacked {
+    start: Bytes,
+    /// The members that held the shard at the entry.
+    members: Vec<NodeId>,
+    received: Vec<u8>,
+    /// All members have failed. They are asked again at the next tick.
+    has_failed: bool,
+}
+
+/// The result of a part, as it is sent.
+enum PartResult {
+    Done(Part),
+    KeyNotFound,
+    LeaseNotFound(i64),
+    Compacted {
+        requested: Revision,
+        compacted: Revision,
+    },
+    FutureRevision {
+        requested: Revision,
+        current: Revision,
+    },
+    /// An error that the API refuses before it proposes.
+    Other,
+}
+
+record!(Part { path, results });
+variants!(PartResult {
+    0 => Done(part),
+    1 => KeyNotFound,
+    2 => LeaseNotFound(lease),
+    3 => Compacted { requested, compacted },
+    4 => FutureRevision { requested, current },
+    5 => Other,
+});
+
+impl PartResult {
+    fn of(error: &StoreError) -> PartResult {
+        match *error {
+            StoreError::KeyNotFound => PartResult::KeyNotFound,
+            StoreError::LeaseNotFound(lease) => PartResult::LeaseNotFound(lease),
+            StoreError::Compacted { requested, compacted } => PartResult::Compacted { requested, compacted },
+            StoreError::FutureRevision { requested, current } => {
+                PartResult::FutureRevision { requested, current }
+            }
+            _ => PartResult::Other,
+        }
+    }
+
+    fn into_result(self) -> Option<Result<Part, StoreError>> {
+        Some(match self {
+            PartResult::Done(part) => Ok(part),
+            PartResult::KeyNotFound => Err(StoreError::KeyNotFound),
+            PartResult::LeaseNotFound(lease) => Err(StoreError::LeaseNotFound(lease)),
+            PartResult::Compacted { requested, compacted } => {
+                Err(StoreError::Compacted { requested, compacted })
+            }
+            PartResult::FutureRevision { requested, current } => {
+                Err(StoreError::FutureRevision { requested, current })
+            }
+            PartResult::Other => return None,
+        })
+    }
+}
+
+const UNKNOWN_OUTCOME: Reply = Reply::Refused(Refusal::TimedOut { leader_known: true });
+
+impl Results {
+    fn drop_while(&mut self, is_due: impl Fn(&Results, Duration) -> bool) {
+        while self.kept.first_key_value().is_some_and(|(_, (_, until))| is_due(self, *until))
+            && let Some((_, (bytes, _))) = self.kept.pop_first()
+        {
+            self.kept_bytes -= bytes.len() + KEPT_BYTES;
+        }
+    }
+}
+
+impl<K: Kv> Replica<K> {
+    /// Keeps the results of another member's change.
+    pub(super) fn keep_results(
+        &mut self,
+        entry: Index,
+        spans: Vec<Span>,
+        parts: Result<Vec<Part>, StoreError>,
+    ) {
+        let encoded: Vec<Bytes> = match parts {
+            Ok(parts) => parts.into_iter().map(|part| PartResult::Done(part).to_bytes()).collect(),
+            Err(error) => vec![PartResult::of(&error).to_bytes(); spans.len()],
+        };
+        let (results, config) = (&mut self.sharding.results, &self.sharding.config);
+        results.drop_while(|results, _| results.kept_bytes > config.results_bytes_max);
+        let until = self.sharding.now + config.patience * KEPT_PATIENCES;
+        for (span, bytes) in spans.into_iter().zip(encoded) {
+            results.kept_bytes += bytes.len() + KEPT_BYTES;
+            results.kept.insert((entry, span.start), (bytes, until));
+        }
+    }
+
+    pub(super) fn serve_result(&self, entry: Index, start: Bytes, offset: u64) -> Response {
+        let Some((kept, _)) = self.sharding.results.kept.get(&(entry, start)) else {
+            return Response::Lacking;
+        };
+        let from = usize::try_from(offset).unwrap_or(usize::MAX).min(kept.len());
+        let to = kept.len().min(from + self.sharding.config.page_bytes);
+        Response::Result { bytes: kept.slice(from..to), is_last: to == kept.len() }
+    }
+
+    /// Answers a change of this node's once the results of the shards in `lacked` have come.
+    pub(super) fn await_results(
+        &mut self,
+        entry: Index,
+        sequence: u64,
+        operation: &Operation,
+        known: Result<Vec<(Span, Part)>, StoreError>,
+        lacked: &[usize],
+        batch: &mut Batch,
+    ) {
+        let (id, revision) = (RequestId(sequence), self.store.revision());
+        let known = match known {
+            Ok(known) => known.into_iter().map(|(span, part)| (span.start, part)).collect(),
+            Err(error) => return batch.replies.push((id, Reply::Applied { revision, outcome: Err(error) })),
+        };
+        if lacked.is_empty() {
+            return batch.replies.push((id, reply(operation, revision, known)));
+        }
+        self.tally.passed_on += 1;
+        let lack = |rank: &usize| {
+            let shard = &self.sharding.map.shards[*rank];
+            let mut members = self.sources(*rank);
+            let absent: Vec<NodeId> =
+                shard.replicas.iter().copied().filter(|id| !members.contains(id)).collect();
+            members.extend(absent);
+            Lacked { start: shard.start.clone(), members, received: Vec::new(), has_failed: false }
+        };
+        let (lacked, deadline) = (lacked.iter().map(lack).collect::<Vec<_>>(), self.patience_ends());
+        let parts = lacked.len();
+        let awaited = Awaited { id, revision, operation: operation.clone(), known, lacked, deadline };
+        self.sharding.results.awaited.insert(entry, awaited);
+        (0..parts).for_each(|part| self.fetch_result(entry, part));
+    }
+
+    fn fetch_result(&mut self, entry: Index, part: usize) {
+        let Some(awaited) = self.sharding.results.awaited.get(&entry) else { return };
+        let Lacked { start, members, received, .. } = &awaited.lacked[part];
+        let request = Request::Result { entry, start: start.clone(), offset: received.len() as u64 };
+        let members = members.iter().copied().filter(|member| self.is_in_touch(*member)).collect();
+        self.call(Owner::Result { entry, part }, members, entry, request);
+    }
+
+    pub(super) fn take_result(
+        &mut self,
+        entry: Index,
+        part: usize,
+        response: Option<Response>,
+        out: &mut Output<Node>,
+    ) {
+        let deadline = self.patience_ends();
+        let Some(awaited) = self.sharding.results.awaited.get_mut(&entry) else { return };
+        let lacked = &mut awaited.lacked[part];
+        let Some(Response::Result { bytes, is_last }) = response else { return lacked.has_failed = true };
+        lacked.received.extend_from_slice(&bytes);
+        awaited.deadline = deadline;
+        if !is_last {
+            return self.fetch_result(entry, part);
+        }
+        let received = Bytes::from(std::mem::take(&mut lacked.received));
+        let answer = match PartResult::from_bytes(received).and_then(PartResult::into_result) {
+            Some(Ok(part)) => {
+                awaited.known.insert(lacked.start.clone(), part);
+                if awaited.lacked.iter().any(|lacked| !awaited.known.contains_key(&lacked.start)) {
+                    return;
+                }
+                reply(&awaited.operation, awaited.revision, std::mem::take(&mut awaited.known))
+            }
+            Some(Err(error)) => Reply::Applied { revision: awaited.revision, outcome: Err(error) },
+            None => UNKNOWN_OUTCOME,
+        };
+        out.reply(awaited.id, answer);
+        self.sharding.results.awaited.remove(&entry);
+    }
+
+    pub(super) fn tick_results(&mut self, out: &mut Output<Node>) {
+        let (now, results) = (self.sharding.now, &mut self.sharding.results);
+        results.drop_while(|_, until| until < now);
+        for (_, awaited) in results.awaited.extract_if(.., |_, awaited| awaited.deadline < now) {
+            out.reply(awaited.id, UNKNOWN_OUTCOME);
+        }
+        let mut failed = Vec::new();
+        for (entry, awaited) in &mut results.awaited {
+            let parts = awaited.lacked.iter_mut().enumerate();
+            failed.extend(
+                parts.filter_map(|(part, it)| std::mem::take(&mut it.has_failed).then_some((*entry, part))),
+            );
+        }
+        failed.into_iter().for_each(|(entry, part)| self.fetch_result(entry, part));
+    }
+
+    pub(super) fn patience_ends(&self) -> Duration {
+        self.sharding.now + self.sharding.config.patience
+    }
+}
+
+fn reply(operation: &Operation, revision: Revision, parts: BTreeMap<Bytes, Part>) -> Reply {
+    let path = parts.values().next().map(|part| part.path.clone()).unwrap_or_default();
+    let results = parts.into_values().map(|part| part.results).collect();
+    Reply::Applied { revision, outcome: Ok(operation.outcome(revision, &path, results)) }
+}

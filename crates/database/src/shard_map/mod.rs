@@ -1,0 +1,191 @@
+//! The shard map: which members hold which ranges of keys.
+//!
+//! The map is replicated state, like the list of members. An operator's [`Plan`] sets the
+//! boundaries of the shards and the members that shall hold each. These members copy what they
+//! lack, and say so in their [`Report`]s. From the reports the leader computes a [`Settlement`],
+//! which adds replicas, removes replicas, or lets the log go.
+//!
+//! Until a plan leaves some member without some shard, the keyspace is *whole*: every member holds
+//! every key, and the shards name no members. From then on it is *divided*, for good.
+
+mod plan;
+mod settlement;
+mod spans;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use synod_machine::NodeId;
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::{Reader, Span};
+use synod_storage::mvcc::{StoreError, View};
+
+use crate::codec::{decode_stored, record, variants};
+
+pub use plan::Plan;
+pub use settlement::{Report, Settlement};
+pub use spans::SpanSet;
+
+/// The most shards.
+pub const SHARDS_MAX: usize = 4_096;
+/// The number of replicas of a shard, unless a plan says otherwise.
+pub const COPIES_DEFAULT: u32 = 3;
+/// The name of the map among the store's metadata; missing until the first plan.
+pub(crate) const META_SHARDS: &[u8] = b"shards";
+
+/// A range of keys, from `start` up to the start of the next shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Shard {
+    /// The first key; empty for the first shard.
+    pub start: Bytes,
+    /// The members that hold it. One that was away for long may have to catch up first.
+    pub replicas: BTreeSet<NodeId>,
+    /// The members that shall hold it.
+    pub target: BTreeSet<NodeId>,
+}
+
+impl Shard {
+    /// Whether a member holds it or shall hold it.
+    pub fn names(&self, member: NodeId) -> bool {
+        self.replicas.contains(&member) || self.target.contains(&member)
+    }
+}
+
+/// The shards of the keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct ShardMap {
+    /// The entry that changed it last.
+    pub version: Index,
+    /// The entry that last changed boundaries or targets.
+    pub planned: Index,
+    /// The entry that divided the keyspace, if there is one.
+    pub divided: Option<Index>,
+    /// Most replicas of each shard have the entries up to this one in their stores. No member
+    /// removes later entries from its log.
+    pub truncation: Index,
+    /// The number of replicas that a shard shall have.
+    pub copies: u32,
+    /// The zones of the members, as of the last plan.
+    pub zones: BTreeMap<NodeId, String>,
+    /// The shards in the order of their keys; at least one.
+    pub shards: Vec<Shard>,
+}
+
+/// A change of the map.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ShardChange {
+    /// An operator's change.
+    Plan(Plan),
+    /// The leader's change.
+    Settle(Settlement),
+}
+
+/// Why a request about shards, or about keys of a divided keyspace, has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[non_exhaustive]
+pub enum ShardError {
+    /// The change was not proposed.
+    #[error("{in_touch} of {replicas} replicas of this key's shard are in touch, and changes need {}", replicas / 2 + 1)]
+    TooFewReplicas {
+        /// The replicas from which this member has heard lately.
+        in_touch: u8,
+        /// All replicas of the shard.
+        replicas: u8,
+    },
+    /// The keys cannot be read. A change that fails in this way may still take effect.
+    #[error("no replica of this key's shard answers; `synod shard list` shows which members hold it")]
+    Unreachable,
+    /// Another plan came first.
+    #[error("the shards have been changed meanwhile; look at `synod shard list` and try again")]
+    MapChanged,
+    /// The starts of a plan's shards are invalid.
+    #[error("expected 1 to {SHARDS_MAX} shards whose first keys ascend from the empty key")]
+    BadBoundaries,
+    /// A plan names a member that does not exist.
+    #[error("expected shards at members of this cluster, found one at {:x}", .0.0)]
+    UnknownMember(NodeId),
+    /// A plan merges shards that different members hold.
+    #[error("only shards that the same members hold can be merged; move them there first")]
+    DifferentReplicas,
+}
+
+record!(Shard { start, replicas, target });
+record!(ShardMap { version, planned, divided, truncation, copies, zones, shards });
+variants!(ShardChange { 0 => Plan(plan), 1 => Settle(settlement) });
+
+impl Default for ShardMap {
+    fn default() -> Self {
+        ShardMap {
+            version: Index(0),
+            planned: Index(0),
+            divided: None,
+            truncation: Index(0),
+            copies: COPIES_DEFAULT,
+            zones: BTreeMap::new(),
+            shards: vec![Shard::default()],
+        }
+    }
+}
+
+impl ShardMap {
+    /// The map as of a view.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn of<S: Reader>(view: &View<S>) -> Result<ShardMap, StoreError> {
+        Ok(decode_stored(view.meta(META_SHARDS)?, "shards")?.unwrap_or_default())
+    }
+
+    /// Whether some member may lack some shard.
+    pub fn is_divided(&self) -> bool {
+        self.divided.is_some()
+    }
+
+    /// The rank of a key's shard: its place in [`ShardMap::shards`].
+    pub fn rank(&self, key: &[u8]) -> usize {
+        self.shards.partition_point(|shard| shard.start[..] <= *key).saturating_sub(1)
+    }
+
+    /// The ranks of the shards that have keys of a span.
+    pub fn ranks(&self, span: &Span) -> Range<usize> {
+        let is_before_end = |shard: &Shard| span.end.as_ref().is_none_or(|end| shard.start < *end);
+        if span.is_empty() {
+            0..0
+        } else {
+            self.rank(&span.start)..self.shards.partition_point(is_before_end)
+        }
+    }
+
+    /// The keys of a shard.
+    pub fn span(&self, rank: usize) -> Span {
+        let end = self.shards.get(rank + 1).map(|next| next.start.clone());
+        Span { start: self.shards[rank].start.clone(), end }
+    }
+
+    /// The shards, each with its keys.
+    pub fn iter(&self) -> impl Iterator<Item = (Span, &Shard)> {
+        self.shards.iter().enumerate().map(|(rank, shard)| (self.span(rank), shard))
+    }
+
+    /// Applies the change of the entry at `index`. `members` are all members of the cluster.
+    ///
+    /// # Errors
+    /// When the change does not fit this map. Then it has no effect.
+    pub fn change(
+        &mut self,
+        index: Index,
+        change: ShardChange,
+        members: &BTreeSet<NodeId>,
+    ) -> Result<(), ShardError> {
+        match change {
+            ShardChange::Plan(plan) => self.plan(index, plan, members)?,
+            ShardChange::Settle(settlement) => self.settle(settlement)?,
+        }
+        self.version = index;
+        Ok(())
+    }
+}

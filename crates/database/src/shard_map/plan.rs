@@ -1,0 +1,89 @@
+//! An operator's plan: splits, merges and moves in one change of the map.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use synod_machine::NodeId;
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::KEY_BYTES_MAX;
+
+use super::{SHARDS_MAX, Shard, ShardError, ShardMap};
+use crate::codec::record;
+
+/// The shards as they shall be. [`ShardMap::unchanged`] gives a plan to begin with.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Plan {
+    /// [`ShardMap::planned`] of the map on which it rests.
+    pub after: Index,
+    /// See [`ShardMap::copies`].
+    pub copies: u32,
+    /// See [`ShardMap::zones`].
+    pub zones: BTreeMap<NodeId, String>,
+    /// The first key and the target of each shard. An empty target stands for all members.
+    pub shards: Vec<(Bytes, BTreeSet<NodeId>)>,
+}
+
+record!(Plan { after, copies, zones, shards });
+
+impl ShardMap {
+    /// The plan that leaves this map as it is.
+    pub fn unchanged(&self) -> Plan {
+        let shards = self.shards.iter().map(|shard| (shard.start.clone(), shard.target.clone())).collect();
+        Plan { after: self.planned, copies: self.copies, zones: self.zones.clone(), shards }
+    }
+
+    pub(super) fn plan(
+        &mut self,
+        index: Index,
+        plan: Plan,
+        members: &BTreeSet<NodeId>,
+    ) -> Result<(), ShardError> {
+        if plan.after != self.planned {
+            return Err(ShardError::MapChanged);
+        }
+        plan.check(members)?;
+        let leaves_out = |target: &BTreeSet<NodeId>| !target.is_empty() && target != members;
+        let is_divided = self.is_divided() || plan.shards.iter().any(|(_, target)| leaves_out(target));
+        let named = |set: &BTreeSet<NodeId>, is_all| match (is_divided, is_all) {
+            (false, _) => BTreeSet::new(),
+            (true, true) => members.clone(),
+            (true, false) => set.clone(),
+        };
+        let mut shards = Vec::with_capacity(plan.shards.len());
+        for (rank, (start, target)) in plan.shards.iter().enumerate() {
+            let span =
+                Span { start: start.clone(), end: plan.shards.get(rank + 1).map(|next| next.0.clone()) };
+            let former = &self.shards[self.ranks(&span)];
+            if former.iter().any(|shard| shard.replicas != former[0].replicas) {
+                return Err(ShardError::DifferentReplicas);
+            }
+            let replicas = named(&former[0].replicas, !self.is_divided());
+            shards.push(Shard { start: span.start, replicas, target: named(target, target.is_empty()) });
+        }
+        if is_divided && !self.is_divided() {
+            (self.divided, self.truncation) = (Some(index), index);
+        }
+        (self.planned, self.copies, self.zones, self.shards) =
+            (index, plan.copies.max(1), plan.zones, shards);
+        Ok(())
+    }
+}
+
+impl Plan {
+    fn check(&self, members: &BTreeSet<NodeId>) -> Result<(), ShardError> {
+        let starts = || self.shards.iter().map(|(start, _)| start);
+        let is_valid = starts().next().is_some_and(Bytes::is_empty)
+            && self.shards.len() <= SHARDS_MAX
+            && starts().is_sorted_by(|start, next| start < next)
+            && starts().all(|start| start.len() <= KEY_BYTES_MAX);
+        if !is_valid {
+            return Err(ShardError::BadBoundaries);
+        }
+        let mut named = self.shards.iter().flat_map(|(_, target)| target);
+        named
+            .find(|member| !members.contains(member))
+            .map_or(Ok(()), |id| Err(ShardError::UnknownMember(*id)))
+    }
+}

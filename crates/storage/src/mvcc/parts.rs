@@ -1,0 +1,183 @@
+//! Applies the parts of an operation that concern some spans of a divided keyspace.
+//!
+//! Stores that hold different spans must give a change the same position. So an operation takes a
+//! revision whether or not it changes a key here, and the sub-revision of a change is the number of
+//! its step. All keys of one deletion share that position, as those of a range tombstone do. The
+//! position thus depends neither on the spans nor on the keys of other stores.
+
+use super::{
+    Decision, DeleteRequest, Event, Events, KeyRange, LeaseId, Operation, RangeRequest, RangeResponse,
+    Revision, Step, Store, StoreError,
+    check::{TXN_NESTING_MAX, check_key, check_txn},
+    execute::{Execution, check_lease, compare_holds},
+    state::Window,
+    versions::newest_without_value,
+};
+use crate::kv::{Kv, Span};
+
+/// The results of an operation within one span.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Part {
+    /// As [`Decision::path`].
+    pub path: Vec<bool>,
+    /// One for each step: the keys that it read or replaced, and how many it counted or deleted.
+    pub results: Vec<RangeResponse>,
+}
+
+/// The effects of [`Store::apply_parts`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppliedParts {
+    /// One part for each span, or why the operation was refused.
+    pub parts: Result<Vec<Part>, StoreError>,
+    /// The revision of the operation.
+    pub revision: Revision,
+    /// The changes by step and key; empty if not requested.
+    pub events: Vec<Event>,
+    /// As [`Applied::later`](super::Applied::later). Then `events` is not complete.
+    pub later: Option<KeyRange>,
+}
+
+impl<K: Kv> Store<K> {
+    /// Applies a put, a deletion, a transaction or a revocation to the keys of `spans`, which
+    /// ascend and do not overlap. It takes one revision in any case. Without a `decision`, the
+    /// store must hold all keys of the operation's conditions, or `spans` must be empty.
+    ///
+    /// # Errors
+    /// A fatal one of the engine. A refusal is in [`AppliedParts::parts`].
+    ///
+    /// # Panics
+    /// As [`Store::apply`].
+    pub fn apply_parts(
+        &mut self,
+        index: u64,
+        operation: &Operation,
+        decision: Option<&Decision>,
+        spans: &[Span],
+        events: Events,
+    ) -> Result<AppliedParts, StoreError> {
+        self.skip(index);
+        self.overlay.begin(false);
+        let revision = self.state.revision + 1;
+        let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
+        applied.parts = match operation {
+            Operation::LeaseRevoke { id } => self.revoke_parts(*id, spans, events, &mut applied),
+            _ if spans.is_empty() => Ok(Vec::new()),
+            _ => self.run_parts(operation, decision, spans, events, &mut applied),
+        };
+        self.state.revision = revision;
+        match applied.parts {
+            Err(error) if error.is_fatal() => Err(error),
+            _ => Ok(applied),
+        }
+    }
+
+    fn revoke_parts(
+        &mut self,
+        id: LeaseId,
+        spans: &[Span],
+        events: Events,
+        applied: &mut AppliedParts,
+    ) -> Result<Vec<Part>, StoreError> {
+        let mut execution = Execution::new(&mut self.overlay, self.state, events == Events::Collect);
+        execution.begin_step(0);
+        execution.revoke(id, |key| spans.iter().any(|span| span.contains(key)))?;
+        let (_, events, created_or_deleted) = execution.finish();
+        self.counts.update(&mut self.overlay, &created_or_deleted)?;
+        applied.events = events;
+        Ok(vec![Part::default(); spans.len()])
+    }
+
+    fn run_parts(
+        &mut self,
+        operation: &Operation,
+        decision: Option<&Decision>,
+        spans: &[Span],
+        events: Events,
+        applied: &mut AppliedParts,
+    ) -> Result<Vec<Part>, StoreError> {
+        if let Operation::Txn(txn) = operation {
+            check_txn(txn, usize::MAX, TXN_NESTING_MAX)?;
+        }
+        let decision = decision.map_or_else(|| self.decide(operation), |given| Ok(given.clone()))?;
+        let steps = operation.steps(Some(&decision.path));
+        self.check_steps(operation, &steps, &decision)?;
+        let mut parts = vec![Part { path: decision.path, results: Vec::new() }; spans.len()];
+        let mut spans: Vec<(&Span, &mut Part)> = spans.iter().zip(&mut parts).collect();
+        if let Operation::Delete(delete) = operation {
+            for (span, part) in std::mem::take(&mut spans) {
+                let request = within(delete, span);
+                if self.needs_range_tombstone(&request)? {
+                    let count = self.add_range_tombstone(request.range.span())?;
+                    part.results.push(RangeResponse { count, ..RangeResponse::default() });
+                    applied.later = Some(delete.range.clone());
+                } else {
+                    spans.push((span, part));
+                }
+            }
+        }
+        let mut execution = Execution::new(&mut self.overlay, self.state, events == Events::Collect);
+        for (number, step) in (0..).zip(steps) {
+            execution.begin_step(number);
+            for (span, part) in &mut spans {
+                part.results.push(run_step(&mut execution, step, span)?);
+            }
+        }
+        let (_, events, created_or_deleted) = execution.finish();
+        self.counts.update(&mut self.overlay, &created_or_deleted)?;
+        applied.events = events;
+        Ok(parts)
+    }
+
+    fn decide(&self, operation: &Operation) -> Result<Decision, StoreError> {
+        let live = self.overlay.live();
+        let exists = |key: &bytes::Bytes| Ok(newest_without_value(&live, key)?.is_some());
+        Decision::by(operation, &|compare| compare_holds(&live, compare), &exists)
+    }
+
+    /// Makes etcd's checks in etcd's order. They need no keys, so all stores refuse alike.
+    fn check_steps(
+        &self,
+        operation: &Operation,
+        steps: &[Step],
+        decision: &Decision,
+    ) -> Result<(), StoreError> {
+        for step in steps {
+            let Step::Put(put) = step else { continue };
+            check_key(&put.key)?;
+            let lease = check_lease(&self.overlay.live(), put);
+            let key = if decision.missing.contains(&put.key) { Err(StoreError::KeyNotFound) } else { Ok(()) };
+            if matches!(operation, Operation::Put(_)) { lease.and(key)? } else { key.and(lease)? }
+        }
+        steps.iter().try_for_each(|step| match step {
+            Step::Range(request) => Window::of(&self.state).resolve(request.revision).map(drop),
+            _ => Ok(()),
+        })
+    }
+}
+
+fn within(delete: &DeleteRequest, span: &Span) -> DeleteRequest {
+    DeleteRequest { range: delete.range.within(span), prev_kv: delete.prev_kv }
+}
+
+fn run_step<K: Kv>(
+    execution: &mut Execution<'_, K>,
+    step: Step,
+    span: &Span,
+) -> Result<RangeResponse, StoreError> {
+    Ok(match step {
+        Step::Put(put) if span.contains(&put.key) => {
+            let kvs = execution.put(put)?.prev_kv.into_iter().collect();
+            RangeResponse { kvs, ..RangeResponse::default() }
+        }
+        Step::Put(_) => RangeResponse::default(),
+        _ if step.span().intersection(span).is_empty() => RangeResponse::default(),
+        Step::Delete(delete) => {
+            let response = execution.delete(&within(delete, span))?;
+            RangeResponse { kvs: response.prev_kvs, count: response.deleted, more: false }
+        }
+        Step::Range(request) => {
+            execution.range(&RangeRequest { range: request.range.within(span), ..request.for_part() })?
+        }
+    })
+}

@@ -1,0 +1,232 @@
+//! An operation as a flat list of steps, for a keyspace that is divided among several stores.
+//!
+//! The [`Decision`] about an operation says which branches it takes. With it the operation is a
+//! list of reads, puts and deletions, and each store can carry out its part alone (`parts.rs`).
+//! [`Operation::outcome`] puts the results of the parts together again.
+
+use bytes::Bytes;
+
+use super::{
+    Compare, CompareTarget, DeleteRequest, DeleteResponse, KeyRange, KeyValue, Operation, Outcome,
+    PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, Revision, StoreError,
+    TxnRequest, TxnResponse,
+    execute::holds_for,
+    record::{Position, Version},
+};
+use crate::kv::{Span, successor};
+
+/// A read, a put or a deletion within an operation.
+#[derive(Clone, Copy, Debug)]
+pub enum Step<'o> {
+    /// A read.
+    Range(&'o RangeRequest),
+    /// A put.
+    Put(&'o PutRequest),
+    /// A deletion.
+    Delete(&'o DeleteRequest),
+}
+
+impl Step<'_> {
+    /// The keys that it reads or may change.
+    pub fn span(&self) -> Span {
+        match self {
+            Step::Range(request) => request.range.span(),
+            Step::Put(put) => Span { start: put.key.clone(), end: Some(successor(&put.key)) },
+            Step::Delete(delete) => delete.range.span(),
+        }
+    }
+
+    /// Whether it may change keys.
+    pub fn writes(&self) -> bool {
+        !matches!(self, Step::Range(_))
+    }
+
+    /// The key that must exist, because the step keeps its value or its lease.
+    fn needed_key(&self) -> Option<&Bytes> {
+        match self {
+            Step::Put(put) if put.ignore_value || put.ignore_lease => Some(&put.key),
+            _ => None,
+        }
+    }
+}
+
+/// The facts about the keys before an operation that determine its course.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Decision {
+    /// Whether the compares hold, for each transaction that runs, outer before inner.
+    pub path: Vec<bool>,
+    /// The keys that puts on this path need and do not find.
+    pub missing: Vec<Bytes>,
+}
+
+impl Decision {
+    /// Decides from the keys that `read` gives for the ranges of [`Operation::conditions`].
+    pub fn of<'k>(operation: &Operation, read: impl Fn(&KeyRange) -> &'k [KeyValue]) -> Decision {
+        let holds = |compare: &Compare| {
+            Ok(match read(&compare.range) {
+                [] => holds_for(compare, None),
+                kvs => kvs.iter().all(|kv| holds_for(compare, Some(&version_of(kv)))),
+            })
+        };
+        let exists = |key: &Bytes| Ok(!read(&KeyRange::key(key.clone())).is_empty());
+        Decision::by(operation, &holds, &exists).expect("these closures do not fail")
+    }
+
+    pub(super) fn by(
+        operation: &Operation,
+        holds: &dyn Fn(&Compare) -> Result<bool, StoreError>,
+        exists: &dyn Fn(&Bytes) -> Result<bool, StoreError>,
+    ) -> Result<Decision, StoreError> {
+        let mut decision = Decision::default();
+        if let Operation::Txn(txn) = operation {
+            decision.choose(txn, holds)?;
+        }
+        let steps = operation.steps(Some(&decision.path));
+        for (place, step) in steps.iter().enumerate() {
+            let Some(key) = step.needed_key() else { continue };
+            let deletes = |earlier: &Step| matches!(earlier, Step::Delete(it) if it.range.contains(key));
+            if steps[..place].iter().any(deletes) || !exists(key)? {
+                decision.missing.push(key.clone());
+            }
+        }
+        Ok(decision)
+    }
+
+    fn choose(
+        &mut self,
+        txn: &TxnRequest,
+        holds: &dyn Fn(&Compare) -> Result<bool, StoreError>,
+    ) -> Result<(), StoreError> {
+        let succeeds = txn.compare.iter().map(holds).find(|held| *held != Ok(true)).unwrap_or(Ok(true))?;
+        self.path.push(succeeds);
+        let branch = if succeeds { &txn.success } else { &txn.failure };
+        branch.iter().try_for_each(|op| match op {
+            RequestOp::Txn(nested) => self.choose(nested, holds),
+            _ => Ok(()),
+        })
+    }
+}
+
+fn version_of(kv: &KeyValue) -> Version {
+    let KeyValue { create_revision, version, lease, .. } = *kv;
+    let position = Position { main: kv.mod_revision, sub: 0 };
+    Version { position, create_revision, version, lease, value: kv.value.clone() }
+}
+
+impl Operation {
+    /// The steps on a path, in order; without a path, those of all branches.
+    pub fn steps(&self, path: Option<&[bool]>) -> Vec<Step<'_>> {
+        match self {
+            Operation::Put(put) => vec![Step::Put(put)],
+            Operation::Delete(delete) => vec![Step::Delete(delete)],
+            Operation::Txn(txn) => {
+                let mut steps = Vec::new();
+                add_steps(txn, &mut path.map(<[bool]>::iter), &mut steps);
+                steps
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The reads from which [`Decision::of`] can decide; none if the course is known beforehand.
+    pub fn conditions(&self) -> Vec<RangeRequest> {
+        let mut reads = Vec::new();
+        if let Operation::Txn(txn) = self {
+            add_compares(txn, &mut reads);
+        }
+        for key in self.steps(None).iter().filter_map(Step::needed_key) {
+            add_read(&KeyRange::key(key.clone()), false, &mut reads);
+        }
+        reads
+    }
+
+    /// The outcome at `revision`. Each part has one result for each step on the path, and the
+    /// parts come in the order of their keys.
+    pub fn outcome(&self, revision: Revision, path: &[bool], parts: Vec<Vec<RangeResponse>>) -> Outcome {
+        let mut parts: Vec<_> = parts.into_iter().map(Vec::into_iter).collect();
+        let mut next = || {
+            let mut whole = RangeResponse::default();
+            for mut part in parts.iter_mut().filter_map(Iterator::next) {
+                whole.kvs.append(&mut part.kvs);
+                whole.count = whole.count.saturating_add(part.count);
+            }
+            whole
+        };
+        match self {
+            Operation::Put(_) => Outcome::Put(put_response(next())),
+            Operation::Delete(_) => Outcome::Delete(delete_response(next())),
+            Operation::Txn(txn) => Outcome::Txn(txn_response(txn, revision, &mut path.iter(), &mut next)),
+            Operation::Compact { .. } => Outcome::Compact,
+            &Operation::LeaseGrant { id, ttl_seconds } => Outcome::LeaseGrant { id, ttl_seconds },
+            Operation::LeaseRevoke { .. } => Outcome::LeaseRevoke,
+        }
+    }
+}
+
+type Path<'p> = std::slice::Iter<'p, bool>;
+
+fn add_steps<'o>(txn: &'o TxnRequest, path: &mut Option<Path<'_>>, steps: &mut Vec<Step<'o>>) {
+    let branches: [&[RequestOp]; 2] = match path.as_mut().map(|path| path.next() == Some(&true)) {
+        Some(true) => [&txn.success, &[]],
+        Some(false) => [&txn.failure, &[]],
+        None => [&txn.success, &txn.failure],
+    };
+    for op in branches.into_iter().flatten() {
+        match op {
+            RequestOp::Range(request) => steps.push(Step::Range(request)),
+            RequestOp::Put(put) => steps.push(Step::Put(put)),
+            RequestOp::Delete(delete) => steps.push(Step::Delete(delete)),
+            RequestOp::Txn(nested) => add_steps(nested, path, steps),
+        }
+    }
+}
+
+fn add_compares(txn: &TxnRequest, reads: &mut Vec<RangeRequest>) {
+    for compare in &txn.compare {
+        add_read(&compare.range, matches!(compare.target, CompareTarget::Value(_)), reads);
+    }
+    for op in txn.success.iter().chain(&txn.failure) {
+        if let RequestOp::Txn(nested) = op {
+            add_compares(nested, reads);
+        }
+    }
+}
+
+fn add_read(range: &KeyRange, needs_values: bool, reads: &mut Vec<RangeRequest>) {
+    match reads.iter_mut().find(|read| read.range == *range) {
+        Some(read) => read.keys_only &= !needs_values,
+        None => {
+            reads.push(RangeRequest { range: range.clone(), keys_only: !needs_values, ..Default::default() })
+        }
+    }
+}
+
+fn put_response(mut result: RangeResponse) -> PutResponse {
+    PutResponse { prev_kv: result.kvs.pop() }
+}
+
+fn delete_response(result: RangeResponse) -> DeleteResponse {
+    DeleteResponse { deleted: result.count, prev_kvs: result.kvs }
+}
+
+fn txn_response(
+    txn: &TxnRequest,
+    revision: Revision,
+    path: &mut Path<'_>,
+    next: &mut dyn FnMut() -> RangeResponse,
+) -> TxnResponse {
+    let succeeded = path.next() == Some(&true);
+    let respond = |op: &RequestOp| match op {
+        RequestOp::Range(request) => {
+            let RangeResponse { kvs, count, .. } = next();
+            ResponseOp::Range { revision, response: request.answer_from(kvs, count) }
+        }
+        RequestOp::Put(_) => ResponseOp::Put { revision, response: put_response(next()) },
+        RequestOp::Delete(_) => ResponseOp::Delete { revision, response: delete_response(next()) },
+        RequestOp::Txn(nested) => {
+            ResponseOp::Txn { revision, response: txn_response(nested, revision, path, next) }
+        }
+    };
+    let branch = if succeeded { &txn.success } else { &txn.failure };
+    TxnResponse { succeeded, responses: branch.iter().map(respond).collect() }
+}
