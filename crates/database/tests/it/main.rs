@@ -8,4 +8,5 @@ mod lessor;
 mod members;
 mod node;
 mod replica;
+mod shards;
 mod watch;

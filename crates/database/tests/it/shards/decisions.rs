@@ -1,0 +1,93 @@
+//! Operations that depend on the keys of other shards.
+
+use synod_database::auth::{Access, ROOT};
+use synod_storage::mvcc::{Compare, CompareResult, CompareTarget, PutRequest, RequestOp, TxnRequest};
+
+use super::*;
+
+/// Puts `written` if the version of `read` compares with 0 in this way.
+fn put_if(read: &'static str, result: CompareResult, written: &'static str) -> Operation {
+    let compare = Compare { range: KeyRange::key(read), result, target: CompareTarget::Version(0) };
+    let put = RequestOp::Put(PutRequest { key: written.into(), ..PutRequest::default() });
+    Operation::Txn(TxnRequest { compare: vec![compare], success: vec![put], failure: Vec::new() })
+}
+
+/// The keys that exist after two transactions that each write only if the other has not.
+fn keys_after_write_skew(flaw: Option<ShardFlaw>) -> i64 {
+    let mut world = World::divided(1, SPREAD, |config| config.flaw = flaw);
+    let followers: Vec<u64> = (1..=5).filter(|id| *id != world.leader()).collect();
+    let first = world.send(followers[2], Command::Propose(put_if("a", CompareResult::Equal, "g")));
+    let second = world.send(followers[3], Command::Propose(put_if("g", CompareResult::Equal, "a")));
+    for id in [first, second] {
+        assert!(matches!(world.wait(id), Reply::Applied { outcome: Ok(_), .. }));
+    }
+    world.list(5, KeyRange::all()).count
+}
+
+// Guarantee (shards): Transactions over several shards are serializable.
+#[test]
+fn of_two_transactions_that_exclude_each_other_one_writes() {
+    assert_eq!(keys_after_write_skew(None), 1);
+    assert_eq!(keys_after_write_skew(Some(ShardFlaw::DecisionUnchecked)), 2);
+}
+
+// Guarantee (shards): A transaction over several shards finishes although the keys of its conditions
+// change all the time.
+#[test]
+fn a_decision_about_a_busy_key_does_not_starve() {
+    let mut world = World::divided(2, SPREAD, |_| ());
+    world.change(1, put("a", 0));
+    let leader = world.leader();
+    world.cluster.delay = synod_sim::Delay::Constant(Duration::from_millis(1));
+    let txn = world.send(5, Command::Propose(put_if("a", CompareResult::Greater, "g")));
+    let mut puts = Vec::new();
+    while world.cluster.reply(txn).is_none() {
+        puts.push(world.send(leader, Command::Propose(put("a", 0))));
+        world.cluster.run(Duration::from_micros(300), |_| ());
+    }
+    assert!(world.cluster.notes["decision outdated"] > 0);
+    for id in puts.into_iter().chain([txn]) {
+        assert!(matches!(world.wait(id), Reply::Applied { outcome: Ok(_), .. }));
+    }
+    assert_eq!(world.list(5, KeyRange::key("g")).kvs[0].version, 1);
+}
+
+#[test]
+fn a_decision_without_replicas_fails_and_holds_nothing_up() {
+    let mut world = World::divided(3, &[("", &[1]), ("c", &[2, 3, 4])], |_| ());
+    world.crash(1);
+    world.run(5_000);
+    let txn = world.send(5, Command::Propose(put_if("a", CompareResult::Equal, "d")));
+    world.change(5, put("e", 0));
+    assert_eq!(world.cluster.reply(txn), None);
+    assert_eq!(world.wait(txn), refused(ShardError::Unreachable));
+    assert_eq!(world.list(5, KeyRange::key("d")).count, 0);
+}
+
+// Guarantee (shards): A user ends a lease, or attaches a key to it, only with permission for its
+// keys in all shards.
+#[test]
+fn a_lease_needs_permission_for_its_keys_in_other_shards() {
+    let mut world = World::divided(4, SPREAD, |_| ());
+    let user = |name: &str| {
+        let (user, role) = (name.to_owned(), name.to_owned());
+        let add = AuthChange::AddUser { name: user.clone(), password: None };
+        [add, AuthChange::AddRole(role.clone()), AuthChange::GrantRole { user, role }]
+    };
+    let range = KeyRange { key: "a".into(), end: "e".into() };
+    let permit = AuthChange::GrantPermission { role: "u".into(), range, access: Access::ReadWrite };
+    for change in user(ROOT).into_iter().chain(user("u")).chain([permit, AuthChange::Enable]) {
+        assert_eq!(world.ask(1, Command::Auth(Caller::Member, change)), Reply::Completed);
+    }
+    let mut is_done =
+        |name, operation| match world.ask(5, Command::ProposeFor(Caller::certified(name), operation)) {
+            Reply::Applied { outcome: Ok(_), .. } => true,
+            Reply::Denied(AuthError::Denied) => false,
+            reply => panic!("expected an outcome or a denial, found {reply:?}"),
+        };
+    assert!(is_done("u", Operation::LeaseGrant { id: 7, ttl_seconds: 600 }));
+    assert!(is_done("u", put("a", 7)) && is_done("u", put("d", 7)) && is_done(ROOT, put("g", 7)));
+    assert!(!is_done("u", put("b", 7)) && !is_done("u", Operation::LeaseRevoke { id: 7 }));
+    assert!(is_done(ROOT, put("g", 0)) && is_done("u", Operation::LeaseRevoke { id: 7 }));
+    assert_eq!(world.list(5, KeyRange::all()).count, 1);
+}

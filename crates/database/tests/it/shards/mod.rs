@@ -1,0 +1,174 @@
+//! Clusters whose keys are divided into shards.
+
+mod decisions;
+mod requests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use synod_database::auth::{AuthChange, AuthError, Caller};
+use synod_database::shard_map::{ShardChange, ShardError};
+use synod_database::*;
+use synod_machine::{Input, NodeId, RequestId};
+use synod_sim::manual::{Cluster, Workers};
+use synod_storage::kv::MemoryKv;
+use synod_storage::mvcc::{KeyRange, Operation, Outcome, RangeRequest, RangeResponse};
+
+use crate::common::*;
+
+/// The shards of a plan: the first key of each, and the members that shall hold it.
+type Shards<'s> = &'s [(&'static str, &'s [u64])];
+
+/// Five voters. Member 5 holds nothing, and no other member holds all keys.
+const SPREAD: Shards = &[("", &[1, 2, 3]), ("c", &[2, 3, 4]), ("f", &[1, 4])];
+
+struct World {
+    cluster: Cluster<Node, Workers<Replicas<MemoryKv>>>,
+    members: Vec<NodeId>,
+    /// The engines of nodes that are down.
+    engines: BTreeMap<NodeId, MemoryKv>,
+    sharding: ShardingConfig,
+}
+
+impl World {
+    /// Five voters with a leader, and a whole keyspace.
+    fn new(seed: u64, configure: impl FnOnce(&mut ShardingConfig)) -> World {
+        let mut sharding = ShardingConfig::default();
+        configure(&mut sharding);
+        let cluster = Cluster::with(Workers(BTreeMap::new())).seeded(seed);
+        let members: Vec<NodeId> = (1..=5).map(NodeId).collect();
+        let mut world = World { cluster, members: members.clone(), engines: BTreeMap::new(), sharding };
+        members.iter().for_each(|id| world.start(id.0));
+        world.leader();
+        world
+    }
+
+    fn divided(seed: u64, shards: Shards, configure: impl FnOnce(&mut ShardingConfig)) -> World {
+        let mut world = World::new(seed, configure);
+        assert_eq!(world.plan(shards), Reply::Completed);
+        world.settle();
+        world
+    }
+
+    /// Starts a node on what its disk has.
+    fn start(&mut self, id: u64) {
+        let me = NodeId(id);
+        let engine = self.engines.remove(&me).unwrap_or_default();
+        let config = ReplicaConfig { persist_entries: 5, ..config(me, &self.members) };
+        let mut replica = Replica::open(config, engine).unwrap();
+        replica.set_sharding(self.sharding.clone());
+        let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
+        let groups = vec![(GROUP, GroupConfig::new(raft), replica.boot().unwrap())];
+        let mut node = Node::new(NodeConfig { me, groups });
+        node.remember(GROUP, replica.remembered());
+        self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
+        self.cluster.start(me, node);
+        for peer in self.up().into_iter().filter(|peer| *peer != me) {
+            self.cluster.step(me, Input::Link { peer, up: true });
+            self.cluster.step(peer, Input::Link { peer: me, up: true });
+        }
+    }
+
+    /// A power cut. The other members notice it only by the silence.
+    fn crash(&mut self, id: u64) {
+        let id = NodeId(id);
+        self.cluster.crash(id, 0);
+        let replicas = self.cluster.environment.0.remove(&id).unwrap();
+        let mut engine = replicas.into_inner().remove(&GROUP).unwrap().into_engine();
+        engine.crash(0);
+        self.engines.insert(id, engine);
+    }
+
+    fn run(&mut self, millis: u64) {
+        self.cluster.run(Duration::from_millis(millis), |_| ());
+        assert_eq!(self.cluster.violation, None);
+    }
+
+    /// Runs until a condition holds, for at most a minute.
+    #[track_caller]
+    fn run_until(&mut self, expected: &str, holds: impl Fn(&World) -> bool) {
+        let deadline = self.cluster.now + Duration::from_secs(60);
+        while !holds(self) {
+            assert!(self.cluster.now < deadline, "expected within a minute: {expected}");
+            self.run(5);
+        }
+    }
+
+    fn up(&self) -> Vec<NodeId> {
+        self.cluster.machines().map(|(id, _)| id).collect()
+    }
+
+    fn group(&self, id: u64) -> &Group {
+        self.cluster.machine(NodeId(id)).unwrap().group(GROUP).unwrap()
+    }
+
+    fn replica(&self, id: u64) -> &Replica<MemoryKv> {
+        self.cluster.environment.0[&NodeId(id)].get(GROUP).unwrap()
+    }
+
+    fn leader(&mut self) -> u64 {
+        let find =
+            |world: &World| world.up().into_iter().find(|id| world.group(id.0).raft().is_established());
+        self.run_until("a leader", |world| find(world).is_some());
+        find(self).unwrap().0
+    }
+
+    /// Sends a command through a node, without waiting.
+    fn send(&mut self, node: u64, command: Command) -> RequestId {
+        self.cluster.command(NodeId(node), command)
+    }
+
+    #[track_caller]
+    fn wait(&mut self, id: RequestId) -> Reply {
+        self.run_until("a reply", |world| world.cluster.reply(id).is_some());
+        self.cluster.reply(id).unwrap().clone()
+    }
+
+    #[track_caller]
+    fn ask(&mut self, node: u64, command: Command) -> Reply {
+        let id = self.send(node, command);
+        self.wait(id)
+    }
+
+    #[track_caller]
+    fn change(&mut self, node: u64, operation: Operation) -> Outcome {
+        match self.ask(node, Command::Propose(operation)) {
+            Reply::Applied { outcome: Ok(outcome), .. } => outcome,
+            reply => panic!("expected an outcome, found {reply:?}"),
+        }
+    }
+
+    #[track_caller]
+    fn list(&mut self, node: u64, range: KeyRange) -> RangeResponse {
+        let query = Query::Range(RangeRequest { range, ..RangeRequest::default() });
+        match self.ask(node, Command::Read { query, consistency: Consistency::Linearizable }) {
+            Reply::Read { answer: Ok(Answer::Range(response)), .. } => response,
+            reply => panic!("expected keys, found {reply:?}"),
+        }
+    }
+
+    /// Proposes a plan through the leader.
+    fn plan(&mut self, shards: Shards) -> Reply {
+        let leader = self.leader();
+        let mut plan = self.replica(leader).shard_map().unchanged();
+        let ids = |members: &[u64]| members.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        plan.shards = shards.iter().map(|(start, members)| ((*start).into(), ids(members))).collect();
+        self.ask(leader, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))))
+    }
+
+    /// Runs until all members that are up know that each shard is where it shall be.
+    #[track_caller]
+    fn settle(&mut self) {
+        let leader = self.leader();
+        let planned = self.replica(leader).shard_map().planned;
+        self.run_until("replicas that equal the targets", |world| {
+            world.up().into_iter().map(|id| world.replica(id.0).shard_map()).all(|map| {
+                map.planned == planned && map.shards.iter().all(|shard| shard.replicas == shard.target)
+            })
+        });
+    }
+}
+
+fn refused(error: ShardError) -> Reply {
+    Reply::Denied(AuthError::Shards(error))
+}
