@@ -14,6 +14,7 @@ use crate::types::{
     Command, Consistency, Done, Event, GroupId, GroupTimer, Job, LeaseTime, MemberMessage, Message, Query,
     Refusal, Reply, Timer, Write,
 };
+use crate::votes::VoteChange;
 use crate::watch::{WatchControl, WatchOutput};
 use crate::{Alarm, MemberChange, MembershipAction, MembershipChange};
 
@@ -172,6 +173,13 @@ fn auth_change(change: &AuthChange) -> impl Display + '_ {
     fmt::from_fn(move |f| match change {
         AuthChange::Membership(change) => write!(f, "{:?}", change.action),
         AuthChange::Alarm(change) => write!(f, "{change:?}"),
+        AuthChange::Votes(VoteChange::Begin) => f.write_str("allow observers"),
+        AuthChange::Votes(VoteChange::Limit { voters, .. }) => write!(f, "limit the votes to {voters:?}"),
+        AuthChange::Votes(VoteChange::Move { from, to, .. }) => {
+            f.write_str("move a vote")?;
+            from.iter().try_for_each(|from| write!(f, " from {from}"))?;
+            to.iter().try_for_each(|to| write!(f, " to {to}"))
+        }
         AuthChange::Shards(ShardChange::Plan(plan)) => write!(f, "plan {} shards", plan.shards.len()),
         AuthChange::Shards(ShardChange::Settle(_)) => f.write_str("settle shards"),
         AuthChange::Decided(decided) if decided.is_outdated => {
@@ -316,6 +324,7 @@ impl Debug for Done {
             Done::Snapshot { done, .. } => match ToNode::of(self) {
                 Some(ToNode::Status(status)) => write!(f, "{} shards unavailable", status.unavailable.len()),
                 Some(ToNode::Send { to, messages }) => write!(f, "for {to}: {}", describe(messages).0),
+                Some(ToNode::Observers { observers, .. }) => write!(f, "{} observers", observers.len()),
                 Some(ToNode::Settle(_)) => f.write_str("settle shards"),
                 Some(ToNode::Decided { decided, .. }) => {
                     write!(f, "decided {}", operation(&decided.operation))

@@ -40,6 +40,10 @@
 //! Users and roles are replicated with the store, and each change is checked when it is applied
 //! (see [`auth`]).
 //!
+//! # Observers
+//! At most five members vote. The others answer clients as followers do, and stand in for voters
+//! that are lost (see [`votes`]).
+//!
 //! # Shards
 //! The keys can be divided among the members, while the log stays one (see [`shard_map`]). Then a
 //! replica applies its part of each change, and calls other replicas for the keys that it lacks.
@@ -71,6 +75,7 @@ pub mod routing;
 mod session;
 pub mod shard_map;
 mod types;
+pub mod votes;
 pub mod watch;
 pub mod wire;
 
@@ -90,6 +95,7 @@ pub use replica::{
 pub use replicas::Replicas;
 pub use synod_protocols::consensus::raft;
 pub use types::*;
+pub use votes::{VOTERS_MAX, VoteChange, VoteConfig};
 
 /// The former name of [`Group`].
 #[deprecated(note = "renamed to Group")]

@@ -16,15 +16,19 @@
 //! - Until the first change there is no list, and the members are those that founded the group.
 //!   Each change names them, and the first one begins with them.
 //! - The id of a removed member never returns: its votes and its data are void.
+//! - Members beyond five are observers ([`votes`](crate::votes)). They count for no majority, so
+//!   they come and go whichever members are down.
 //!
 //! The checks are those of etcd, in etcd's order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::{self, Index};
 
-use crate::codec::{record, urls, variants};
+use crate::codec::{Codec, decode, record, urls, variants};
+use crate::{Level, VOTERS_MAX};
 
 /// The most members, learners included. Consensus has the same limit.
 pub const MEMBERS_MAX: usize = 64;
@@ -38,7 +42,8 @@ pub const PEER_URLS_MAX: usize = urls::MAX;
 pub struct ListedMember {
     /// Where other members reach it; at most [`PEER_URLS_MAX`].
     pub peer_urls: Vec<String>,
-    /// Whether it receives the log without a vote.
+    /// Whether it is a learner as in etcd: it has no vote, and answers few requests. An observer
+    /// is none.
     pub is_learner: bool,
 }
 
@@ -55,6 +60,8 @@ pub struct MemberList {
     /// The ids of the members that were given up with the majority. They may still run, and must
     /// not stop because of this list.
     pub lost: BTreeSet<NodeId>,
+    /// The members that have no vote and are no learners.
+    pub observers: BTreeSet<NodeId>,
 }
 
 /// A change of the list.
@@ -77,7 +84,7 @@ pub enum MembershipAction {
     Remove(NodeId),
     /// Give a member other peer URLs.
     Update(NodeId, Vec<String>),
-    /// Make a learner a voter.
+    /// Make a learner a voter, or an observer if five members vote.
     Promote(NodeId),
     /// Remove all members but this one, unchecked: the majority is lost.
     Retain(NodeId),
@@ -110,7 +117,25 @@ pub enum MembershipRefusal {
     TooManyMembers,
 }
 
-record!(MemberList { version, members, removed, lost });
+/// A list without observers has the bytes that older programs read. So nothing may follow a list.
+impl Codec for MemberList {
+    fn encode(&self, out: &mut impl BufMut) {
+        self.version.encode(out);
+        self.members.encode(out);
+        self.removed.encode(out);
+        self.lost.encode(out);
+        if !self.observers.is_empty() {
+            self.observers.encode(out);
+        }
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<MemberList> {
+        let ((version, members), (removed, lost)) = decode(bytes)?;
+        let observers = if bytes.is_empty() { BTreeSet::new() } else { decode(bytes)? };
+        Some(MemberList { version, members, removed, lost, observers })
+    }
+}
+
 record!(ListedMember { peer_urls as urls, is_learner });
 record!(MembershipChange { founders, observed, action });
 record!(Observed { in_touch, in_sync });
@@ -125,11 +150,17 @@ variants!(MembershipAction {
 impl MemberList {
     /// The configuration of consensus that has these members.
     pub fn configuration(&self) -> raft::Configuration {
-        let of = |is_learner| {
-            let members = self.members.iter().filter(move |(_, member)| member.is_learner == is_learner);
-            members.map(|(id, _)| *id).collect()
-        };
-        raft::Configuration { voters: of(false), outgoing: BTreeSet::new(), learners: of(true) }
+        let (voters, learners) = self.members.keys().partition(|id| self.is_voter(**id));
+        raft::Configuration { voters, outgoing: BTreeSet::new(), learners }
+    }
+
+    /// The members that vote, by ascending id.
+    pub fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.members.keys().copied().filter(|id| self.is_voter(*id))
+    }
+
+    fn is_voter(&self, id: NodeId) -> bool {
+        self.members.get(&id).is_some_and(|member| !member.is_learner) && !self.observers.contains(&id)
     }
 
     /// Whether an id is that of a former member. It never returns.
@@ -144,24 +175,32 @@ impl MemberList {
         self.members.entry(id).or_insert(member);
     }
 
-    fn founded(founders: BTreeMap<NodeId, ListedMember>) -> MemberList {
+    pub(crate) fn founded(founders: BTreeMap<NodeId, ListedMember>) -> MemberList {
         MemberList { members: founders, ..MemberList::default() }
     }
 
-    /// The list after a change by the entry at `version`. `has_started` is true for members that
-    /// have published themselves.
+    /// The list after a change by the entry at `version`, in a group of this `level`. `has_started`
+    /// is true for members that have published themselves.
     pub(crate) fn changed(
         list: Option<&MemberList>,
         version: Index,
         change: MembershipChange,
+        level: Level,
         has_started: impl Fn(NodeId) -> bool,
     ) -> Result<MemberList, MembershipRefusal> {
         let MembershipChange { founders, observed, action } = change;
         let mut list = list.cloned().unwrap_or_else(|| MemberList::founded(founders));
-        list.check(&action, &observed, has_started)?;
+        // If observers wait for a free vote, the leader gives it to the first that has the log.
+        let observes =
+            level >= Level::OBSERVERS && (list.voters().count() >= VOTERS_MAX || !list.observers.is_empty());
+        list.check(&action, &observed, observes, has_started)?;
         match action {
-            MembershipAction::Add(id, member) => drop(list.members.insert(id, member)),
+            MembershipAction::Add(id, member) => {
+                list.observers.extend((observes && !member.is_learner).then_some(id));
+                list.members.insert(id, member);
+            }
             MembershipAction::Remove(id) => {
+                list.observers.remove(&id);
                 list.members.remove(&id);
                 list.removed.insert(id);
             }
@@ -169,9 +208,11 @@ impl MemberList {
                 list.members.entry(id).and_modify(|member| member.peer_urls = peer_urls);
             }
             MembershipAction::Promote(id) => {
+                list.observers.extend(observes.then_some(id));
                 list.members.entry(id).and_modify(|member| member.is_learner = false);
             }
             MembershipAction::Retain(id) => {
+                list.observers.clear();
                 let others = list.members.extract_if(.., |other, _| *other != id);
                 list.lost.extend(others.map(|(other, _)| other));
                 list.members.entry(id).and_modify(|member| member.is_learner = false);
@@ -181,13 +222,15 @@ impl MemberList {
         Ok(list)
     }
 
+    /// `observes` says that a new member gets no vote.
     fn check(
         &self,
         action: &MembershipAction,
         observed: &Observed,
+        observes: bool,
         has_started: impl Fn(NodeId) -> bool,
     ) -> Result<(), MembershipRefusal> {
-        let voters = || self.members.iter().filter(|(_, member)| !member.is_learner).map(|(id, _)| *id);
+        let voters = || self.voters();
         let started = |id: &NodeId| has_started(*id);
         let in_touch = |id: &NodeId| observed.in_touch.contains(id);
         let known = |id| self.members.get(id).ok_or(MembershipRefusal::UnknownMember);
@@ -197,8 +240,8 @@ impl MemberList {
                 let (voters_then, started_now) = (voters().count() + 1, voters().filter(started).count());
                 // A second member may join one that was restored alone.
                 let has_majority = started_now > voters_then / 2 || (started_now, voters_then) == (1, 2);
-                require(member.is_learner || has_majority, MembershipRefusal::TooFewStarted)?;
-                require(voters().all(|id| in_touch(&id)), MembershipRefusal::Unhealthy)?;
+                require(observes || member.is_learner || has_majority, MembershipRefusal::TooFewStarted)?;
+                require(observes || voters().all(|id| in_touch(&id)), MembershipRefusal::Unhealthy)?;
                 let is_known = self.members.contains_key(id) || self.is_former(*id);
                 require(!is_known, MembershipRefusal::IdExists)?;
                 self.check_urls(*id, &member.peer_urls)?;
@@ -207,7 +250,7 @@ impl MemberList {
                 require(self.members.len() < MEMBERS_MAX, MembershipRefusal::TooManyMembers)
             }
             MembershipAction::Remove(id) => {
-                if self.members.get(id).is_some_and(|member| member.is_learner) {
+                if self.members.contains_key(id) && !self.is_voter(*id) {
                     return Ok(());
                 }
                 let left = || voters().filter(|voter| voter != id);
@@ -228,7 +271,7 @@ impl MemberList {
                 require(observed.in_sync.contains(id), MembershipRefusal::LearnerNotReady)?;
                 let (voters_then, started_then) =
                     (voters().count() + 1, voters().filter(started).count() + 1);
-                require(started_then > voters_then / 2, MembershipRefusal::TooFewStarted)
+                require(observes || started_then > voters_then / 2, MembershipRefusal::TooFewStarted)
             }
             MembershipAction::Retain(id) => known(id).map(drop),
         }
@@ -246,7 +289,6 @@ impl MemberList {
 mod tests {
     use super::MembershipAction::{Add, Promote, Remove, Retain, Update};
     use super::*;
-    use crate::codec::Codec;
 
     fn member(id: u64, is_learner: bool) -> ListedMember {
         ListedMember { peer_urls: vec![format!("http://n{id}:2380")], is_learner }
@@ -278,7 +320,7 @@ mod tests {
             let change = MembershipChange { founders: BTreeMap::new(), observed, action };
             let version = self.list.version.next();
             let has_started = |id: NodeId| self.started.contains(&id.0);
-            self.list = MemberList::changed(Some(&self.list), version, change, has_started)?;
+            self.list = MemberList::changed(Some(&self.list), version, change, Level::MEMBERS, has_started)?;
             assert_eq!(MemberList::from_bytes(self.list.to_bytes()).as_ref(), Some(&self.list));
             Ok(())
         }
@@ -294,7 +336,7 @@ mod tests {
         let observed = Observed { in_touch: ids(&[1]), in_sync: ids(&[1]) };
         let action = Add(NodeId(2), member(2, false));
         let change = MembershipChange { founders, observed, action };
-        let list = MemberList::changed(None, Index(7), change, |id| id == NodeId(1)).unwrap();
+        let list = MemberList::changed(None, Index(7), change, Level::MEMBERS, |id| id == NodeId(1)).unwrap();
         assert_eq!((list.version, list.configuration().voters), (Index(7), ids(&[1, 2])));
     }
 

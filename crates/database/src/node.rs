@@ -9,7 +9,8 @@ use crate::group::{Fx, Group, GroupBoot, GroupConfig, LogUsage};
 use crate::level::PeerLevels;
 use crate::routing::ROUTER;
 use crate::{
-    Command, Done, Event, GroupId, Job, Level, MemberMessage, Message, Remembered, Reply, Timer, Write,
+    Command, Done, Event, GroupId, Job, Level, MemberMessage, Message, Remembered, Reply, Timer, VoteConfig,
+    Write,
 };
 
 /// The configuration of a node.
@@ -79,6 +80,11 @@ impl Node {
         if let Some(group) = self.groups.get_mut(&group) {
             group.raise_level(remembered.level);
         }
+    }
+
+    /// Sets when votes move to observers.
+    pub fn set_vote_config(&mut self, config: VoteConfig) {
+        self.groups.values_mut().for_each(|group| group.set_vote_config(config));
     }
 
     fn start(&mut self, cx: &Context<'_>, saved: Vec<Write>, fx: &mut Effects<'_, Node>) {

@@ -69,6 +69,7 @@ impl Change {
             Change::Store(_) | Change::Publish(_) => Level::FIRST,
             Change::Member(_) => Level::ALARMS,
             Change::Auth(_, AuthChange::Membership(_) | AuthChange::Alarm(_)) => Level::CALLERS,
+            Change::Auth(_, AuthChange::Votes(_)) => Level::OBSERVERS,
             Change::Auth(_, AuthChange::Shards(_) | AuthChange::Decided(_)) => Level::SHARDS,
             Change::Guarded(..) | Change::Auth(..) => Level::AUTH,
             Change::Membership(_) => Level::MEMBERS,

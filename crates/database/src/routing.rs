@@ -5,6 +5,8 @@
 //! [`Job`] and [`Done`], so this traffic cannot have variants of its own. It travels as bytes in
 //! existing ones, under the group id [`ROUTER`]. A driver needs to know nothing about it.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::{self, Index, SnapshotMeta};
@@ -61,6 +63,12 @@ pub(crate) enum ToNode {
         caller: Caller,
         decided: Box<Decided>,
     },
+    /// The observers among the learners of the [`Done::Listed`] that follows, and the version of
+    /// that list. A whole keyspace has this, too.
+    Observers {
+        version: Index,
+        observers: BTreeSet<NodeId>,
+    },
 }
 
 /// The facts about a divided keyspace that the node needs.
@@ -82,6 +90,7 @@ variants!(ToNode {
     1 => Send { to, messages },
     2 => Settle(settlement),
     3 => Decided { sequence, caller, decided },
+    7 => Observers { version, observers },
 });
 record!(Status { tick, truncation, unavailable, skips_validation });
 

@@ -168,6 +168,11 @@ pub trait Backend: Send + Sync + 'static {
     /// compacted revision have the same hash.
     fn hash_kv(&self, revision: Revision) -> impl Future<Output = Result<HashKv, BackendError>> + Send;
 
+    /// The ids of the members that answer all requests and have no vote, ascending.
+    fn observers(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// Hands leadership to `target`, and resolves once it leads.
     fn move_leader(&self, target: u64) -> impl Future<Output = Result<(), BackendError>> + Send {
         async { Err(BackendError::Unsupported("moving the leader")) }
@@ -454,7 +459,7 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// Where clients reach it; empty until it has started.
     pub client_urls: Vec<String>,
-    /// Whether it has no vote.
+    /// Whether it is a learner. An observer is none.
     pub is_learner: bool,
 }
 

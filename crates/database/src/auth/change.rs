@@ -10,7 +10,7 @@ use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};
 use crate::codec::{Codec, variants};
 use crate::decided::Decided;
 use crate::shard_map::ShardChange;
-use crate::{MemberChange, MembershipChange};
+use crate::{MemberChange, MembershipChange, VoteChange};
 
 /// The most bytes of all users and roles. The state is one record of the store, which snapshots
 /// send in one message.
@@ -97,13 +97,15 @@ pub enum AuthChange {
     /// Change keys by a decision. It needs the permissions of its operation, not the role root. A
     /// node makes it from a client's proposal.
     Decided(Box<Decided>),
+    /// Change which members vote.
+    Votes(VoteChange),
 }
 
 impl AuthChange {
     /// Whether it may change what some caller is permitted.
     pub(crate) fn may_change_rights(&self) -> bool {
-        use AuthChange::{Alarm, Decided, Login, Membership, Shards};
-        !matches!(self, Login { .. } | Membership(_) | Alarm(_) | Shards(_) | Decided(_))
+        use AuthChange::{Alarm, Decided, Login, Membership, Shards, Votes};
+        !matches!(self, Login { .. } | Membership(_) | Alarm(_) | Shards(_) | Decided(_) | Votes(_))
     }
 }
 
@@ -125,6 +127,7 @@ variants!(AuthChange {
     14 => Alarm(change),
     15 => Shards(change),
     16 => Decided(decided),
+    17 => Votes(change),
 });
 
 impl AuthState {
@@ -142,6 +145,7 @@ impl AuthState {
             AuthChange::Login { .. }
             | AuthChange::Membership(_)
             | AuthChange::Alarm(_)
+            | AuthChange::Votes(_)
             | AuthChange::Shards(_)
             | AuthChange::Decided(_) => return Ok(None),
             AuthChange::Enable => return self.enable().map(|()| None),

@@ -14,6 +14,9 @@ use crate::{Event, Job, Refusal, Reply};
 impl Group {
     /// Passes an input to Raft.
     pub fn step_raft(&mut self, cx: &Context<'_>, input: Input<Raft>, fx: &mut Fx<'_, '_>) {
+        if matches!(input, Input::Fire(raft::Timer::Heartbeat)) {
+            self.review_votes(cx, fx);
+        }
         self.raft_inputs.push_back(input);
         self.run_raft(cx, fx);
     }

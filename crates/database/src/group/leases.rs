@@ -169,6 +169,6 @@ impl Group {
     }
 }
 
-fn internal(change: Change) -> Bytes {
+pub(super) fn internal(change: Change) -> Bytes {
     Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, change }.encode()
 }

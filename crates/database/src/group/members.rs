@@ -14,6 +14,7 @@ use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId};
 use synod_protocols::consensus::raft::{self, Progress};
 
+use super::leases::internal;
 use super::{Fx, Group, RaftRequest};
 use crate::proposal::Envelope;
 use crate::{Level, MembershipAction, Observed};
@@ -78,12 +79,13 @@ impl Group {
     }
 
     /// Proposes the changes whose members have answered or were waited for long enough.
-    pub(super) fn conclude_inquiries(&mut self, cx: &Context<'_>) {
+    pub(super) fn conclude_inquiries(&mut self, cx: &Context<'_>, fx: &Fx<'_, '_>) {
         for inquiry in std::mem::take(&mut self.inquiries) {
             let Some(observed) = self.observe(cx, &inquiry) else {
                 self.inquiries.push(inquiry);
                 continue;
             };
+            let preparation = self.preparation_for(&inquiry.action, &observed, fx).map(internal);
             let mut envelope = inquiry.envelope;
             if let Some(change) = envelope.change.membership_mut() {
                 change.observed = observed;
@@ -93,7 +95,11 @@ impl Group {
             } else {
                 RaftRequest::Forwarded(vec![envelope.name()])
             };
-            self.request_raft(request, raft::Command::Propose(envelope.encode()));
+            let command = match preparation {
+                Some(first) => raft::Command::ProposeBatch(vec![first, envelope.encode()]),
+                None => raft::Command::Propose(envelope.encode()),
+            };
+            self.request_raft(request, command);
         }
     }
 
@@ -141,22 +147,26 @@ impl Group {
     }
 
     /// Whether a member has answered in this term, and lately.
-    fn is_in_touch(&self, cx: &Context<'_>, peer: &Progress) -> bool {
+    pub(super) fn is_in_touch(&self, cx: &Context<'_>, peer: &Progress) -> bool {
         let has_answered = peer.round > 0 || peer.matched.0 > 0;
         has_answered && cx.now.since(peer.heard) < self.config.raft.election_least && !peer.down
     }
 
-    /// Whether this node leads a group whose configuration differs from the list. A leader knows
-    /// the list once it has applied all that was committed before its term.
+    /// Whether this node leads, and has applied all that was committed before its term.
+    pub(super) fn knows_list(&self) -> bool {
+        self.established.is_some_and(|index| self.applied >= index)
+    }
+
+    /// Whether this node leads a group whose configuration differs from the list.
     pub(super) fn must_configure(&self) -> bool {
-        let knows_list = self.established.is_some_and(|index| self.applied >= index);
-        knows_list && self.listed.as_ref().is_some_and(|listed| listed != self.raft.configuration())
+        self.knows_list() && self.listed.as_ref().is_some_and(|listed| listed != self.raft.configuration())
     }
 
     /// Makes consensus adopt the members of the list. A removed voter stays while the others lack a
     /// majority without it: one of them may have failed since the removal was accepted.
     pub(super) fn configure(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         self.awaits_majority = false;
+        self.review_votes(cx, fx);
         if !self.must_configure() || self.is_configuring {
             return;
         }
@@ -178,7 +188,7 @@ impl Group {
     /// Continues the changes that wait for answers of members.
     pub(super) fn resume_member_changes(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         if !self.inquiries.is_empty() {
-            self.conclude_inquiries(cx);
+            self.conclude_inquiries(cx, fx);
         }
         if self.awaits_majority {
             self.configure(cx, fx);

@@ -4,6 +4,7 @@
 //! entries to the replica:
 //! - [`proposals`]: changes are sent to the leader until they are applied here or time out;
 //! - [`members`]: the configuration of consensus follows the replicated list of members;
+//! - [`votes`]: observers get the votes of silent members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
 //! - [`routing`] and [`validation`]: the work for a divided keyspace;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
@@ -23,6 +24,7 @@ mod routing;
 mod scope;
 mod timers;
 mod validation;
+mod votes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -41,6 +43,7 @@ use crate::{Command, Consistency, Done, Flaws, GroupId, GroupTimer, Job, Level, 
 use self::members::Inquiry;
 use self::scope::RaftOutput;
 use self::validation::Reservations;
+use self::votes::Votes;
 
 pub use self::scope::{Fx, LogUsage};
 
@@ -124,6 +127,7 @@ pub struct Group {
     /// The list drops a voter, and too few of the others are in touch for that.
     awaits_majority: bool,
     inquiries: Vec<Inquiry>,
+    votes: Votes,
     /// The sequence number of this boot's first proposal.
     first_sequence: Option<u64>,
     /// All requests so far have lower sequence numbers.
@@ -201,6 +205,7 @@ impl Group {
             is_configuring: false,
             awaits_majority: false,
             inquiries: Vec::new(),
+            votes: Votes::default(),
             first_sequence: None,
             next_sequence: 0,
             proposals: PendingProposals::default(),

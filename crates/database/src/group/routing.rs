@@ -31,6 +31,9 @@ impl Group {
                 self.propose_internal(RaftRequest::Untracked, Change::Auth(Caller::Member, change));
             }
             ToNode::Settle(_) => {}
+            ToNode::Observers { version, observers } => {
+                (self.votes.version, self.votes.observers) = (version, observers)
+            }
             ToNode::Decided { sequence, caller, decided } => {
                 let change = Change::Auth(caller, AuthChange::Decided(decided));
                 self.proposals.replace(sequence, |pending| {

@@ -8,10 +8,12 @@ use synod_storage::kv::Kv;
 
 use super::Replica;
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};
+use crate::auth::Caller;
 use crate::codec::Codec;
+use crate::routing::ToNode;
 use crate::{
     Attributes, Comparison, Done, Level, MemberChange, MemberList, MembershipAction, MembershipChange,
-    MembershipRefusal, Node,
+    MembershipRefusal, Node, Reply, VoteChange,
 };
 
 impl<K: Kv> Replica<K> {
@@ -55,7 +57,7 @@ impl<K: Kv> Replica<K> {
         }
         let has_started = |id| self.members.contains_key(&id);
         let is_promotion = matches!(change.action, MembershipAction::Promote(_));
-        let list = MemberList::changed(self.list.as_ref(), index, change, has_started)?;
+        let list = MemberList::changed(self.list.as_ref(), index, change, self.cluster.level, has_started)?;
         self.tally.promotions += u64::from(is_promotion);
         // No member would lower the alarms of a removed member.
         let alarms = self.cluster.alarms.len();
@@ -65,9 +67,24 @@ impl<K: Kv> Replica<K> {
         }
         self.members.retain(|member, _| !list.is_former(*member));
         self.store_attributes();
+        self.store_list(list);
+        Ok(())
+    }
+
+    pub(super) fn change_votes(&mut self, index: Index, caller: &Caller, change: VoteChange) -> Reply {
+        if let Err(error) = self.auth.rights(caller).and_then(|rights| rights.all()) {
+            return Reply::Denied(error);
+        }
+        if let Some(list) = change.applied_to(self.list.as_ref(), index) {
+            self.store_list(list);
+        }
+        Reply::Completed
+    }
+
+    fn store_list(&mut self, list: MemberList) {
         self.store.set_meta(META_MEMBERSHIP, Some(list.to_bytes()));
         self.list = Some(list);
-        Ok(())
+        self.members_changed += 1;
     }
 
     /// Raises or lowers an alarm, or continues a comparison.
@@ -91,6 +108,10 @@ impl<K: Kv> Replica<K> {
     /// Reports to the group which configuration the list requires.
     pub(super) fn report_list(&self, out: &mut Output<Node>) {
         if let Some(list) = &self.list {
+            if self.cluster.level >= Level::OBSERVERS {
+                let (version, observers) = (list.version, list.observers.clone());
+                out.done(ToNode::Observers { version, observers }.into_done());
+            }
             let mut configuration = list.configuration();
             if self.config.flaws.removed_voter_counts {
                 configuration.voters.extend(&list.removed);

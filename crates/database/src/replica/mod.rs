@@ -520,6 +520,7 @@ impl<K: Kv> Replica<K> {
                     Err(error) => Reply::Denied(error),
                 }
             }
+            Change::Auth(caller, AuthChange::Votes(change)) => self.change_votes(index, &caller, change),
             Change::Auth(caller, change) => self.change_auth(&caller, change, &mut batch.applied),
             Change::LeaseCheckpoint(leases) => {
                 self.checkpoint_leases(leases, &mut batch.applied);

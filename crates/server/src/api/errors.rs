@@ -121,6 +121,8 @@ table! {
     DEADLINE_EXCEEDED = DeadlineExceeded, "etcdserver: context deadline exceeded";
 
     TOO_MANY_MEMBERS = FailedPrecondition, "synod: a cluster has at most 64 members";
+    OBSERVER_CANNOT_LEAD = FailedPrecondition,
+        "synod: that member is an observer, and only a voter can lead; `synod status` shows the voters";
     UNKNOWN_COMPARE = InvalidArgument, "synod: unknown result or target in a comparison";
 }
 

@@ -77,6 +77,9 @@ impl<B: Backend> MaintenanceService<B> {
         if self.0.backend.position().leader != Some(own_id) {
             return Err(errors::NOT_LEADER.status());
         }
+        if self.0.backend.observers().contains(&request.target_id) {
+            return Err(errors::OBSERVER_CANNOT_LEAD.status());
+        }
         if request.target_id != own_id {
             self.0.backend.move_leader(request.target_id).await?;
         }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use synod_database::ListedMember;
+use synod_database::{ListedMember, VoteConfig};
 use synod_machine::NodeId;
 use synod_storage::kv::KvError;
 use synod_storage::mvcc::StoreError;
@@ -100,6 +100,8 @@ pub struct MemberOptions {
     pub peer_sockets: ListenOptions,
     /// Most entries that the log keeps behind a snapshot for followers that lag; `None` for 5,000.
     pub retained_entries_max: Option<usize>,
+    /// When votes move to observers.
+    pub votes: VoteConfig,
 }
 
 /// A member of the cluster.

@@ -236,8 +236,8 @@ impl Core {
             Event::Configured { configuration, .. } => {
                 self.is_only_voter =
                     configuration.voters.len() == 1 && configuration.voters.contains(&self.me);
-                let is_learner = configuration.learners.contains(&self.me);
-                self.shared.update_raft_status(|raft| raft.is_learner = is_learner);
+                let lacks_vote = configuration.learners.contains(&self.me);
+                self.shared.update_raft_status(|raft| raft.lacks_vote = lacks_vote);
             }
         }
     }

@@ -23,14 +23,21 @@ impl MemberBackend {
         members.into_iter().map(|member| member.id).filter(move |id| *id != me)
     }
 
-    /// The reachable member with the most room in its queue; `None` unless this member leads.
+    /// The other members that can lead.
+    fn other_voters(&self) -> impl Iterator<Item = u64> + use<> {
+        let me = self.config.member_id;
+        let voters = self.shared.members.state().voters(&self.config);
+        voters.into_iter().map(|id| id.0).filter(move |id| *id != me)
+    }
+
+    /// The reachable voter with the most room in its queue; `None` unless this member leads.
     fn successor(&self) -> Option<NodeId> {
         if !self.leads() {
             return None;
         }
         let transport = self.transport.upgrade()?;
         let reachable =
-            self.others().map(|id| (transport.credit(id).bytes, id)).filter(|(credit, _)| *credit > 0);
+            self.other_voters().map(|id| (transport.credit(id).bytes, id)).filter(|(credit, _)| *credit > 0);
         reachable.max().map(|(_, id)| NodeId(id))
     }
 
@@ -42,9 +49,9 @@ impl MemberBackend {
         }
     }
 
-    /// Tries every other member, until one leads.
+    /// Tries every other voter, until one leads.
     pub(super) async fn hand_over_to_any(&self) {
-        for id in self.others() {
+        for id in self.other_voters() {
             if self.command(Command::Transfer(NodeId(id))).await.is_ok() {
                 return;
             }

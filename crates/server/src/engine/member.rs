@@ -32,7 +32,7 @@ use super::requests::MemberBackend;
 use super::shared::{Shared, panic_text};
 use super::timed_kv::Engine;
 use super::watchdog::Watchdog;
-use super::{alarm_task, join, leader_log, member_task};
+use super::{alarm_task, join, leader_log, member_task, votes};
 use crate::backend::{BackendError, Consistency};
 use crate::metrics::Metrics;
 
@@ -144,11 +144,13 @@ impl Member {
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
-        let MemberOptions { peer_tls: tls, peer_sockets, retained_entries_max } = options;
+        let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max } = options;
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
-        let node = create_node(&config, retained_entries_max, &replica, opened.boot)?;
+        let mut node = create_node(&config, retained_entries_max, &replica, opened.boot)?;
+        node.set_vote_config(votes);
+        votes::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved);
         let records = log.next_number().0.saturating_sub(1);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
@@ -240,6 +242,7 @@ impl Member {
         self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
         self.spawn_task("handling alarms", alarm_task::run(self.backend()), runtime);
         self.spawn_task("following the members", member_task::run(self.backend()), runtime);
+        self.spawn_task("limiting the votes", votes::limit(self.backend()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
         self.spawn_task("confirming the state", confirm_state(self.backend()), runtime);
         self.spawn_task("following the leader", leader_log::run(self.backend()), runtime);

@@ -12,6 +12,7 @@ use super::config::StartError;
 use super::members::Members;
 use super::membership::{self, KnownMember, Membership};
 use super::requests::MemberBackend;
+use super::votes;
 use crate::backend::Member;
 
 /// A removed member serves this much longer, so that the client that removed it gets an answer.
@@ -54,8 +55,11 @@ pub async fn run(backend: MemberBackend) {
     let (mut saved, mut configuration) = (None, None);
     // After a crash the store may be behind the directory.
     let known = Membership::read(&backend.config.data_dir).ok().flatten().map_or(0, |known| known.index);
+    let mut last_state = members.state();
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
+        votes::log_changes(&backend.config, &last_state, &state);
+        last_state = Arc::clone(&state);
         let is_removed = state.has_left(me) || *reported.borrow_and_update();
         if let Some(transport) = backend.transport.upgrade() {
             let removed: Vec<u64> = members.with_peers(|peers| peers.removed().map(|id| id.0).collect());

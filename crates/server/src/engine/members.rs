@@ -27,6 +27,8 @@ pub struct Members {
     /// The cluster does not know yet that this member has this data directory. Until then the store
     /// may lack data that was written long before, and clients have to wait.
     is_new: AtomicBool,
+    /// The applied list has this member as a learner. For consensus an observer is one, too.
+    is_learner: AtomicBool,
     /// [`Replica::members_changed`] at the last publication.
     published: AtomicU64,
 }
@@ -53,6 +55,7 @@ impl Members {
             state: watch::Sender::default(),
             removal_reported: watch::Sender::default(),
             is_new: AtomicBool::new(false),
+            is_learner: AtomicBool::new(false),
             published: AtomicU64::new(0),
         }
     }
@@ -63,6 +66,8 @@ impl Members {
         if self.published.swap(changed, Ordering::Relaxed) != changed {
             let configuration = &replica.point().configuration;
             self.with_peers(|peers| peers.apply(replica.member_list(), configuration, replica.attributes()));
+            let listed = replica.member_list().and_then(|list| list.members.get(&replica.node()));
+            self.is_learner.store(listed.is_some_and(|member| member.is_learner), Ordering::Release);
             self.state.send_replace(Arc::new(MembersState {
                 list: replica.member_list().cloned(),
                 attributes: replica.attributes().clone(),
@@ -119,6 +124,10 @@ impl Members {
         plain
     }
 
+    pub fn is_learner(&self) -> bool {
+        self.is_learner.load(Ordering::Acquire)
+    }
+
     pub fn is_new(&self) -> bool {
         self.is_new.load(Ordering::Acquire)
     }
@@ -138,6 +147,18 @@ impl MembersState {
         };
         let listed = self.list.as_ref().map_or_else(|| config.listed(), |list| list.members.clone());
         listed.into_iter().map(member).collect()
+    }
+
+    /// The members that vote, or will when consensus has followed the list.
+    pub fn voters(&self, config: &MemberConfig) -> BTreeSet<NodeId> {
+        match &self.list {
+            Some(list) => list.voters().collect(),
+            None => config.members.iter().map(|member| NodeId(member.id)).collect(),
+        }
+    }
+
+    pub fn observers(&self) -> BTreeSet<NodeId> {
+        self.list.as_ref().map(|list| list.observers.clone()).unwrap_or_default()
     }
 
     /// A member's name and addresses, for messages.

@@ -72,6 +72,7 @@ mod requests;
 mod restore_error;
 mod shared;
 mod timed_kv;
+mod votes;
 mod watchdog;
 mod watches;
 

@@ -215,8 +215,8 @@ impl MemberBackend {
         let deadline = Instant::now() + self.config.election;
         loop {
             let links = self.transport.upgrade().ok_or(BackendError::Stopped)?.counts().peers;
-            let members = self.shared.members.state().all(&self.config);
-            let voters = members.iter().filter(|member| !member.is_learner).map(|member| member.id);
+            let voters = self.shared.members.state().voters(&self.config);
+            let voters = voters.iter().map(|id| id.0);
             let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
             if voters.clone().filter(is_up).count() > voters.count() / 2 {
                 return Ok(());
@@ -247,7 +247,7 @@ impl Backend for MemberBackend {
             revision: self.shared.revision(),
             term: raft.term,
             leader: raft.leader.map(|leader| leader.0),
-            is_learner: raft.is_learner,
+            is_learner: raft.lacks_vote && self.shared.members.is_learner(),
         }
     }
 
@@ -548,6 +548,10 @@ impl Backend for MemberBackend {
             }
             result => result.map(drop),
         }
+    }
+
+    fn observers(&self) -> Vec<u64> {
+        self.shared.members.state().observers().into_iter().map(|id| id.0).collect()
     }
 
     async fn move_leader(&self, target: u64) -> Result<(), BackendError> {

@@ -101,7 +101,8 @@ pub struct RaftStatus {
     pub committed: u64,
     /// Index of the last entry applied here.
     pub applied: u64,
-    pub is_learner: bool,
+    /// Whether consensus has this member without a vote: as a learner or as an observer.
+    pub lacks_vote: bool,
     /// The last committed entry.
     pub last_committed: raft::EntryId,
     /// The number of the log's last durable record.

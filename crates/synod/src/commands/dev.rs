@@ -33,7 +33,7 @@ const NODES_MAX: i64 = 9;
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// Number of members
+    /// Number of members. Five of them vote, and the others are observers
     #[arg(long, value_name = "N", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=NODES_MAX))]
     nodes: u16,
@@ -57,7 +57,7 @@ pub struct DevConfig {
 pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let config = plan(&arguments, |name| std::env::var_os(name))?;
     check_ports(&config)?;
-    if arguments.nodes.is_multiple_of(2) {
+    if matches!(arguments.nodes, 2 | 4) {
         let tolerated = (arguments.nodes - 1) / 2;
         note!(
             "Note: a cluster of {} survives the loss of {tolerated}, just like a cluster with one \

@@ -247,6 +247,11 @@ const CLUSTER: &[Flag] = &[
         "1000",
         "Milliseconds that a member waits for the leader before it starts an election.",
     ),
+    value(
+        "replace-voter-after",
+        "5m",
+        "The time after which a voter that the leader has not heard gives its vote to an observer.",
+    ),
     value("snapshot-count", "100000", "The number of committed log entries between two snapshots."),
     value(
         "experimental-snapshot-catchup-entries",

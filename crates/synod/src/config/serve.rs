@@ -90,6 +90,8 @@ pub struct ServeConfig {
     pub snapshot_entries: u64,
     /// Most entries that the log keeps behind a snapshot.
     pub retained_entries: usize,
+    /// The silence after which a voter gives its vote to an observer.
+    pub replace_voter_after: Duration,
     /// Size limit of the store, if there is one.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: u32,
@@ -169,6 +171,7 @@ impl ServeConfig {
                 "experimental-snapshot-catchup-entries",
                 "a number of entries, such as 5000",
             )?,
+            replace_voter_after: read.replace_voter_after()?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.number_or_default("max-txn-ops", "a number, such as 128")?,
@@ -392,6 +395,12 @@ impl Reader<'_> {
             Ok(interval) => Ok(interval.max(PROGRESS_INTERVAL_MIN)),
             Err(_) => Err(setting.expected(duration::EXPECTED)),
         }
+    }
+
+    fn replace_voter_after(&self) -> Result<Duration, ConfigError> {
+        let setting = self.setting("replace-voter-after");
+        let time = duration::parse(&setting.value).ok().filter(|time| !time.is_zero());
+        time.ok_or_else(|| setting.expected("a duration above zero, such as 5m"))
     }
 
     /// A list of names; `None` if it is empty or has `*`, which both stand for all.

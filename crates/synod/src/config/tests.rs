@@ -72,6 +72,7 @@ const EFFECTS: &[Effect] = &[
     ("heartbeat-interval=20", |c| c.heartbeat_interval.as_millis() == 20),
     ("election-timeout=500", |c| c.election_timeout.as_millis() == 500),
     ("snapshot-count=7", |c| c.snapshot_entries == 7),
+    ("replace-voter-after=7s", |c| c.replace_voter_after.as_secs() == 7),
     ("experimental-snapshot-catchup-entries=7", |c| c.retained_entries == 7),
     ("quota-backend-bytes=9", |c| c.quota_bytes == Some(9)),
     ("max-request-bytes=9", |c| c.request_bytes_max == 9),

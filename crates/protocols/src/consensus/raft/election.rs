@@ -396,7 +396,7 @@ impl Raft {
 
     /// Arms the election timer for the rest of `election_least`.
     pub(super) fn arm_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        if self.may_be_voter() {
+        if self.may_be_voter() || self.is_led_learner() {
             let rest = self.config.election_least.saturating_sub(self.silent_for(cx.now));
             fx.arm(Timer::Election, rest..=rest);
         } else {
@@ -413,10 +413,11 @@ impl Raft {
             return;
         }
         if !self.is_promotable() {
-            // Learners and removed nodes wait for a leader without a timer. A node whose state is
-            // being replaced tries again later.
+            // A node whose state is being replaced tries again later.
             if self.is_installing_last() {
                 self.arm_randomized_election(fx);
+            } else if self.is_led_learner() {
+                self.forget_silent_leader(cx, fx);
             }
             return;
         }
@@ -433,6 +434,22 @@ impl Raft {
             fx.arm(Timer::Election, Duration::ZERO..=self.config.election_most.saturating_sub(silent));
         } else {
             self.campaign(cx, fx);
+        }
+    }
+
+    fn is_led_learner(&self) -> bool {
+        self.leader.is_some() && self.log.configuration().learners.contains(&self.me)
+    }
+
+    /// A learner starts no election. But its clients have to learn that it is cut off, as those of
+    /// a voter do. It waits for the next leader without a timer.
+    fn forget_silent_leader(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        let rest = self.config.election_most.saturating_sub(self.silent_for(cx.now));
+        if rest.is_zero() {
+            self.leader = None;
+            self.emit_role(fx);
+        } else {
+            fx.arm(Timer::Election, rest..=rest);
         }
     }
 

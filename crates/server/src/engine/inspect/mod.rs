@@ -114,7 +114,7 @@ impl MemberBackend {
             "name": name(self.config.member_id),
             "version": VERSION,
             "uptime_ms": millis(now - inspection.began),
-            "role": role_name(raft.role, raft.is_learner),
+            "role": role_name(raft.role, raft.lacks_vote, shared.members.is_learner()),
             "term": raft.term,
             "leader": raft.leader.map(|leader| hex(leader.0)),
             "stalled": metrics.health.complaints().iter().map(ToString::to_string).collect::<Value>(),
@@ -184,9 +184,10 @@ impl MemberBackend {
     }
 }
 
-pub fn role_name(role: Role, is_learner: bool) -> &'static str {
+pub fn role_name(role: Role, lacks_vote: bool, is_learner: bool) -> &'static str {
     match role {
-        Role::Follower if is_learner => "learner",
+        Role::Follower if lacks_vote && is_learner => "learner",
+        Role::Follower if lacks_vote => "observer",
         Role::Follower => "follower",
         Role::PreCandidate => "pre-candidate",
         Role::Candidate => "candidate",

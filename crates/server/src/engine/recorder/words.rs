@@ -84,7 +84,12 @@ impl Words {
         let raft = group.raft();
         let runs = term_runs(raft).into_iter().map(|run| format!("{}-{}@{}", run.first, run.last, run.term));
         State {
-            role: role_name(raft.role(), raft.configuration().learners.contains(&raft.id())).to_owned(),
+            role: role_name(
+                raft.role(),
+                raft.configuration().learners.contains(&raft.id()),
+                !group.is_observer(),
+            )
+            .to_owned(),
             term: raft.term().0,
             leader: raft.leader().map_or(0, |leader| leader.0),
             commit: raft.commit().0,
