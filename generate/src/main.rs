@@ -23,6 +23,7 @@ const SOURCES: &[&str] = &[
     "lock.proto",
     "election.proto",
     "inspect.proto",
+    "shards.proto",
 ];
 /// Where the sources are, from the repository's root.
 const PROTO: &str = "crates/api/proto";
@@ -69,6 +70,7 @@ impl ServiceGenerator for Table {
         let (module, prefix) = match name.as_str() {
             "Health" => ("health", "Health"),
             "Inspect" => ("inspect", "Inspect"),
+            "Shards" => ("shards", "Shards"),
             _ => (package.as_str(), ""),
         };
         let stem = name.to_lowercase();

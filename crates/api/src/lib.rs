@@ -41,4 +41,6 @@ packages! {
     health = "generated/grpc.health.v1.rs";
     /// Synod's own service Inspect with its messages.
     inspect = "generated/synod.rs";
+    /// Synod's own service Shards with its messages.
+    shards = "generated/synod.shards.rs";
 }

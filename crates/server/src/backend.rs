@@ -38,7 +38,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_database::auth::{AuthChange, AuthError, AuthState};
-use synod_storage::kv::Reader;
+use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{
     KeyRange, LeaseId, Operation, Outcome, RangeCursor, RangePage, RangeRequest, RangeResponse, RangeTotal,
     Revision, StoreError, TxnRequest, TxnResponse, View,
@@ -47,8 +47,10 @@ use tokio::sync::mpsc;
 
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
+use crate::proto::shards::{ListRequest, ListResponse};
 
 pub use synod_database::auth::Caller;
+pub use synod_database::shard_map;
 pub use synod_database::watch::{
     STREAM_OUTPUTS_MAX, WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput,
 };
@@ -219,6 +221,31 @@ pub trait Backend: Send + Sync + 'static {
         request: &RecordRequest,
     ) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
         Err(BackendError::Unsupported("a recording"))
+    }
+
+    /// The shard map, with this member's figures for each shard.
+    fn list_shards(
+        &self,
+        request: ListRequest,
+    ) -> impl Future<Output = Result<ListResponse, BackendError>> + Send {
+        async { Err(BackendError::Unsupported("a list of shards")) }
+    }
+
+    /// The keys that cut a span into at most `pieces` pieces of about equal size.
+    ///
+    /// # Errors
+    /// [`ShardError::NotHeld`](shard_map::ShardError::NotHeld) if this member lacks keys of it.
+    fn cut_keys(
+        &self,
+        span: Span,
+        pieces: usize,
+    ) -> impl Future<Output = Result<Vec<Bytes>, BackendError>> + Send {
+        async { Err(BackendError::Unsupported("cutting a range")) }
+    }
+
+    /// Proposes a plan for the shards, and resolves once this member has applied it.
+    fn plan_shards(&self, plan: shard_map::Plan) -> impl Future<Output = Result<(), BackendError>> + Send {
+        async { Err(BackendError::Unsupported("a plan for shards")) }
     }
 
     /// Whether calls have to be identified, because authentication is enabled or about to be, or

@@ -1,3 +1,3 @@
 //! The API's messages and stubs, from the crate `synod-api`.
 
-pub use synod_api::{authpb, etcdserverpb, health, inspect, mvccpb, v3electionpb, v3lockpb};
+pub use synod_api::{authpb, etcdserverpb, health, inspect, mvccpb, shards, v3electionpb, v3lockpb};

@@ -111,6 +111,15 @@ pub enum ShardError {
     /// A plan merges shards that different members hold.
     #[error("only shards that the same members hold can be merged; move them there first")]
     DifferentReplicas,
+    /// A request about this member's own store names keys that it lacks.
+    #[error("this member does not hold all of these keys; `synod shard list` shows which members do")]
+    NotHeld,
+    /// A read from several members took too long for the compactions.
+    #[error("history was compacted while the keys were read from other members; try again")]
+    Outrun,
+    /// The first plan needs the consent of all members.
+    #[error("member {:x} is down, or runs an older version of the program, which has no shards; start or upgrade it first", .0.0)]
+    OutdatedMember(NodeId),
 }
 
 record!(Shard { start, replicas, target });

@@ -5,6 +5,7 @@
 //! `synod:`.
 
 use synod_database::auth::AuthError;
+use synod_database::shard_map::ShardError;
 use synod_storage::mvcc::StoreError;
 use tonic::{Code, Status};
 
@@ -247,9 +248,18 @@ pub fn auth_status(error: AuthError) -> Status {
             return Status::unknown("auth: authentication failed, password was given for no password user");
         }
         AuthError::TooLarge => return Status::resource_exhausted(format!("synod: {error}")),
+        AuthError::Shards(error) => return Status::new(shard_code(error), format!("synod: {error}")),
         _ => return Status::unknown(format!("synod: {error}")),
     };
     known.status()
+}
+
+fn shard_code(error: ShardError) -> Code {
+    match error {
+        ShardError::TooFewReplicas { .. } | ShardError::Unreachable | ShardError::Outrun => Code::Unavailable,
+        ShardError::BadBoundaries | ShardError::UnknownMember(_) => Code::InvalidArgument,
+        _ => Code::FailedPrecondition,
+    }
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ pub mod limits;
 mod lock;
 mod maintenance;
 mod queue;
+mod shards;
 pub mod watch;
 
 /// The former name of [`large_range`].
@@ -41,6 +42,7 @@ pub use limits::Limits;
 pub use lock::LockService;
 pub use maintenance::MaintenanceService;
 pub use queue::ClientGone;
+pub use shards::ShardsService;
 
 /// The etcd version that this behaves like. Kubernetes and others refuse versions below 3.5.8.
 pub const ETCD_VERSION: &str = "3.5.16";

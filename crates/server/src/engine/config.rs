@@ -102,6 +102,8 @@ pub struct MemberOptions {
     pub retained_entries_max: Option<usize>,
     /// When votes move to observers.
     pub votes: VoteConfig,
+    /// The member's zone, such as a rack; empty for none. Replicas are spread over the zones.
+    pub zone: String,
 }
 
 /// A member of the cluster.

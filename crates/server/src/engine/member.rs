@@ -144,7 +144,7 @@ impl Member {
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
-        let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max } = options;
+        let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, .. } = options;
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;

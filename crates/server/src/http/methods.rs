@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::api::{
     AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, InspectService, KvService,
-    LeaseService, LockService, MaintenanceService,
+    LeaseService, LockService, MaintenanceService, ShardsService,
 };
 use crate::backend::{Backend, Credentials, Need};
 
@@ -154,6 +154,12 @@ table! {
     InspectMember: Root, [], unary!(InspectService.member);
     InspectRecord: Root, [], Handler::Record;
 
+    ShardsList: Root, [], unary!(ShardsService.list);
+    // It shows no keys. Like the list of members, it is for the status of the cluster.
+    ShardsReplicas: Anybody, [], unary!(ShardsService.replicas);
+    ShardsCut: Root, [], unary!(ShardsService.cut);
+    ShardsPlan: Root, [], unary!(ShardsService.plan);
+
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;
 }
@@ -179,6 +185,9 @@ pub fn is_served_by_learners(method: Method) -> bool {
             | Method::HealthWatch
             | Method::InspectMember
             | Method::InspectRecord
+            | Method::ShardsList
+            | Method::ShardsReplicas
+            | Method::ShardsCut
     )
 }
 
