@@ -8,6 +8,7 @@
 //! Until a plan leaves some member without some shard, the keyspace is *whole*: every member holds
 //! every key, and the shards name no members. From then on it is *divided*, for good.
 
+pub mod placement;
 mod plan;
 mod settlement;
 mod spans;

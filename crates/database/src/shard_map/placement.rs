@@ -1,0 +1,381 @@
+//! Where shards go, and where they are cut.
+//!
+//! The rules are greedy. Consistent hashing would even out the number of shards and not their
+//! bytes, and it knows neither zones nor where the data is now. The results depend on the
+//! arguments alone, so members that are restored from one snapshot agree on them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+pub use synod_machine::NodeId;
+
+use super::SHARDS_MAX;
+
+/// The number of shards that a member should hold. Members differ by up to one shard, so more
+/// shards give a more even spread, and fewer let more requests stay within one shard.
+const SHARDS_PER_MEMBER: usize = 8;
+/// A smaller shard counts as this large, so that empty shards are spread by their number.
+const WEIGHT_MIN: u64 = 64 << 10;
+/// For each other member, the leader's work for the log equals the work of storing this part of the
+/// keys: one in 30.
+const LOG_WORK_DIVISOR: i128 = 30;
+/// The number of samples that [`cut`] should get for each piece.
+pub const SAMPLES_PER_PIECE: usize = 16;
+
+/// A shard that is to be placed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Load {
+    /// The size of one copy.
+    pub bytes: u64,
+    /// Changes in a second.
+    pub changes: u64,
+    /// The members that hold it, or are going to. It costs nothing to place it there.
+    pub holders: BTreeSet<NodeId>,
+}
+
+impl Load {
+    /// A shard with these figures. A shard that is yet to be made has no holders.
+    pub fn new(bytes: u64, changes: u64, holders: BTreeSet<NodeId>) -> Load {
+        Load { bytes, changes, holders }
+    }
+
+    fn weight(&self) -> i128 {
+        self.bytes.max(WEIGHT_MIN).into()
+    }
+}
+
+/// The members that shall hold each shard: `copies` of them, or all if there are fewer.
+///
+/// `members` maps each member to its zone. A member whose zone is empty is a zone by itself. The
+/// aims are, in this order:
+///
+/// 1. The copies of a shard are spread over the zones as evenly as possible.
+/// 2. Two members differ by no more than the largest shard, as far as the zones allow it.
+/// 3. Few bytes are copied, and none if the first two aims are met and every member has a shard.
+/// 4. The members get equal shares of the changes.
+///
+/// The work of a `leader` for the log counts as bytes, so it gets fewer. That alone is no reason to
+/// move anything, since leaders change.
+pub fn place(
+    shards: &[Load],
+    members: &BTreeMap<NodeId, String>,
+    copies: usize,
+    leader: Option<NodeId>,
+) -> Vec<BTreeSet<NodeId>> {
+    let mut layout = Layout::new(shards, members, leader);
+    let mut ranks: Vec<usize> = (0..shards.len()).collect();
+    // The light shards come last, to even out the differences that the heavy ones leave.
+    ranks.sort_by_key(|&rank| Reverse((shards[rank].changes, shards[rank].weight())));
+    for rank in ranks {
+        layout.choose(rank, copies.min(members.len()));
+    }
+    if leader.is_some() && layout.targets.iter().eq(shards.iter().map(|shard| &shard.holders)) {
+        let is_holder = |member: &&NodeId| !layout.shares[member].ranks.is_empty();
+        let former_leaders: Vec<NodeId> = members.keys().filter(is_holder).copied().collect();
+        for former in former_leaders.into_iter().map(Some).chain([None]) {
+            layout.leader = former;
+            if layout.next_move().is_none() {
+                return layout.targets;
+            }
+        }
+        layout.leader = leader;
+    }
+    // Every move lowers the sum of the squares of the members' weights, so this ends.
+    while let Some((rank, from, to)) = layout.next_move() {
+        layout.take(rank, from);
+        layout.give(rank, to);
+    }
+    layout.targets
+}
+
+/// A placement in the making.
+struct Layout<'a> {
+    shards: &'a [Load],
+    zones: &'a BTreeMap<NodeId, String>,
+    targets: Vec<BTreeSet<NodeId>>,
+    shares: BTreeMap<NodeId, Share>,
+    /// The weight of the largest shard.
+    tolerance: i128,
+    leader: Option<NodeId>,
+    /// The leader's work for the log, as a weight.
+    log_work: i128,
+}
+
+/// A member's part of a [`Layout`].
+#[derive(Default)]
+struct Share {
+    ranks: BTreeSet<usize>,
+    weight: i128,
+    changes: i128,
+    /// Whether it has to copy something anyway. Then it takes every shard that evens things out.
+    is_receiving: bool,
+}
+
+impl<'a> Layout<'a> {
+    fn new(shards: &'a [Load], zones: &'a BTreeMap<NodeId, String>, leader: Option<NodeId>) -> Layout<'a> {
+        let total: i128 = shards.iter().map(Load::weight).sum();
+        let mut layout = Layout {
+            shards,
+            zones,
+            targets: vec![BTreeSet::new(); shards.len()],
+            shares: zones.keys().map(|member| (*member, Share::default())).collect(),
+            tolerance: shards.iter().map(Load::weight).max().unwrap_or(0),
+            leader,
+            log_work: total * zones.len().saturating_sub(1) as i128 / LOG_WORK_DIVISOR,
+        };
+        for (rank, shard) in shards.iter().enumerate() {
+            for member in shard.holders.iter().filter(|member| zones.contains_key(member)) {
+                layout.give(rank, *member);
+            }
+        }
+        layout
+    }
+
+    fn weight(&self, member: NodeId) -> i128 {
+        self.shares[&member].weight + if self.leader == Some(member) { self.log_work } else { 0 }
+    }
+
+    fn give(&mut self, rank: usize, member: NodeId) {
+        let (shard, share) = (&self.shards[rank], self.shares.entry(member).or_default());
+        self.targets[rank].insert(member);
+        share.ranks.insert(rank);
+        share.weight += shard.weight();
+        share.changes += i128::from(shard.changes);
+        share.is_receiving |= !shard.holders.contains(&member);
+    }
+
+    fn take(&mut self, rank: usize, member: NodeId) {
+        let (shard, share) = (&self.shards[rank], self.shares.entry(member).or_default());
+        self.targets[rank].remove(&member);
+        share.ranks.remove(&rank);
+        share.weight -= shard.weight();
+        share.changes -= i128::from(shard.changes);
+    }
+
+    /// The number of copies of a shard in a member's zone, apart from the one at `ignored`.
+    fn neighbours(&self, rank: usize, member: NodeId, ignored: NodeId) -> usize {
+        let zone = &self.zones[&member];
+        let is_near = |other: &&NodeId| **other != ignored && !zone.is_empty() && self.zones[other] == *zone;
+        self.targets[rank].iter().filter(is_near).count()
+    }
+
+    /// Gives a shard its number of copies, in the right zones.
+    fn choose(&mut self, rank: usize, copies: usize) {
+        let shard = &self.shards[rank];
+        self.targets[rank].clone().into_iter().for_each(|member| self.take(rank, member));
+        while self.targets[rank].len() < copies {
+            let free = self.shares.iter().filter(|(_, share)| !share.ranks.contains(&rank));
+            let best = free.min_by_key(|&(&member, share)| {
+                let changes = if shard.changes > 0 { share.changes } else { 0 };
+                let is_new = !shard.holders.contains(&member);
+                (self.neighbours(rank, member, member), is_new, changes, self.weight(member))
+            });
+            let Some((&member, _)) = best else { return };
+            self.give(rank, member);
+        }
+    }
+
+    /// A shard to move, from as heavy a member as possible to as light a one as possible.
+    fn next_move(&self) -> Option<(usize, NodeId, NodeId)> {
+        let mut members: Vec<NodeId> = self.shares.keys().copied().collect();
+        members.sort_by_key(|member| self.weight(*member));
+        (0..members.len()).rev().find_map(|heavy| {
+            let from = members[heavy];
+            members[..heavy].iter().find_map(|&to| Some((self.best_shard(from, to)?, from, to)))
+        })
+    }
+
+    /// The best shard to move between two members, if some move is worth its cost.
+    fn best_shard(&self, from: NodeId, to: NodeId) -> Option<usize> {
+        let (giver, taker) = (&self.shares[&from], &self.shares[&to]);
+        let gap = self.weight(from) - self.weight(to);
+        let is_wanted = gap > self.tolerance || taker.is_receiving || taker.ranks.is_empty();
+        let movable = giver.ranks.difference(&taker.ranks).copied().filter(|&rank| {
+            let shard = &self.shards[rank];
+            shard.weight() < gap
+                && (is_wanted || shard.holders.contains(&to))
+                && self.neighbours(rank, to, from) <= self.neighbours(rank, from, from)
+        });
+        movable.min_by_key(|&rank| {
+            let shard = &self.shards[rank];
+            let cost = i8::from(shard.holders.contains(&from)) - i8::from(shard.holders.contains(&to));
+            let changes_gap = giver.changes - taker.changes - 2 * i128::from(shard.changes);
+            (cost, changes_gap.abs(), (gap - 2 * shard.weight()).abs())
+        })
+    }
+}
+
+/// For shards of these sizes, the number of pieces into which each should be cut before [`place`].
+pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
+    let total: u128 = sizes.iter().map(|bytes| u128::from(*bytes)).sum();
+    let wanted = if members > copies { (members * SHARDS_PER_MEMBER).div_ceil(copies.max(1)) } else { 1 };
+    let mut room = SHARDS_MAX.saturating_sub(sizes.len());
+    let of = |bytes: &u64| {
+        let scaled = u128::from(*bytes) * wanted as u128;
+        // Cuts are not exact. A shard that is a little too large must not be cut again each time.
+        let is_large = 2 * scaled > 3 * total;
+        let more = if is_large { room.min(scaled.div_ceil(total) as usize - 1) } else { 0 };
+        room -= more;
+        more + 1
+    };
+    sizes.iter().map(of).collect()
+}
+
+/// Cuts a shard that begins at `start` into at most `pieces` pieces of about equal size. Returns
+/// the first key and the estimated bytes of each, beginning with `start`.
+///
+/// `samples` are keys that divide the shard's `bytes` evenly, in ascending order. A cut is moved by
+/// up to a fifth of a piece if fewer prefixes that end in `/` are then torn apart.
+pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(Bytes, u64)> {
+    let mut keys = vec![start];
+    for sample in samples {
+        keys.extend(Some(sample).filter(|sample| keys.last() < Some(sample)));
+    }
+    let pieces = pieces.clamp(1, keys.len());
+    let reach = keys.len() / pieces / 5;
+    let mut cuts = vec![(start.clone(), 0)];
+    for ideal in (1..pieces).map(|piece| piece * keys.len() / pieces) {
+        let near = (ideal - reach..=ideal + reach).map(|at| (boundary(keys[at - 1], keys[at]), at));
+        let best = near.min_by_key(|((_, torn), at)| (*torn, at.abs_diff(ideal)));
+        cuts.extend(best.map(|((key, _), at)| (key, at)));
+    }
+    let before = |at: usize| (u128::from(bytes) * at as u128 / keys.len() as u128) as u64;
+    let ends = cuts.iter().skip(1).map(|(_, at)| *at).chain([keys.len()]);
+    cuts.iter().zip(ends).map(|((key, at), end)| (key.clone(), before(end) - before(*at))).collect()
+}
+
+/// A short prefix of `key` that is above `before`, and the number of prefixes ending in `/` that
+/// the two keys share.
+fn boundary(before: &[u8], key: &Bytes) -> (Bytes, usize) {
+    let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
+    let slash = key[common..].iter().position(|byte| *byte == b'/');
+    (key.slice(..=common + slash.unwrap_or(0)), key[..common].split(|byte| *byte == b'/').count() - 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const MB: u64 = 1 << 20;
+
+    /// Members 0, 1, ... in these zones; zone 0 stands for none.
+    fn members(zones: &[u8]) -> BTreeMap<NodeId, String> {
+        let name = |zone: &u8| if *zone == 0 { String::new() } else { zone.to_string() };
+        (0..).map(NodeId).zip(zones.iter().map(name)).collect()
+    }
+
+    fn loads() -> impl Strategy<Value = Vec<Load>> {
+        let holders = prop::collection::btree_set((0..10_u64).prop_map(NodeId), 0..5);
+        let load =
+            (1..40_u64, 0..3_u64, holders).prop_map(|(size, rate, at)| Load::new(size * MB, rate * 100, at));
+        prop::collection::vec(load, 1..24)
+    }
+
+    fn moved_to(shards: &[Load], targets: &[BTreeSet<NodeId>]) -> Vec<Load> {
+        shards.iter().zip(targets).map(|(shard, at)| Load { holders: at.clone(), ..shard.clone() }).collect()
+    }
+
+    fn sum(shards: &[Load], member: NodeId, figure: fn(&Load) -> u64) -> u64 {
+        shards.iter().filter(|shard| shard.holders.contains(&member)).map(figure).sum()
+    }
+
+    proptest! {
+        // Guarantee (shards): The copies of a shard are in as many zones as possible.
+        #[test]
+        fn copies_are_spread_over_zones_and_bytes_over_members(
+            shards in loads(), zones in prop::collection::vec(0..4_u8, 1..10), copies in 1..5_usize,
+        ) {
+            let members = members(&zones);
+            let placed = moved_to(&shards, &place(&shards, &members, copies, None));
+            let zone = |id: &NodeId| (&members[id], members[id].is_empty().then_some(*id));
+            let all_zones = members.keys().map(zone).collect::<BTreeSet<_>>().len();
+            for Load { holders, .. } in &placed {
+                prop_assert_eq!(holders.len(), copies.min(members.len()));
+                let used: BTreeSet<_> = holders.iter().map(zone).collect();
+                prop_assert_eq!(used.len(), copies.min(all_zones));
+            }
+            let largest = shards.iter().map(|shard| shard.bytes).max().unwrap_or(0);
+            let bytes = |member: &NodeId| sum(&placed, *member, |shard| shard.bytes);
+            for (one, its_zone) in &members {
+                for (other, _) in members.iter().filter(|(_, zone)| *zone == its_zone) {
+                    prop_assert!(bytes(one) <= bytes(other) + largest);
+                }
+            }
+        }
+
+        // Guarantee (shards): Rebalancing a balanced cluster moves nothing.
+        #[test]
+        fn a_placement_is_stable_under_any_leader(
+            shards in loads(), zones in prop::collection::vec(0..4_u8, 1..10), copies in 1..5_usize,
+        ) {
+            let targets = place(&shards, &members(&zones), copies, Some(NodeId(0)));
+            let leader = NodeId(targets.iter().any(|target| target.contains(&NodeId(0))).into());
+            let again = place(&moved_to(&shards, &targets), &members(&zones), copies, Some(leader));
+            prop_assert_eq!(again, targets);
+            let targets = place(&shards, &members(&zones), copies, None);
+            for leader in [None, Some(NodeId(1))] {
+                prop_assert_eq!(&place(&moved_to(&shards, &targets), &members(&zones), copies, leader), &targets);
+            }
+        }
+
+        #[test]
+        fn only_a_new_member_receives(shards in loads(), count in 3..9_usize, copies in 1..4_usize) {
+            let before = place(&shards, &members(&vec![0; count]), copies, None);
+            let after = place(&moved_to(&shards, &before), &members(&vec![0; count + 1]), copies, None);
+            for (before, after) in before.iter().zip(&after) {
+                prop_assert!(after.difference(before).all(|member| *member == NodeId(count as u64)));
+            }
+        }
+
+        #[test]
+        fn cuts_ascend_and_keep_all_bytes(
+            samples in prop::collection::vec("[ab/]{0,5}", 0..60), start in "[ab/]{0,2}", pieces in 0..20_usize,
+        ) {
+            let (start, samples) = (Bytes::from(start), Vec::from_iter(samples.into_iter().map(Bytes::from)));
+            let cuts = cut(&start, 1_000, &samples, pieces);
+            prop_assert!(cuts[0].0 == start && cuts.len() <= pieces.max(1));
+            prop_assert!(cuts.is_sorted_by(|one, next| one.0 < next.0));
+            prop_assert_eq!(cuts.iter().map(|(_, bytes)| bytes).sum::<u64>(), 1_000);
+        }
+    }
+
+    #[test]
+    fn empty_shards_are_spread_by_number_and_the_leader_gets_the_fewest() {
+        let members = members(&[0; 9]);
+        let shards = vec![Load::new(0, 0, members.keys().copied().collect()); 24];
+        let placed = moved_to(&shards, &place(&shards, &members, 3, Some(NodeId(0))));
+        let counts: Vec<u64> = members.keys().map(|member| sum(&placed, *member, |_| 1)).collect();
+        assert!(counts[0] <= 3 && counts[1..].iter().all(|count| (8..=9).contains(count)), "{counts:?}");
+    }
+
+    #[test]
+    fn busy_shards_go_to_different_members() {
+        let shards: Vec<Load> = [900, 0, 900, 0].map(|rate| Load::new(MB, rate, BTreeSet::new())).into();
+        let placed = moved_to(&shards, &place(&shards, &members(&[0; 2]), 1, None));
+        assert_eq!(sum(&placed, NodeId(0), |shard| shard.changes), 900);
+    }
+
+    #[test]
+    fn only_large_shards_are_cut() {
+        assert_eq!(pieces(&[900], 9, 3), [24]);
+        assert_eq!(pieces(&[900], 3, 3), [1]);
+        assert_eq!(pieces(&[0], 9, 3), [1]);
+        assert_eq!(pieces(&[14, 1, 145], 6, 3), [1, 1, 15]);
+        let mut sizes = vec![0; SHARDS_MAX - 2];
+        sizes[0] = 900;
+        assert_eq!(pieces(&sizes, 9, 3).iter().sum::<usize>(), SHARDS_MAX);
+    }
+
+    #[test]
+    fn a_cut_prefers_the_start_of_a_resource() {
+        let keys =
+            |prefix: &'static str, count| (0..count).map(move |n| format!("/r/{prefix}/{n:02}x").into());
+        let samples: Vec<Bytes> = keys("nodes", 17).chain(keys("pods", 30)).collect();
+        let cuts = cut(&Bytes::new(), 48, &samples, 3);
+        assert_eq!(cuts, [("".into(), 18), ("/r/pods/".into(), 14), ("/r/pods/14".into(), 16)]);
+    }
+}
