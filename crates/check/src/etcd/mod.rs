@@ -7,8 +7,8 @@
 //!
 //! The reference is a [`StoreHistory`]: the changes of the store in the order of application, taken
 //! from one replica at the end of the run ([`replicas_agree`] checks that the replicas are equal).
-//! [`revisions_are_dense`] checks the history itself; the other functions assume that it is in
-//! order.
+//! [`revisions_are_dense`] checks the history itself, or [`revisions_skip_only_after`] if the
+//! keyspace is divided into shards; the other functions assume that it is in order.
 
 mod leases;
 mod old_reads;
@@ -27,7 +27,7 @@ pub use watches::{WatchResponse, WatchRun, watch_misses_nothing};
 pub use windows::{Counts, WindowError, Windows};
 pub use writes::{
     AcknowledgedEffect, AcknowledgedWrite, acknowledged_writes, acknowledged_writes_survive,
-    revisions_are_dense,
+    revisions_are_dense, revisions_skip_only_after,
 };
 
 use crate::specification::key_value::{Blob, Evidence, LeaseId, Text};
@@ -39,7 +39,7 @@ pub enum Property {
     /// response named, with the requested effect.
     AcknowledgedWritesSurvive,
     /// Revisions rise by one from change to change, none is skipped or used twice, and none changes
-    /// a key twice.
+    /// a key twice. A keyspace that is divided into shards may skip revisions.
     RevisionsAreDense,
     /// A watcher sees every change in its span once, in order, from its start revision, without a
     /// gap, the changes of one revision together.
@@ -167,5 +167,6 @@ impl StoreHistory {
         for change in &self.changes {
             evidence.add_change(change.revision, change.key.clone(), change.value.clone());
         }
+        evidence.complete_until = self.last_revision();
     }
 }

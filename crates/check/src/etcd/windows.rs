@@ -24,7 +24,8 @@
 //! the history of the store is complete.
 //!
 //! Two more things are judged. Reads at old revisions are compared with the retained history of the
-//! store, which is bounded. The changes themselves must also have consecutive revisions.
+//! store, which is bounded. The changes themselves must also have consecutive revisions,
+//! until the keyspace is divided ([`Windows::allow_skips_after`]).
 //!
 //! # Why a window can end at any time
 //! Usually a window may only end at a *quiescent point*, where no operation is open, since an open
@@ -47,7 +48,7 @@ use std::time::Duration;
 use super::retained_history::RetainedHistory;
 use super::{
     Change, OldRead, PropertyViolation, StoreHistory, acknowledged_writes, acknowledged_writes_survive,
-    revisions_are_dense,
+    revisions_skip_only_after,
 };
 use crate::history::{Client, History, Operation, OperationId};
 use crate::linearizability::{Limits, check_within};
@@ -75,6 +76,8 @@ pub struct Windows {
     judged: usize,
     /// The highest revision of any response.
     newest: u64,
+    /// Revisions above this one may be skipped.
+    dense_until: u64,
     next: u64,
     size: usize,
     limits: Limits,
@@ -119,11 +122,17 @@ impl Windows {
             ended: Vec::new(),
             judged: 0,
             newest: 1,
+            dense_until: u64::MAX,
             next: 0,
             size: size.max(1),
             limits,
             counts: Counts::default(),
         }
+    }
+
+    /// The keyspace was divided into shards at this revision, so later ones may be skipped.
+    pub fn allow_skips_after(&mut self, revision: u64) {
+        self.dense_until = self.dense_until.min(revision);
     }
 
     /// Records an invocation. A client that continues without a response counts as a new client
@@ -202,7 +211,7 @@ impl Windows {
         let new = self.ended.len() - std::mem::take(&mut self.judged);
         self.counts.windows += 1;
         self.counts.operations += new as u64;
-        revisions_are_dense(&self.history)?;
+        revisions_skip_only_after(&self.history, self.dense_until)?;
         self.judge_old_reads()?;
         let waiting = self.open.values().filter(|open| open.floor.is_some());
         let waiting = waiting.map(|open| Operation::open(open.client, open.invoked, open.request.clone()));
@@ -210,6 +219,9 @@ impl Windows {
         let history = History::from_operations(operations).expect("the observer saw events in order");
         acknowledged_writes_survive(&self.history, &acknowledged_writes(&history))?;
         let mut model = KeyValue { initial: self.base.clone(), ..KeyValue::for_history(&history) };
+        if self.dense_until != u64::MAX {
+            model = model.with_skips_after(self.dense_until);
+        }
         self.history.add_to(&mut model.evidence);
         match check_within(&model, &history, self.limits) {
             Verdict::Linearizable => {}

@@ -11,11 +11,21 @@ use crate::specification::key_value::{Blob, KeyValueHistory, Reply, Request, Spa
 /// # Errors
 /// A revision is skipped, used again after a later one, or changes a key twice.
 pub fn revisions_are_dense(history: &StoreHistory) -> Result<(), PropertyViolation> {
+    revisions_skip_only_after(history, u64::MAX)
+}
+
+/// Judges [`Property::RevisionsAreDense`] for a keyspace that was divided into shards at the
+/// revision `dense_until`. With 0, any revision may be skipped.
+///
+/// # Errors
+/// A revision up to that one is skipped, or any is used again after a later one, or changes a key
+/// twice.
+pub fn revisions_skip_only_after(history: &StoreHistory, dense_until: u64) -> Result<(), PropertyViolation> {
     let violation = |sentence| Err(PropertyViolation::new(Property::RevisionsAreDense, sentence));
     let mut latest = history.base_revision;
     let mut keys = BTreeSet::new();
     for (index, change) in history.changes.iter().enumerate() {
-        let is_next = change.revision == latest + 1;
+        let is_next = change.revision == latest + 1 || (change.revision > latest && latest >= dense_until);
         // The first change begins a new revision: nothing can belong to the base.
         if !is_next && (change.revision != latest || index == 0) {
             let word = if change.revision > latest { "skips" } else { "goes back to" };

@@ -60,10 +60,10 @@ impl Subject {
                 objects::lock(object, log.format, keying, operation)
             }),
             Object::Etcd => {
-                let initial = objects::etcd_store(log)?;
-                let spec_of = move |history: &_| KeyValue {
-                    initial: initial.clone(),
-                    ..KeyValue::for_history(history)
+                let (initial, skips_after) = (objects::etcd_store(log)?, objects::etcd_skips_after(log)?);
+                let spec_of = move |history: &_| {
+                    let spec = KeyValue { initial: initial.clone(), ..KeyValue::for_history(history) };
+                    skips_after.into_iter().fold(spec, KeyValue::with_skips_after)
                 };
                 Ok(Self::with_evidence(spec_of, typed(log, objects::etcd)?))
             }

@@ -4,6 +4,7 @@ mod corrupted_histories;
 mod cross_check;
 mod etcd_contradictions;
 mod etcd_properties;
+mod etcd_skips;
 mod examples;
 mod formats;
 mod golden;

@@ -72,6 +72,16 @@ pub fn etcd_store(log: &Log) -> Result<Store, Fault> {
     Ok(store)
 }
 
+/// The revision above which the store may skip revisions: `"skips_after"` of the initial state.
+///
+/// # Errors
+/// It is not a number.
+pub(crate) fn etcd_skips_after(log: &Log) -> Result<Option<u64>, Fault> {
+    let given = log.header.initial.as_ref().and_then(|initial| initial.get("skips_after"));
+    let bad = |found| Fault::new(Place { line: 1, column: 1 }, "a revision as \"skips_after\"", found);
+    given.map(|given| given.as_unsigned().ok_or_else(|| bad(format!("`{given}`")))).transpose()
+}
+
 const PAIR: &str = "a pair with \"key\", \"value\", \"create\", \"mod\" and \"version\"";
 
 /// The name and the argument of a request, as they are written.

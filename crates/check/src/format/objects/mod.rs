@@ -24,6 +24,7 @@ use crate::words::joined;
 
 pub use super::header::Object;
 pub(super) use etcd::FUNCTIONS as ETCD_FUNCTIONS;
+pub(crate) use etcd::etcd_skips_after;
 pub use etcd::{etcd, etcd_answer, etcd_request, etcd_store};
 pub(crate) use functions::is_question;
 pub(super) use functions::{amount, canonical, is_repeated, needs_argument};

@@ -81,7 +81,7 @@ impl KeyValue {
     /// Whether a response is impossible whatever the others were.
     fn is_impossible_alone(&self, history: &KeyValueHistory, blamed: &Response<'_>) -> bool {
         let changes = history.operations().iter().filter(|each| each.input.may_change()).count() as u64;
-        if blamed.revision > self.initial.revision + changes {
+        if blamed.revision > self.initial.revision + changes && self.evidence.skips_after.is_none() {
             return true;
         }
         let initial = &self.initial;

@@ -11,6 +11,10 @@ use super::store::Store;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
     at: BTreeMap<u64, Facts>,
+    /// Revisions above this one may be skipped.
+    pub(super) skips_after: Option<u64>,
+    /// Every change up to this revision is among the facts.
+    pub(crate) complete_until: u64,
 }
 
 /// Facts about one revision.
@@ -20,6 +24,8 @@ struct Facts {
     taken_by: Option<OperationId>,
     /// The values that the change left at keys; `None`: it deleted the key.
     changed: BTreeMap<Blob, Option<Blob>>,
+    /// The versions that the change gave to keys.
+    versions: BTreeMap<Blob, u64>,
 }
 
 impl Evidence {
@@ -48,6 +54,24 @@ impl Evidence {
         self.at.get(&revision).is_some_and(|facts| facts.taken_by.is_some())
     }
 
+    /// Whether some fact shows a change at `revision`.
+    pub(super) fn has_change_at(&self, revision: u64) -> bool {
+        self.at.contains_key(&revision)
+    }
+
+    /// The first revision above `revision` at which some fact shows a change.
+    pub(super) fn next_change(&self, revision: u64) -> Option<u64> {
+        self.at.range(revision.saturating_add(1)..).next().map(|(next, _)| *next)
+    }
+
+    /// Whether the change that made `store` gave its keys the versions that the facts show.
+    pub(super) fn allows_versions(&self, store: &Store) -> bool {
+        let Some(facts) = self.at.get(&store.revision) else { return true };
+        facts.versions.iter().all(|(key, version)| {
+            store.get(key).is_some_and(|pair| (pair.mod_revision, pair.version) == (store.revision, *version))
+        })
+    }
+
     /// Whether the change that made `store` is the one that the facts show.
     pub(super) fn allows(&self, store: &Store) -> bool {
         let Some(facts) = self.at.get(&store.revision) else { return true };
@@ -71,6 +95,11 @@ impl Evidence {
 
     fn add_pair(&mut self, pair: &Pair) {
         self.add_change(pair.mod_revision, pair.key.clone(), Some(pair.value.clone()));
+        for (revision, version) in [(pair.mod_revision, pair.version), (pair.create_revision, 1)] {
+            if revision.max(version) != Pair::UNRECORDED {
+                self.at.entry(revision).or_default().versions.entry(pair.key.clone()).or_insert(version);
+            }
+        }
     }
 }
 

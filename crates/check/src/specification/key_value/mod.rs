@@ -13,10 +13,13 @@
 //! any explanation must produce the responses that the evidence came from. If responses contradict
 //! each other there is no explanation, and none is found. (As in etcd, a transaction must not
 //! change a key twice, since its reads would then show something other than its result.)
+//!
+//! A keyspace that is divided into shards skips revisions: see [`KeyValue::with_skips_after`].
 
 mod contradiction;
 mod evidence;
 mod request;
+mod skips;
 mod store;
 
 use std::convert::Infallible;
@@ -67,6 +70,9 @@ impl Specification for KeyValue {
     }
 
     fn step(&self, state: &Store, input: &Request, output: Option<&Answer>) -> Option<Store> {
+        if self.skips_after(state.revision) {
+            return self.step_with_skips(state, input, output);
+        }
         // The cheap test first: most candidates are at the wrong revision.
         if let Some(answer) = output
             && answer.revision != state.revision
@@ -89,7 +95,7 @@ impl Specification for KeyValue {
     fn effect(&self, input: &Request, output: Option<&Answer>) -> Effect {
         let read_only = match output {
             None => !input.may_change(),
-            Some(answer) => !may_have_changed(input, &answer.reply),
+            Some(answer) => !may_have_changed(input, &answer.reply) && !self.may_be_skipped(answer.revision),
         };
         if read_only { Effect::ReadOnly } else { Effect::General }
     }
@@ -105,11 +111,12 @@ impl Specification for KeyValue {
     }
 
     fn objection(&self, state: &Store, input: &Request, output: &Answer) -> String {
-        let (after, reply) = state.execute(input);
+        let (after, reply) = self.execute(state, input, output.revision);
         let right = Answer { revision: after.revision, reply };
         let is_same_reply = right.reply.agrees_with(&output.reply);
         if is_same_reply && right.revision == output.revision {
-            let revision = after.revision;
+            let passed = self.evidence.next_change(state.revision).filter(|next| *next < after.revision);
+            let revision = passed.unwrap_or(after.revision);
             return format!(
                 "other answers, or the store's own history, show another change at revision {revision}"
             );

@@ -65,8 +65,12 @@ impl Store {
 
     /// Executes a request: the store after it, and the reply.
     pub fn execute(&self, request: &Request) -> (Self, Reply) {
-        let mut execution =
-            Execution { pairs: self.pairs.clone(), revision: self.revision + 1, changed: false };
+        self.execute_at(request, self.revision + 1)
+    }
+
+    /// Like [`execute`](Self::execute), where a change gets this revision.
+    pub(super) fn execute_at(&self, request: &Request, revision: u64) -> (Self, Reply) {
+        let mut execution = Execution { pairs: self.pairs.clone(), revision, changed: false };
         let reply = execution.execute(request);
         let revision = if execution.changed { execution.revision } else { self.revision };
         (Self { revision, pairs: execution.pairs }, reply)
