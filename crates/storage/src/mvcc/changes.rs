@@ -19,7 +19,7 @@ pub struct KeyChange {
     /// The new version; for a deletion only the key and `mod_revision`.
     pub kv: KeyValue,
     /// The number of the change within its revision. All keys that a range tombstone deleted have
-    /// the same.
+    /// the same, and so have those of any deletion in a divided keyspace.
     pub sub_revision: u32,
     /// Whether the key was deleted.
     pub deleted: bool,
@@ -34,7 +34,7 @@ impl<S: Reader> View<S> {
         &self,
         mut visit: impl FnMut(KeyChange) -> Result<(), E>,
     ) -> Result<(), E> {
-        self.visit_changes(self.state.revision, |key, position, version| {
+        self.visit_changes(&Span::ALL, self.state.compacted, self.state.revision, |key, position, version| {
             let key = Bytes::copy_from_slice(key);
             let kv = match version {
                 Some(version) => version.clone().into_key_value(key),
@@ -44,18 +44,22 @@ impl<S: Reader> View<S> {
         })
     }
 
-    /// Visits the key, position and version of each change up to `revision`. A deletion has no
-    /// version.
+    /// Visits the key, position and version of each change of `span` up to `revision`, as if the
+    /// store were compacted at `compacted`. A deletion has no version.
     pub(super) fn visit_changes<E: From<StoreError>>(
         &self,
+        span: &Span,
+        compacted: Revision,
         revision: Revision,
         mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let compacted = self.state.compacted;
         let changes = LoggedChange::span(Position { main: compacted, sub: 0 }, self.state.revision + 1);
         for entry in self.snapshot.scan_uncached(Space::Log, changes) {
             let change =
                 LoggedChange::decode(entry.map_err(StoreError::from)?).map_err(damaged(Space::Log))?;
+            if !span.contains(&change.key) {
+                continue;
+            }
             let LoggedChange { position, previous, .. } = change;
             if position.main <= revision {
                 if change.deleted {
@@ -75,7 +79,7 @@ impl<S: Reader> View<S> {
                 visit(&change.key, pointer.position, Some(&version))?;
             }
         }
-        for entry in self.snapshot.scan_uncached(Space::Current, Span::ALL) {
+        for entry in self.snapshot.scan_uncached(Space::Current, span.clone()) {
             let (key, value) = entry.map_err(StoreError::from)?;
             let deletion = self.tombstones.deletion(&key, &value).map_err(damaged(Space::Current))?;
             let version = Version::decode_current(value).map_err(damaged(Space::Current))?;

@@ -32,7 +32,7 @@ const EXPANDED_BYTES_MAX: usize = 1 << 20;
 /// Whether compacted versions are left in the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sweep {
-    /// All are removed.
+    /// All are removed, except for those that [`Store::hold_sweep`] keeps.
     Done,
     /// Some are left: call again.
     Unfinished,
@@ -48,14 +48,16 @@ impl<K: Kv> Store<K> {
             self.flush()?;
             return Ok(Sweep::Unfinished);
         }
-        if swept.main > compacted {
+        let end = self.sweep_end();
+        if swept.main >= end {
             return Ok(Sweep::Done);
         }
-        let mut span = LoggedChange::span(swept, compacted + 1);
+        let mut span = LoggedChange::span(swept, end);
         // All changes of a range tombstone have the same position, so the position is not enough.
         if let Some(next) = self.sweep_from.take() {
             span.start = next;
         }
+        let changes_max = changes_max.max(1);
         // One more, for the start of the next step.
         let changes: Vec<LoggedChange> = self
             .overlay
@@ -68,7 +70,14 @@ impl<K: Kv> Store<K> {
         }
         let next = changes.get(changes_max);
         self.sweep_from = next.map(|change| change.log_key.clone());
-        self.state.swept = next.map_or(Position { main: compacted + 1, sub: 0 }, |change| change.position);
+        self.state.swept = match next.map(|change| change.position) {
+            // The position just before it tells `State::oldest` that this revision is not whole.
+            Some(at) if at.sub == 0 && at.main < compacted && changes[changes_max - 1].position == at => {
+                Position { main: at.main - 1, sub: u32::MAX }
+            }
+            Some(at) => at,
+            None => Position { main: end, sub: 0 },
+        };
         self.flush()?;
         Ok(if self.sweep_from.is_some() { Sweep::Unfinished } else { Sweep::Done })
     }

@@ -6,6 +6,11 @@
 
 use bytes::{Buf as _, Bytes};
 
+use crate::kv::Span;
+
+/// The length of the checksum at the end of a chunk or a page.
+pub(crate) const CHECKSUM_BYTES: usize = 4;
+
 /// Why bytes could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -71,6 +76,27 @@ pub(crate) fn put_signed(out: &mut Vec<u8>, number: i64) {
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
+}
+
+pub(crate) fn put_span(out: &mut Vec<u8>, span: &Span) {
+    put_bytes(out, &span.start);
+    out.push(u8::from(span.end.is_some()));
+    put_bytes(out, span.end.as_deref().unwrap_or_default());
+}
+
+pub(crate) fn with_checksum(mut out: Vec<u8>) -> Bytes {
+    let checksum = crc32fast::hash(&out);
+    out.extend_from_slice(&checksum.to_le_bytes());
+    out.into()
+}
+
+/// Checks and removes the checksum at the end.
+pub(crate) fn without_checksum(bytes: &Bytes, what: &'static str) -> Result<Bytes, DecodeError> {
+    let cut = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(DecodeError::Truncated { what })?;
+    if crc32fast::hash(&bytes[..cut]).to_le_bytes() != bytes[cut..] {
+        return Err(DecodeError::Checksum { what });
+    }
+    Ok(bytes.slice(..cut))
 }
 
 /// Reads values from the front of shared bytes.
@@ -139,6 +165,11 @@ impl Decoder {
         let length = self.varint(what)?;
         let length = usize::try_from(length).ok().filter(|length| *length <= self.rest.len());
         Ok(self.rest.split_to(length.ok_or(DecodeError::Truncated { what })?))
+    }
+
+    pub fn span(&mut self, what: &'static str) -> Result<Span, DecodeError> {
+        let (start, has_end) = (self.bytes(what)?, self.flag(what)?);
+        Ok(Span { start, end: Some(self.bytes(what)?).filter(|_| has_end) })
     }
 
     /// Exactly `N` bytes.

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::{
-    Revision, StoreError, View,
-    encoding::{put_bytes, put_signed},
+    CopyCursor, Revision, StoreError, View,
+    copy::put_change,
     record::{Position, Version},
-    state::STATE_KEY,
+    state::{STATE_KEY, Window},
 };
 use crate::kv::{Direction, Reader, Space, Span};
 
@@ -26,14 +26,52 @@ pub struct RevisionHash {
     pub revision: Revision,
 }
 
+impl RevisionHash {
+    /// The result of [`View::hash_kv`] for a whole keyspace, from the wrapping sum of
+    /// [`View::span_sum`] over its spans.
+    pub fn of_sum(sum: u64, compacted: Revision, revision: Revision) -> Self {
+        let mut hasher = Hasher::default();
+        hasher.number(sum);
+        Self { hash: hasher.finish(), compacted, revision }
+    }
+}
+
 impl<S: Reader> View<S> {
     /// Hashes all versions and deletions up to `revision` (0 or less: the newest), without
     /// compacted ones.
     pub fn hash_kv(&self, revision: Revision) -> Result<RevisionHash, StoreError> {
         let revision = self.window().resolve(revision)?;
-        let mut hasher = Hasher::default();
-        self.hash_versions(&mut hasher, revision)?;
-        Ok(RevisionHash { hash: hasher.finish(), compacted: self.state.compacted, revision })
+        let compacted = self.state.compacted;
+        Ok(RevisionHash::of_sum(self.sum(&Span::ALL, compacted, revision)?, compacted, revision))
+    }
+
+    /// The sum of the hashes of the versions and deletions of `span` up to `revision`, as if the
+    /// store were compacted at `compacted`. It reads the span and the whole log of changes.
+    ///
+    /// # Errors
+    /// When the view does not have these revisions ([`View::oldest_revision`]).
+    pub fn span_sum(&self, span: &Span, compacted: Revision, revision: Revision) -> Result<u64, StoreError> {
+        let revision = Window { compacted, ..self.window() }.resolve(revision)?;
+        self.read_retained(span, compacted, |_| self.sum(span, compacted, revision))
+    }
+
+    /// The part of [`View::span_sum`] that is in one page of a copy, and the next cursor. The first
+    /// cursor is [`CopyCursor::new`], and the last one is complete up to `revision`.
+    ///
+    /// # Errors
+    /// As [`View::copy_page`].
+    pub fn span_sum_page(
+        &self,
+        span: &Span,
+        cursor: &CopyCursor,
+        revision: Revision,
+        bytes_max: usize,
+    ) -> Result<(u64, CopyCursor), StoreError> {
+        let mut sum = Sum::default();
+        let next = self.visit_page(span, cursor, revision, bytes_max, |key, position, version| {
+            sum.add(key, position, version);
+        })?;
+        Ok((sum.hash, next))
     }
 
     /// Hashes all data: versions, leases, attachments, the owner's entries, the applied index and
@@ -53,7 +91,7 @@ impl<S: Reader> View<S> {
     fn hash_with(&self, mut hasher: Hasher, spaces: &[Space]) -> Result<u64, StoreError> {
         hasher.number(self.state.revision as u64);
         hasher.number(self.state.compacted as u64);
-        self.hash_versions(&mut hasher, self.state.revision)?;
+        hasher.number(self.sum(&Span::ALL, self.state.compacted, self.state.revision)?);
         for &space in spaces {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
@@ -68,14 +106,13 @@ impl<S: Reader> View<S> {
     }
 
     /// Hashes each version once. The sum does not depend on the order in which they are read.
-    fn hash_versions(&self, hasher: &mut Hasher, revision: Revision) -> Result<(), StoreError> {
+    fn sum(&self, span: &Span, compacted: Revision, revision: Revision) -> Result<u64, StoreError> {
         let mut sum = Sum::default();
-        self.visit_changes(revision, |key, position, version| {
+        self.visit_changes(span, compacted, revision, |key, position, version| {
             sum.add(key, position, version);
             Ok::<(), StoreError>(())
         })?;
-        hasher.number(sum.hash);
-        Ok(())
+        Ok(sum.hash)
     }
 }
 
@@ -109,14 +146,7 @@ impl Sum {
     fn add(&mut self, key: &[u8], position: Position, version: Option<&Version>) {
         let one = &mut self.one;
         one.clear();
-        put_bytes(one, key);
-        position.put(one);
-        if let Some(version) = version {
-            put_signed(one, version.create_revision);
-            put_signed(one, version.version);
-            put_signed(one, version.lease);
-            put_bytes(one, &version.value);
-        }
+        put_change(one, key, position, version);
         self.hash = self.hash.wrapping_add(xxh3_64(one));
     }
 }

@@ -47,7 +47,7 @@ const CHANGE_BYTES: usize = 256;
 /// The `Meta` key of the last change of an import that is not complete.
 const PROGRESS_KEY: Bytes = Bytes::from_static(&[2]);
 /// Stands for the version before a change at the compacted revision.
-const COMPACTED_VERSION: VersionPointer =
+pub(super) const COMPACTED_VERSION: VersionPointer =
     VersionPointer { position: Position { main: 0, sub: 0 }, in_past: true };
 
 /// Takes another database's history.

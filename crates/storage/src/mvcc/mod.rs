@@ -3,12 +3,17 @@
 //!
 //! [`Store`] applies operations in order and is the only writer; [`View`] is a snapshot for
 //! readers. The layout in the engine is described in `record.rs`, the rules for transactions in
-//! `check.rs` and `execute.rs`, those for ranges in `range.rs`.
+//! `check.rs` and `execute.rs`, those for ranges in `range.rs`. A store of a divided keyspace
+//! applies its part of each operation (`parts.rs`), gains spans by copies (`copy.rs`), and clears
+//! those that it loses (`clear.rs`).
 
 mod arena;
 mod changes;
 mod check;
+mod clear;
 mod compaction;
+mod copy;
+mod copy_import;
 mod encoding;
 mod execute;
 mod hash;
@@ -23,6 +28,8 @@ mod range_counts;
 mod range_pages;
 mod range_tombstones;
 mod record;
+mod retention;
+mod sizes;
 mod snapshot;
 mod state;
 mod steps;
@@ -35,15 +42,18 @@ mod view;
 pub use self::{
     changes::KeyChange,
     check::{TXN_NESTING_MAX, TXN_OPERATIONS_MAX, check_operation, check_txn, is_read_only},
+    clear::ClearCursor,
     compaction::Sweep,
+    copy::CopyCursor,
     encoding::DecodeError,
     hash::RevisionHash,
-    history::{HistoryLimits, HistoryPage},
+    history::{HistoryLimits, HistoryPage, SpanHistory},
     import::{Importer, InPlace},
     operation::TXN_LIST_ITEMS_MAX,
     parts::{AppliedParts, Part},
     range_pages::{RangeCursor, RangePage, RangeTotal},
     record::KEY_BYTES_MAX,
+    sizes::SpanSize,
     snapshot::{ChunkSummary, Installer, SnapshotChunk, SnapshotCursor},
     steps::{Decision, Step},
     store::{Applied, Events, RANGE_TOMBSTONE_KEYS_MIN, Store},

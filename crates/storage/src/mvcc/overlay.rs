@@ -26,6 +26,8 @@ pub(super) struct Overlay<K> {
     cache: VersionCache,
     pub arena: Arena,
     pub tombstones: RangeTombstones,
+    /// Whether the sweep is held, so that range tombstones must keep compacted versions too.
+    pub keeps_compacted: bool,
     /// The former content of `changes` for each change since `begin`, oldest first; `None` if the
     /// operation cannot be rolled back.
     undo: Option<Vec<(Space, Bytes, Option<Option<Bytes>>)>>,
@@ -39,6 +41,7 @@ impl<K> Overlay<K> {
             cache: VersionCache::default(),
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
+            keeps_compacted: false,
             undo: None,
         }
     }

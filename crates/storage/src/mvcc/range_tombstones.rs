@@ -45,7 +45,7 @@ use bytes::Bytes;
 
 use super::{
     Revision,
-    encoding::{DecodeError, Decoder, put_bytes},
+    encoding::{DecodeError, Decoder, put_span},
     record::{Position, Version, split_lease_key},
 };
 use crate::kv::{Direction, Entry, KvError, Reader, Space, Span};
@@ -115,9 +115,7 @@ impl RangeTombstones {
     pub fn encode(&self, out: &mut Vec<u8>) {
         for tombstone in self.0.iter() {
             tombstone.position.put(out);
-            put_bytes(out, &tombstone.span.start);
-            out.push(u8::from(tombstone.span.end.is_some()));
-            put_bytes(out, tombstone.span.end.as_deref().unwrap_or_default());
+            put_span(out, &tombstone.span);
         }
     }
 
@@ -126,13 +124,11 @@ impl RangeTombstones {
         let mut tombstones: Vec<RangeTombstone> = Vec::new();
         while !decoder.is_empty() {
             let position = Position::take(decoder, "position of a range tombstone")?;
-            let start = decoder.bytes("start of a range tombstone")?;
-            let has_end = decoder.flag("end of a range tombstone")?;
-            let end = Some(decoder.bytes("end of a range tombstone")?).filter(|_| has_end);
+            let span = decoder.span("range of a range tombstone")?;
             if tombstones.last().is_some_and(|before| before.position > position) {
                 return Err(DecodeError::OutOfRange { what: "position of a range tombstone" });
             }
-            tombstones.push(RangeTombstone { span: Span { start, end }, position });
+            tombstones.push(RangeTombstone { span, position });
         }
         Ok(Self(Arc::new(tombstones)))
     }

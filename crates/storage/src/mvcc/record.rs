@@ -3,7 +3,7 @@
 //! | space     | key                                     | value                                                   |
 //! |-----------|-----------------------------------------|---------------------------------------------------------|
 //! | Log       | main and sub revision                   | a put or delete: where the key's previous version is, user key, the new version unless it is the key's first |
-//! |           | main and sub revision, user key         | a delete by a range tombstone: where the key's previous version is |
+//! |           | main and sub revision, user key         | a delete that may share its position: where the key's previous version is |
 //! | Current   | user key                                | newest version, with its position                       |
 //! | Past      | main and sub revision                   | superseded version that the `Log` does not have         |
 //! | Milestone | escaped user key, main and sub revision | where the version before that change is                 |
@@ -11,6 +11,7 @@
 //! | LeaseKey  | lease id, user key                      | nothing                                                 |
 //! | Meta      | 0                                       | the store's state and its range tombstones (`state.rs`) |
 //! |           | 1 and a name                            | an entry of the owner                                   |
+//! |           | 3                                       | where the history of copied spans begins (`retention.rs`) |
 //! | Count     | 0 and the lowest key of a block         | number of user keys in the block (`key_counts.rs`)      |
 //!
 //! A read of newest versions touches `Current` only, and a page only its own entries. Older
@@ -333,7 +334,7 @@ impl LoggedChange {
     pub fn decode((log_key, value): Entry) -> Result<Self, DecodeError> {
         let mut position = Decoder::new(log_key.clone());
         let at = position.array::<POSITION_BYTES>("log key")?;
-        // Only the deletions of a range tombstone have their user key here.
+        // Only deletions that may share their position have their user key here.
         let expanded_key = position.rest();
         let mut decoder = Decoder::new(value);
         decoder.format("log entry", FORMAT)?;

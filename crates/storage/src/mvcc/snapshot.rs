@@ -12,6 +12,11 @@
 //! replaces the content atomically and durably: after a crash the store is either the old or the
 //! new one.
 //!
+//! # The shared state alone
+//! In a divided keyspace the receiver has other keys than the sender. [`View::shared_chunk`] sends
+//! only the leases, the owner's entries and the store's numbers, and [`Store::install_shared`]
+//! writes them into the present content.
+//!
 //! # What is checked
 //! Each chunk has a checksum, its number, the state of the sender's store, and a flag on the last
 //! one. The applied index alone does not identify a snapshot: at one index, replicas may have
@@ -29,16 +34,19 @@ use bytes::Bytes;
 
 use super::{
     Revision, StoreError, View,
-    encoding::{DecodeError, Decoder, put_bytes, put_varint},
+    encoding::{
+        CHECKSUM_BYTES, DecodeError, Decoder, put_bytes, put_varint, with_checksum, without_checksum,
+    },
     range_tombstones::RangeTombstones,
-    record::{Version, damaged},
+    record::{Position, Version, damaged, meta_key},
     state::{STATE_KEY, State, load_state},
     store::Store,
 };
-use crate::kv::{Batch, Direction, Kv, Reader, Space, Span, Staging, successor};
+use crate::kv::{Batch, Direction, Entry, Kv, Reader, Space, Span, Staging, successor};
 
 const VERSION: u8 = 1;
-const CHECKSUM_BYTES: usize = 4;
+/// The first byte of a chunk of the shared state, which older programs refuse as a newer version.
+const VERSION_SHARED: u8 = 2;
 
 /// The position of a chunk in a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,16 +99,44 @@ impl<S: Reader> View<S> {
         cursor: &SnapshotCursor,
         bytes_max: usize,
     ) -> Result<SnapshotChunk, StoreError> {
-        let mut out = vec![VERSION];
-        put_bytes(&mut out, &self.state.encode_with(&self.tombstones));
+        let mut head = vec![VERSION];
+        put_bytes(&mut head, &self.state.encode_with(&self.tombstones));
+        let parts = Space::ALL.into_iter().filter(|space| is_sent(*space)).map(|space| (space, Span::ALL));
+        self.chunk(head, parts, cursor, bytes_max)
+    }
+
+    /// As [`View::snapshot_chunk`], but without keys: the leases, the owner's entries, the applied
+    /// index and the revisions.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn shared_chunk(
+        &self,
+        cursor: &SnapshotCursor,
+        bytes_max: usize,
+    ) -> Result<SnapshotChunk, StoreError> {
+        let mut head = vec![VERSION_SHARED];
+        put_bytes(&mut head, &State { swept: Position::default(), ..self.state }.encode());
+        self.chunk(head, shared_parts().into_iter(), cursor, bytes_max)
+    }
+
+    /// Appends the entries of `parts` at `cursor` to the head of a chunk.
+    fn chunk(
+        &self,
+        mut out: Vec<u8>,
+        parts: impl Iterator<Item = (Space, Span)>,
+        cursor: &SnapshotCursor,
+        bytes_max: usize,
+    ) -> Result<SnapshotChunk, StoreError> {
         put_varint(&mut out, cursor.chunk);
         let last_flag_at = out.len();
         out.push(0);
         let mut after = cursor.after.clone();
         let mut entries = 0;
         let first_space = after.as_ref().map_or(Space::ALL[0], |(space, _)| *space);
-        for space in Space::ALL.into_iter().filter(|space| is_sent(*space) && *space >= first_space) {
-            for entry in self.snapshot.scan(space, span_after(space, after.as_ref()), Direction::Forward) {
+        for (space, span) in parts.filter(|(space, _)| *space >= first_space) {
+            let span = span.intersection(&span_after(space, after.as_ref()));
+            for entry in self.snapshot.scan(space, span, Direction::Forward) {
                 let (key, value) = entry?;
                 self.check_revisions(space, &key, &value)?;
                 // 12: space and lengths. A chunk has at least one entry, or the transfer would not
@@ -170,13 +206,14 @@ pub struct Installer<T> {
     state: Option<(State, RangeTombstones)>,
     cursor: SnapshotCursor,
     complete: bool,
+    is_shared: bool,
 }
 
 impl<T: Staging> Installer<T> {
     /// An installer of content that did not come in chunks.
     pub(super) fn complete(staged: T, state: State) -> Self {
         let state = Some((state, RangeTombstones::default()));
-        Self { staged, state, cursor: SnapshotCursor::default(), complete: true }
+        Self { staged, state, cursor: SnapshotCursor::default(), complete: true, is_shared: false }
     }
 
     /// Adds the next chunk; true if it was the last. A refused chunk changes nothing.
@@ -187,7 +224,8 @@ impl<T: Staging> Installer<T> {
             let (found, expected) = (contents.chunk, self.cursor.chunk);
             return Err(StoreError::Snapshot(format!("expected chunk {expected}, found {found}")));
         }
-        if let Some((expected, _)) = self.state.as_ref().filter(|state| **state != contents.state) {
+        let is_other = |state: &&_| **state != contents.state || self.is_shared != contents.is_shared;
+        if let Some((expected, _)) = self.state.as_ref().filter(is_other) {
             let (expected, found) = (expected.applied_index, contents.state.0.applied_index);
             return Err(StoreError::Snapshot(format!(
                 "expected another piece of the snapshot at {expected}, found one of a snapshot at {found}"
@@ -206,6 +244,7 @@ impl<T: Staging> Installer<T> {
         self.staged.write(batch)?;
         self.state = Some(contents.state);
         self.cursor = SnapshotCursor { chunk: contents.chunk + 1, after: last };
+        self.is_shared = contents.is_shared;
         self.complete = contents.last;
         Ok(self.complete)
     }
@@ -219,6 +258,11 @@ impl<T: Staging> Installer<T> {
     pub fn is_complete(&self) -> bool {
         self.complete
     }
+
+    /// Whether the chunks have the shared state alone, which is for [`Store::install_shared`].
+    pub fn is_shared(&self) -> bool {
+        self.is_shared
+    }
 }
 
 impl<K: Kv> Store<K> {
@@ -226,29 +270,90 @@ impl<K: Kv> Store<K> {
     /// invalid.
     pub fn begin_install(&mut self) -> Result<Installer<K::Staging>, StoreError> {
         let staged = self.overlay.engine.stage()?;
-        Ok(Installer { staged, state: None, cursor: SnapshotCursor::default(), complete: false })
+        Ok(Installer {
+            staged,
+            state: None,
+            cursor: SnapshotCursor::default(),
+            complete: false,
+            is_shared: false,
+        })
     }
 
     /// Replaces the store by the snapshot, durably. Operations that were not flushed are lost with
     /// the old content. Refused, without any change, if the snapshot is incomplete, inconsistent or
     /// older than this store.
     pub fn install(&mut self, installer: Installer<K::Staging>) -> Result<Revision, StoreError> {
-        let Installer { staged, state: expected, complete, .. } = installer;
-        if !complete {
-            return Err(StoreError::Snapshot("its last chunk is missing".to_owned()));
-        }
+        let expected = self.check_installer(&installer, false)?;
+        let staged = installer.staged;
         let (state, tombstones) = load_state(&staged)?;
-        if Some(state) != expected.map(|(state, _)| state) || staged.get(Space::Meta, &STATE_KEY)?.is_none() {
+        if state != expected || staged.get(Space::Meta, &STATE_KEY)?.is_none() {
             return Err(StoreError::Snapshot("its state does not fit its chunks".to_owned()));
-        }
-        if state.applied_index < self.state.applied_index {
-            let (old, have) = (state.applied_index, self.state.applied_index);
-            return Err(StoreError::Snapshot(format!("it is at index {old}, the store is at {have}")));
         }
         self.overlay.engine.switch(staged)?;
         self.overlay.discard();
         self.reset(state, tombstones)?;
         Ok(state.revision)
+    }
+
+    /// Replaces the shared state by that of [`View::shared_chunk`]. The keys stay as they were at
+    /// the store's former revision, and so do the owner's entries whose names are local. It does
+    /// not flush, so the owner can record in the same batch that its spans are behind.
+    ///
+    /// # Errors
+    /// As [`Store::install`].
+    pub fn install_shared(
+        &mut self,
+        installer: Installer<K::Staging>,
+        is_local: impl Fn(&[u8]) -> bool,
+    ) -> Result<Revision, StoreError> {
+        let state = self.check_installer(&installer, true)?;
+        let (have, found) = (self.state.revision, state.revision);
+        if found < have || state.compacted < self.state.compacted {
+            return Err(StoreError::Snapshot(format!(
+                "it is older, at revision {found}, than the store at {have}"
+            )));
+        }
+        self.overlay.begin(false);
+        for (space, span) in shared_parts() {
+            let is_shared = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
+            let old: Vec<Entry> =
+                self.overlay.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
+            old.into_iter().filter(is_shared).for_each(|(key, _)| self.overlay.remove(space, key));
+            for entry in installer.staged.scan(space, span, Direction::Forward) {
+                if let Some((key, value)) = Some(entry?).filter(is_shared) {
+                    self.overlay.put(space, key, value);
+                }
+            }
+        }
+        (self.state.applied_index, self.state.revision) = (state.applied_index, state.revision);
+        if state.compacted > self.state.compacted {
+            self.raise_compacted(state.compacted);
+        }
+        Ok(state.revision)
+    }
+
+    /// The state of a snapshot that is complete, of the expected kind and not older than the store.
+    fn check_installer(
+        &self,
+        installer: &Installer<K::Staging>,
+        is_shared: bool,
+    ) -> Result<State, StoreError> {
+        let Some((state, _)) = installer.state.as_ref().filter(|_| installer.complete) else {
+            return Err(StoreError::Snapshot("its last chunk is missing".to_owned()));
+        };
+        if installer.is_shared != is_shared {
+            let kind = |is_shared| if is_shared { "the shared state alone" } else { "a whole store" };
+            return Err(StoreError::Snapshot(format!(
+                "expected {}, found {}",
+                kind(is_shared),
+                kind(!is_shared)
+            )));
+        }
+        if state.applied_index < self.state.applied_index {
+            let (old, have) = (state.applied_index, self.state.applied_index);
+            return Err(StoreError::Snapshot(format!("it is at index {old}, the store is at {have}")));
+        }
+        Ok(*state)
     }
 }
 
@@ -257,18 +362,16 @@ struct ChunkContent {
     state: (State, RangeTombstones),
     chunk: u64,
     last: bool,
+    is_shared: bool,
     entries: Vec<(Space, Bytes, Bytes)>,
 }
 
 impl ChunkContent {
     fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         const WHAT: &str = "snapshot chunk";
-        let cut = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(DecodeError::Truncated { what: WHAT })?;
-        if crc32fast::hash(&bytes[..cut]).to_le_bytes() != bytes[cut..] {
-            return Err(DecodeError::Checksum { what: WHAT });
-        }
-        let mut decoder = Decoder::new(bytes.slice(..cut));
-        decoder.format(WHAT, VERSION)?;
+        let mut decoder = Decoder::new(without_checksum(bytes, WHAT)?);
+        let is_shared = bytes[0] == VERSION_SHARED;
+        decoder.format(WHAT, if is_shared { VERSION_SHARED } else { VERSION })?;
         let state = State::decode_with(decoder.bytes("state")?)?;
         let chunk = decoder.varint("chunk number")?;
         let last = decoder.flag("flag of the last chunk")?;
@@ -281,7 +384,7 @@ impl ChunkContent {
             }
             entries.push((space, key, decoder.bytes("value")?));
         }
-        Ok(Self { state, chunk, last, entries })
+        Ok(Self { state, chunk, last, is_shared, entries })
     }
 }
 
@@ -303,10 +406,9 @@ fn span_after(space: Space, after: Option<&(Space, Bytes)>) -> Span {
     }
 }
 
-fn with_checksum(mut out: Vec<u8>) -> Bytes {
-    let checksum = crc32fast::hash(&out);
-    out.extend_from_slice(&checksum.to_le_bytes());
-    out.into()
+/// The entries that all stores of a divided keyspace have.
+fn shared_parts() -> [(Space, Span); 2] {
+    [(Space::Lease, Span::ALL), (Space::Meta, Span::prefix(meta_key(&[])))]
 }
 
 #[cfg(test)]

@@ -42,8 +42,23 @@ impl State {
     /// `Past` (`compaction.rs`).
     pub fn pointer_to(&self, version: &Version) -> VersionPointer {
         let position = version.position;
-        let is_swept = position.main < self.compacted && position < self.swept;
-        VersionPointer { position, in_past: version.version == 1 || is_swept }
+        VersionPointer { position, in_past: version.version == 1 || self.is_swept(position) }
+    }
+
+    /// Whether the sweep has removed the change at this position.
+    pub fn is_swept(&self, position: Position) -> bool {
+        position.main < self.compacted && position < self.swept
+    }
+
+    /// The oldest revision of which the sweep has removed no change.
+    pub fn oldest(&self) -> Revision {
+        let swept_in_part = match self.swept.sub {
+            0 => 0,
+            // It stands for the first position of the next revision (`compaction.rs`).
+            u32::MAX => 2,
+            _ => 1,
+        };
+        self.compacted.min(self.swept.main + swept_in_part)
     }
 
     /// Encodes the state and the range tombstones.

@@ -17,7 +17,7 @@
 //! - An `Err` of `apply` or `flush` is a failure of the engine. The store must not be used any
 //!   more, because the state on disk is unknown. Open it again after a restart.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
@@ -45,6 +45,8 @@ pub struct Store<K> {
     range_tombstone_keys_min: u64,
     /// Where the next step of the sweep begins in the log of changes, if that is known.
     pub(super) sweep_from: Option<Bytes>,
+    /// The revision at which each holder stops the sweep.
+    pub(super) sweep_holds: BTreeMap<&'static str, Revision>,
     /// The compacted revision before the last compaction. The sweep sees its changes twice.
     pub(super) formerly_compacted: Revision,
     /// Versions and deletions that the sweep has removed since this number was last taken.
@@ -104,6 +106,7 @@ impl<K: Kv> Store<K> {
             flushed_tombstones: tombstones,
             range_tombstone_keys_min: RANGE_TOMBSTONE_KEYS_MIN,
             sweep_from: None,
+            sweep_holds: BTreeMap::new(),
             formerly_compacted: 0,
             swept_versions: 0,
             persisted_index: state.applied_index,
@@ -376,13 +379,17 @@ impl<K: Kv> Store<K> {
         if requested > current {
             return Err(StoreError::FutureRevision { requested, current });
         }
-        self.state.compacted = requested;
+        self.raise_compacted(requested);
+        Ok(())
+    }
+
+    pub(super) fn raise_compacted(&mut self, revision: Revision) {
+        let compacted = std::mem::replace(&mut self.state.compacted, revision);
         self.formerly_compacted = compacted;
         self.sweep_from = None;
         // The sweep kept the changes at the former compacted revision, and now has to visit them
         // again.
         self.state.swept = self.state.swept.min(Position { main: compacted, sub: 0 });
-        Ok(())
     }
 
     fn grant(&mut self, id: i64, ttl_seconds: i64) -> Result<(), StoreError> {

@@ -37,6 +37,9 @@ use super::{
 };
 use crate::kv::{Direction, Entry, KvError, Reader, Space, Span};
 
+/// The end of the error for a pointer that leads to nothing.
+const IS_MISSING: &str = ", is missing";
+
 /// The newest version of `key`.
 pub(super) fn newest_version<R: Reader>(reader: &R, key: &[u8]) -> Result<Option<Version>, StoreError> {
     reader.get(Space::Current, key)?.map(decode_current).transpose()
@@ -77,7 +80,7 @@ pub(super) fn expand_key<K>(
     }
     // A version that is compacted already is not kept. Its deletion is: the sweep needs it to find
     // the key's older versions.
-    let is_compacted = deletion.main < state.compacted;
+    let is_compacted = deletion.main < state.compacted && !overlay.keeps_compacted;
     let pointer =
         if is_compacted { state.pointer_to(&version) } else { supersede(overlay, state, &version, value) };
     overlay.put(Space::Milestone, milestone_key(key, deletion), pointer.encode_milestone());
@@ -140,6 +143,19 @@ pub(super) fn versions_at<R: Reader>(
     };
     search_starts(reader, span, revision, direction)
         .filter_map(move |start| start.and_then(version).transpose())
+}
+
+/// As [`versions_at`] forward, but with the keys that did not exist then, so that the caller can
+/// limit its work.
+pub(super) fn keys_with_versions_at<R: Reader>(
+    reader: &LiveReader<'_, R>,
+    span: &Span,
+    revision: Revision,
+) -> impl Iterator<Item = Result<(Bytes, Option<Version>), StoreError>> {
+    search_starts(reader, span, revision, Direction::Forward).map(move |start| {
+        let SearchStart { key, milestone, newest } = start?;
+        find_version(reader, &key, revision, milestone, newest).map(|version| (key, version))
+    })
 }
 
 /// Counts the keys in `span` at `revision` by visiting each of them.
@@ -254,7 +270,12 @@ fn read_change<R: Reader>(reader: &R, position: Position) -> Result<LoggedChange
 }
 
 fn missing(what: &str, Position { main, sub }: Position) -> StoreError {
-    StoreError::Engine(format!("the {what} at revision {main}, sub revision {sub}, is missing"))
+    StoreError::Engine(format!("the {what} at revision {main}, sub revision {sub}{IS_MISSING}"))
+}
+
+/// Whether the error is that a pointer leads to nothing.
+pub(super) fn is_missing(error: &StoreError) -> bool {
+    matches!(error, StoreError::Engine(text) if text.ends_with(IS_MISSING))
 }
 
 fn decode_current(value: Bytes) -> Result<Version, StoreError> {

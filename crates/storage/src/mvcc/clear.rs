@@ -1,0 +1,107 @@
+//! Removes a span with all its history, in small steps, when the store no longer holds it.
+//!
+//! Range tombstones over the span are expanded first. Then the span's changes leave the log of
+//! changes, with the superseded versions that they point to. They go from the newest to the oldest,
+//! so that a hash of the whole store never meets a pointer to nothing. The milestones and the
+//! newest versions, with their attachments, go last. Sweeps may run between the steps.
+//!
+//! Each step only removes what it finds, so after a crash the steps can begin again.
+
+use bytes::Bytes;
+
+use super::{
+    Store, StoreError, Sweep,
+    record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
+};
+use crate::kv::{Direction, Entry, Kv, Reader as _, Space, Span, successor};
+
+/// The spaces that are searched, in order.
+const SPACES: [Space; 3] = [Space::Log, Space::Milestone, Space::Current];
+/// The approximate number of bytes that a step reads.
+const STEP_BYTES_MAX: usize = 8 << 20;
+
+/// How far a span has been cleared. The default is the start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClearCursor {
+    /// The number of spaces that are done.
+    spaces: usize,
+    /// The keys of the next space that are left.
+    rest: Span,
+}
+
+impl<K: Kv> Store<K> {
+    /// Removes a part of `span`, by visiting up to `entries_max` entries. Then flushes. From the
+    /// first step on the span must not be read, and it can be copied again after the last one.
+    ///
+    /// # Errors
+    /// A fatal one of the engine.
+    pub fn clear_step(
+        &mut self,
+        span: &Span,
+        cursor: &mut ClearCursor,
+        entries_max: usize,
+    ) -> Result<Sweep, StoreError> {
+        let Some(&space) = SPACES.get(cursor.spaces).filter(|_| !span.is_empty()) else {
+            return Ok(Sweep::Done);
+        };
+        if self.overlay.tombstones.first_overlapping(span, 0).is_some() {
+            return self.compact_step(entries_max);
+        }
+        self.flush()?;
+        let engine = self.overlay.engine.snapshot();
+        let (entries, is_last) = match space {
+            Space::Log => take(engine.scan(space, cursor.rest.clone(), Direction::Backward), entries_max),
+            Space::Milestone => take(
+                engine.scan_uncached(space, milestone_span(span).intersection(&cursor.rest)),
+                entries_max,
+            ),
+            _ => take(engine.scan_uncached(space, span.intersection(&cursor.rest)), entries_max),
+        }?;
+        match entries.last().filter(|_| !is_last) {
+            Some((key, _)) if space == Space::Log => cursor.rest.end = Some(Bytes::copy_from_slice(key)),
+            Some((key, _)) => cursor.rest.start = successor(key),
+            None => *cursor = ClearCursor { spaces: cursor.spaces + 1, rest: Span::ALL },
+        }
+        let mut deleted = Vec::new();
+        for (key, value) in entries {
+            // The key is a slice of a block of a table. A copy lets that be freed.
+            let key = Bytes::copy_from_slice(&key);
+            if space == Space::Log {
+                let change = LoggedChange::decode((key.clone(), value)).map_err(damaged(space))?;
+                if !span.contains(&change.key) {
+                    continue;
+                }
+                if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {
+                    self.overlay.remove(Space::Past, pointer.position.key());
+                }
+            } else if space == Space::Current {
+                let lease = Version::decode_current(value).map_err(damaged(space))?.lease;
+                if lease != 0 {
+                    self.overlay.remove(Space::LeaseKey, attachment_key(lease, &key));
+                }
+                deleted.push((key.clone(), false));
+            }
+            self.overlay.remove(space, key);
+        }
+        self.counts.update(&mut self.overlay, &deleted)?;
+        self.flush()?;
+        Ok(if cursor.spaces < SPACES.len() { Sweep::Unfinished } else { Sweep::Done })
+    }
+}
+
+/// The entries of a step, and whether they are the last ones.
+fn take<E: Into<StoreError>>(
+    entries: impl Iterator<Item = Result<Entry, E>>,
+    entries_max: usize,
+) -> Result<(Vec<Entry>, bool), StoreError> {
+    let (mut taken, mut bytes) = (Vec::new(), 0);
+    for entry in entries {
+        if taken.len() >= entries_max.max(1) || bytes >= STEP_BYTES_MAX {
+            return Ok((taken, false));
+        }
+        let (key, value) = entry.map_err(Into::into)?;
+        bytes += key.len() + value.len();
+        taken.push((key, value));
+    }
+    Ok((taken, true))
+}

@@ -1,0 +1,377 @@
+//! Reads a span with its history in pages, to copy it to another store (`copy_import.rs`).
+//!
+//! # How it works
+//! A copy has a *base*, the receiver's compacted revision when it began. The first pages have the
+//! versions that are older than the base and were still there at it, in the order of their keys.
+//! The further pages have the changes from the base on, in the order of the log of changes, up to
+//! whatever revision the receiver asks for. So the receiver can follow a span that keeps changing,
+//! and stop exactly at its own revision.
+//!
+//! The source keeps no state. A [`CopyCursor`] means the same at every store that has the span, so
+//! each page may come from another one. The source only has to keep its history from
+//! [`CopyCursor::oldest_needed`] on (`retention.rs`).
+//!
+//! # Cost
+//! The first pages read the span once. The further ones read the source's whole log of changes
+//! since the base, and look up the value of each key that was created since.
+
+use bytes::Bytes;
+
+use super::{
+    KEY_BYTES_MAX, Revision, StoreError, View,
+    encoding::{DecodeError, Decoder, put_bytes, put_signed, put_span, with_checksum, without_checksum},
+    range_tombstones::LiveReader,
+    record::{LoggedChange, Position, Version, damaged},
+    state::REVISION_MAX,
+    versions::{keys_with_versions_at, written_version},
+};
+use crate::kv::{Direction, Entry, KvError, Reader, Space, Span, successor};
+
+const VERSION: u8 = 1;
+const TAG_END: u8 = 0;
+const TAG_PUT: u8 = 1;
+const TAG_DELETE: u8 = 2;
+/// What an entry counts towards the size of a page, beside its key and value.
+const ENTRY_BYTES: usize = 32;
+/// Entries that are read and not sent count this fraction of their size: they cost time, too.
+const SKIPPED_FRACTION: usize = 8;
+
+/// How far a copy has come. It is valid for the span of the copy, and for every part of that span.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct CopyCursor {
+    pub(super) base: Revision,
+    pub(super) next: Place,
+}
+
+/// A place in a copy. Everything before it has been copied.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Place {
+    /// Among the versions that are older than the base.
+    Key(Bytes),
+    /// Among the changes: a revision, and the sub-revision and key within it, as in the `Log`.
+    Change(Revision, Bytes),
+}
+
+impl Place {
+    /// The place before the changes of a revision.
+    pub fn before(revision: Revision) -> Self {
+        Self::Change(revision, Bytes::new())
+    }
+
+    /// The place right after a change.
+    fn after(position: Position, key: &[u8]) -> Self {
+        Self::Change(position.main, [&position.sub.to_be_bytes(), key, &[0]].concat().into())
+    }
+}
+
+impl CopyCursor {
+    /// The start of a copy into an empty span of a store whose compacted revision is `compacted`.
+    pub fn new(compacted: Revision) -> Self {
+        Self { base: compacted.clamp(0, REVISION_MAX), next: Place::Key(Bytes::new()) }
+    }
+
+    /// The start of a copy into a span that has all changes up to `revision`, and no later ones.
+    pub fn after(revision: Revision) -> Self {
+        Self { base: 0, next: Place::before(revision.clamp(0, REVISION_MAX) + 1) }
+    }
+
+    /// The revision from which the source must have the history, for the rest of the copy.
+    pub fn oldest_needed(&self) -> Revision {
+        match self.next {
+            Place::Key(_) => self.base,
+            Place::Change(revision, _) => revision,
+        }
+    }
+
+    /// The revision up to which the span is complete, if it has no part of a later one.
+    pub fn complete_up_to(&self) -> Option<Revision> {
+        match &self.next {
+            Place::Change(revision, within) if within.is_empty() && *revision > self.base => {
+                Some(revision - 1)
+            }
+            _ => None,
+        }
+    }
+
+    /// The first key that has not been copied, while the copy goes by keys and not by changes.
+    pub fn next_key(&self) -> Option<&Bytes> {
+        match &self.next {
+            Place::Key(key) => Some(key),
+            Place::Change(..) => None,
+        }
+    }
+
+    /// The binary form.
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        put_signed(&mut out, self.base);
+        put_signed(&mut out, self.oldest_needed());
+        let (Place::Key(rest) | Place::Change(_, rest)) = &self.next;
+        out.push(u8::from(self.next_key().is_some()));
+        out.extend_from_slice(rest);
+        out.into()
+    }
+
+    /// Decodes the binary form.
+    ///
+    /// # Errors
+    /// When the bytes are not a cursor.
+    pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
+        const WHAT: &str = "the cursor of a copy";
+        let mut decoder = Decoder::new(bytes);
+        let (base, revision) = (decoder.signed(WHAT)?, decoder.signed(WHAT)?);
+        let is_key = decoder.flag(WHAT)?;
+        // A copy, so that the cursor does not keep a page in memory.
+        let rest = Bytes::copy_from_slice(&decoder.rest());
+        // 5: a sub-revision, and the byte that makes a successor.
+        if base < 0 || !(base..=REVISION_MAX + 1).contains(&revision) || rest.len() > KEY_BYTES_MAX + 5 {
+            return Err(DecodeError::OutOfRange { what: WHAT });
+        }
+        Ok(Self { base, next: if is_key { Place::Key(rest) } else { Place::Change(revision, rest) } })
+    }
+}
+
+impl<S: Reader> View<S> {
+    /// The page of `span` at `cursor`, without changes after revision `until`. It has about
+    /// `bytes_max` bytes, or one more version. It may have none and still advance the cursor. It
+    /// does not advance beyond a range tombstone that is not expanded yet.
+    ///
+    /// # Errors
+    /// [`StoreError::FutureRevision`] if the view does not reach `until`, and
+    /// [`StoreError::Compacted`] if the history that the cursor needs is gone.
+    pub fn copy_page(
+        &self,
+        span: &Span,
+        cursor: &CopyCursor,
+        until: Revision,
+        bytes_max: usize,
+    ) -> Result<Bytes, StoreError> {
+        let mut out = vec![VERSION];
+        put_span(&mut out, span);
+        put_bytes(&mut out, &cursor.encode());
+        let next = self.visit_page(span, cursor, until, bytes_max, |key, position, version| {
+            out.push(if version.is_some() { TAG_PUT } else { TAG_DELETE });
+            put_change(&mut out, key, position, version);
+        })?;
+        out.push(TAG_END);
+        out.extend_from_slice(&next.encode());
+        Ok(with_checksum(out))
+    }
+
+    /// Visits the key, position and version of each change of a page. Returns the next cursor.
+    pub(super) fn visit_page(
+        &self,
+        span: &Span,
+        cursor: &CopyCursor,
+        until: Revision,
+        bytes_max: usize,
+        visit: impl FnMut(&[u8], Position, Option<&Version>),
+    ) -> Result<CopyCursor, StoreError> {
+        let (base, current) = (cursor.base, self.state.revision);
+        if until.max(base) > current {
+            return Err(StoreError::FutureRevision { requested: until.max(base), current });
+        }
+        let next = self.read_retained(span, cursor.oldest_needed(), |_| match &cursor.next {
+            Place::Key(key) => {
+                let rest = span.intersection(&Span { start: key.clone(), end: None });
+                self.visit_base(&rest, base, bytes_max, visit)
+            }
+            Place::Change(revision, within) => {
+                let end = self.tombstones.first_overlapping(span, *revision).unwrap_or(Revision::MAX);
+                let end = end.min(until + 1);
+                if *revision >= end {
+                    return Ok(cursor.next.clone());
+                }
+                let start = [&revision.to_be_bytes(), &within[..]].concat().into();
+                let changes = Span { start, ..LoggedChange::span(Position::default(), end) };
+                Ok(self.visit_log(span, changes, bytes_max, visit)?.unwrap_or(Place::before(end)))
+            }
+        })?;
+        Ok(CopyCursor { base, next })
+    }
+
+    fn visit_base(
+        &self,
+        span: &Span,
+        base: Revision,
+        bytes_max: usize,
+        mut visit: impl FnMut(&[u8], Position, Option<&Version>),
+    ) -> Result<Place, StoreError> {
+        // The first change has revision 2.
+        if base <= 2 || span.is_empty() {
+            return Ok(Place::before(base));
+        }
+        let reader = LiveReader { inner: &Uncached(&self.snapshot), tombstones: &self.tombstones };
+        let mut bytes = 0;
+        for found in keys_with_versions_at(&reader, span, base) {
+            let (key, version) = found?;
+            bytes += ENTRY_BYTES + key.len();
+            if let Some(version) = version.filter(|version| version.position.main < base) {
+                bytes += version.value.len();
+                visit(&key, version.position, Some(&version));
+            }
+            if bytes >= bytes_max {
+                return Ok(Place::Key(successor(&key)));
+            }
+        }
+        Ok(Place::before(base))
+    }
+
+    /// Returns the next place, or `None` after the last of `changes`.
+    fn visit_log(
+        &self,
+        span: &Span,
+        changes: Span,
+        bytes_max: usize,
+        mut visit: impl FnMut(&[u8], Position, Option<&Version>),
+    ) -> Result<Option<Place>, StoreError> {
+        let mut bytes = 0;
+        for entry in self.snapshot.scan_uncached(Space::Log, changes) {
+            let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
+            if span.contains(&change.key) {
+                let version = (!change.deleted).then(|| written_version(&self.snapshot, &change));
+                let version = version.transpose()?;
+                bytes += ENTRY_BYTES + change.key.len() + version.as_ref().map_or(0, |it| it.value.len());
+                visit(&change.key, change.position, version.as_ref());
+            } else {
+                let size = ENTRY_BYTES + change.key.len() + change.version.map_or(0, |it| it.len());
+                bytes += size / SKIPPED_FRACTION;
+            }
+            if bytes >= bytes_max {
+                return Ok(Some(Place::after(change.position, &change.key)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Appends a change as pages and hashes have it. A deletion has no version.
+pub(super) fn put_change(out: &mut Vec<u8>, key: &[u8], position: Position, version: Option<&Version>) {
+    put_bytes(out, key);
+    position.put(out);
+    if let Some(version) = version {
+        put_signed(out, version.create_revision);
+        put_signed(out, version.version);
+        put_signed(out, version.lease);
+        put_bytes(out, &version.value);
+    }
+}
+
+/// A change in a page. A deletion has no version.
+pub(super) struct CopiedChange {
+    pub key: Bytes,
+    pub position: Position,
+    pub version: Option<Version>,
+}
+
+/// A decoded page. Its keys and values are slices of the encoded one.
+pub(super) struct Page {
+    pub span: Span,
+    pub cursor: CopyCursor,
+    pub changes: Vec<CopiedChange>,
+    pub next: CopyCursor,
+}
+
+impl Page {
+    pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        const WHAT: &str = "a page of a copy";
+        let mut decoder = Decoder::new(without_checksum(bytes, WHAT)?);
+        decoder.format(WHAT, VERSION)?;
+        let span = decoder.span(WHAT)?;
+        let cursor = CopyCursor::decode(decoder.bytes(WHAT)?)?;
+        let mut changes = Vec::new();
+        loop {
+            let is_put = match decoder.byte(WHAT)? {
+                TAG_END => break,
+                tag @ (TAG_PUT | TAG_DELETE) => tag == TAG_PUT,
+                tag => return Err(DecodeError::UnknownTag { what: WHAT, tag }),
+            };
+            let (key, position) = (decoder.bytes("key")?, Position::take(&mut decoder, "revision")?);
+            let version = is_put.then(|| take_version(&mut decoder, position)).transpose()?;
+            changes.push(CopiedChange { key, position, version });
+        }
+        Ok(Self { span, cursor, changes, next: CopyCursor::decode(decoder.rest())? })
+    }
+}
+
+fn take_version(decoder: &mut Decoder, position: Position) -> Result<Version, DecodeError> {
+    Ok(Version {
+        position,
+        create_revision: decoder.signed("create revision")?,
+        version: decoder.signed("version")?,
+        lease: decoder.signed("lease")?,
+        value: decoder.bytes("value")?,
+    })
+}
+
+/// A reader whose forward scans leave the engine's cache to the clients.
+struct Uncached<'r, R>(&'r R);
+
+impl<R: Reader> Reader for Uncached<'_, R> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.0.get(space, key)
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Entry, KvError>> {
+        assert_eq!(direction, Direction::Forward, "expected a forward scan");
+        self.0.scan_uncached(space, span)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{
+        kv::MemoryKv,
+        mvcc::{DeleteRequest, Events, KeyRange, Operation, PutRequest, Store},
+    };
+
+    /// A store that has applied puts, a deletion and a compaction to `spans`.
+    fn store(spans: &[Span]) -> Store<MemoryKv> {
+        let mut store = Store::open(MemoryKv::new()).unwrap();
+        let put = |key: &'static str| Operation::Put(PutRequest { key: key.into(), ..PutRequest::default() });
+        let delete = Operation::Delete(DeleteRequest { range: KeyRange::key("a"), prev_kv: false });
+        for (operation, index) in [put("a"), put("b"), put("b"), put("c"), delete, put("b")].iter().zip(1..) {
+            store.apply_parts(index, operation, None, spans, Events::Skip).unwrap();
+        }
+        store.apply(7, &Operation::Compact { revision: 5 }, Events::Skip).unwrap();
+        store.flush().unwrap();
+        store
+    }
+
+    proptest! {
+        // Guarantee (hostile): Arbitrary bytes in a page of a copy never cause a panic.
+        /// This holds even if the checksum is right, and a refused page changes nothing.
+        #[test]
+        fn changed_pages_do_no_harm(changed in 0..2, at: prop::sample::Index, byte: u8, bytes: Vec<u8>) {
+            let (source, mut store) = (store(&[Span::ALL]).view(), store(&[]));
+            let mut cursor = CopyCursor::new(5);
+            for _ in 0..changed {
+                let page = source.copy_page(&Span::ALL, &cursor, 7, 1_000).unwrap();
+                cursor = store.import_page(&Span::ALL, &cursor, &page).unwrap();
+                store.flush().unwrap();
+            }
+            let page = source.copy_page(&Span::ALL, &cursor, 7, 1_000).unwrap();
+            let mut page = without_checksum(&page, "").unwrap().to_vec();
+            *at.get_mut(&mut page) = byte;
+            let before = store.view().hash();
+            if let Err(error) = store.import_page(&Span::ALL, &cursor, &with_checksum(page)) {
+                store.flush().unwrap();
+                prop_assert!(!error.is_fatal());
+                prop_assert_eq!(store.view().hash(), before);
+            }
+            prop_assert!(store.import_page(&Span::ALL, &cursor, &bytes.clone().into()).is_err());
+            if let Ok(cursor) = CopyCursor::decode(bytes.into()) {
+                let page = source.copy_page(&Span::ALL, &cursor, 7, 1_000);
+                prop_assert!(!page.is_err_and(|error| error.is_fatal()));
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Takes the pages of a copy (`copy.rs`) into a store that applies other spans meanwhile.
+//!
+//! # How it works
+//! Each change is written as if the store had applied it at its revision. If the store's sweep has
+//! passed that position, the change is also swept at once: it only replaces the key's entry in
+//! `Current`. Otherwise it goes into the log of changes, where the sweep will find it. So the
+//! receiver may compact and sweep during a copy, and nothing is left behind.
+//!
+//! A change whose previous version is compacted points to [`COMPACTED_VERSION`].
+//!
+//! A key is attached to its lease even if the store has revoked that lease since. The deletion of
+//! the key is then among the further changes, and detaches it.
+//!
+//! # What is checked
+//! A page has a checksum, and names its span and its cursor, so a repeated or foreign one is
+//! refused. Its changes must be in order, in the span, and not newer than the store. Each version
+//! must follow the one before it.
+
+use bytes::Bytes;
+
+use super::{
+    CopyCursor, Revision, Store, StoreError,
+    check::check_key,
+    copy::{CopiedChange, Page, Place},
+    import::COMPACTED_VERSION,
+    record::{LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
+    state::REVISION_MAX,
+    versions::{expand_key, supersede},
+};
+use crate::kv::{Direction, Kv, Reader as _, Space, Span};
+
+impl<K: Kv> Store<K> {
+    /// Imports the page of `span` that [`View::copy_page`](super::View::copy_page) gave for
+    /// `cursor`, and returns the next cursor. It does not flush, so the owner can store that cursor
+    /// in the same batch. The span must be neither read nor applied to, until
+    /// [`CopyCursor::complete_up_to`] is the store's revision.
+    ///
+    /// # Errors
+    /// [`StoreError::Snapshot`] for a page that is refused and has changed nothing, or a fatal
+    /// error of the engine.
+    pub fn import_page(
+        &mut self,
+        span: &Span,
+        cursor: &CopyCursor,
+        page: &Bytes,
+    ) -> Result<CopyCursor, StoreError> {
+        let page = Page::decode(page).map_err(|error| StoreError::Snapshot(error.to_string()))?;
+        if (&page.span, &page.cursor) != (span, cursor) {
+            return Err(refused("the page that was asked for", "another one"));
+        }
+        self.check_page(&page)?;
+        if cursor.next_key().is_some_and(Bytes::is_empty) {
+            let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()
+                || self.overlay.first(Space::Current, span.clone(), Direction::Forward)?.is_some();
+            if is_used {
+                return Err(refused("an empty span at the start of a copy", "keys in it"));
+            }
+            self.record_base(span, cursor.base)?;
+        }
+        // The first pages only add keys to an empty span, so they cannot fail halfway.
+        let adds_keys = cursor.next_key().is_some();
+        self.overlay.begin(!adds_keys);
+        let mut created_or_deleted = Vec::new();
+        for change in page.changes {
+            // The key is a slice of the page. A copy lets that be freed.
+            let change = CopiedChange { key: Bytes::copy_from_slice(&change.key), ..change };
+            let previous = if adds_keys { None } else { self.previous_of(&change, cursor.base)? };
+            if previous.is_some() != change.version.is_some() {
+                created_or_deleted.push((change.key.clone(), change.version.is_some()));
+            }
+            self.write_change(change, previous);
+        }
+        self.overlay.begin(false);
+        self.counts.update(&mut self.overlay, &created_or_deleted)?;
+        // The page may have added changes to a position that is swept in part.
+        self.sweep_from = None;
+        Ok(page.next)
+    }
+
+    /// Checks everything that does not depend on the store's keys.
+    fn check_page(&self, page: &Page) -> Result<(), StoreError> {
+        let Page { span, cursor, changes, next } = page;
+        let (base, compacted) = (cursor.base, self.state.compacted);
+        if base > compacted {
+            return Err(refused(&format!("a copy from revision {compacted} or before"), &base.to_string()));
+        }
+        let last = match cursor.next {
+            Place::Key(_) => Place::before(base),
+            Place::Change(..) => Place::before(self.state.revision + 1),
+        };
+        if next.base != base || next.next < cursor.next || next.next > last {
+            return Err(refused("a page that ends within the store's revisions", "another end"));
+        }
+        let mut before = None;
+        for CopiedChange { key, position, version } in changes {
+            let (place, revisions) = match cursor.next {
+                Place::Key(_) if version.is_some() => (Place::Key(key.clone()), 2..base),
+                Place::Key(_) => return Err(refused("a version", "a deletion")),
+                Place::Change(..) => (place_of(*position, key), 2..REVISION_MAX),
+            };
+            let is_sound = span.contains(key)
+                && check_key(key).is_ok()
+                && revisions.contains(&position.main)
+                && version.as_ref().is_none_or(|version| (1..REVISION_MAX).contains(&version.version))
+                && (&cursor.next..&next.next).contains(&&place)
+                && before.is_none_or(|before| before < place);
+            if !is_sound {
+                return Err(refused("the changes of the span in order", &describe(key, *position)));
+            }
+            before = Some(place);
+        }
+        Ok(())
+    }
+
+    /// The version that a change supersedes, decoded and as it is in `Current`. If the change does
+    /// not follow it, the page is rolled back.
+    fn previous_of(
+        &mut self,
+        change: &CopiedChange,
+        base: Revision,
+    ) -> Result<Option<(Version, Bytes)>, StoreError> {
+        let CopiedChange { key, position, version } = change;
+        let mut previous = None;
+        if let Some(value) = self.overlay.newest(key, true)? {
+            match self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))? {
+                Some(deletion) => expand_key(&mut self.overlay, &self.state, key, value, deletion)?,
+                None => {
+                    let decoded = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
+                    previous = Some((decoded, value));
+                }
+            }
+        }
+        let number = version.as_ref().map(|version| version.version);
+        let follows = match &previous {
+            Some((previous, _)) => {
+                previous.position < *position && number.is_none_or(|number| number == previous.version + 1)
+            }
+            // The version before a change at the base is compacted.
+            None => number == Some(1) || position.main == base,
+        };
+        if !follows {
+            self.overlay.rollback();
+            return Err(refused("the next version of a key", &describe(key, *position)));
+        }
+        Ok(previous)
+    }
+
+    fn write_change(&mut self, change: CopiedChange, previous: Option<(Version, Bytes)>) {
+        let CopiedChange { key, position, version } = change;
+        let (overlay, state) = (&mut self.overlay, &self.state);
+        let detached = previous.as_ref().map_or(0, |(previous, _)| previous.lease);
+        let attached = version.as_ref().map_or(0, |version| version.lease);
+        if detached != attached && detached != 0 {
+            overlay.remove(Space::LeaseKey, attachment_key(detached, &key));
+        }
+        if detached != attached && attached != 0 {
+            overlay.put(Space::LeaseKey, attachment_key(attached, &key), Bytes::new());
+        }
+        if state.is_swept(position) {
+            return match version {
+                Some(version) => overlay.put(Space::Current, key, version.encode_current()),
+                None => overlay.remove(Space::Current, key),
+            };
+        }
+        // The sweep leaves the changes at the compacted revision, but not the versions before it.
+        let pointer = previous
+            .filter(|(previous, _)| position >= state.swept || previous.position.main == position.main)
+            .map_or(COMPACTED_VERSION, |(previous, value)| supersede(overlay, state, &previous, value));
+        if version.as_ref().is_none_or(Version::leaves_milestone) {
+            overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
+        }
+        let Some(version) = version else {
+            let log_key = LoggedChange::expanded_log_key(position, &key);
+            overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
+            return overlay.remove(Space::Current, key);
+        };
+        let pointer = Some(pointer).filter(|_| version.version > 1);
+        let put = LoggedChange::encode_put(&mut overlay.arena, pointer, &key, &version);
+        overlay.put(Space::Current, put.current.0, put.current.1);
+        overlay.put(Space::Log, put.logged.0, put.logged.1);
+    }
+}
+
+fn place_of(position: Position, key: &[u8]) -> Place {
+    Place::Change(position.main, [&position.sub.to_be_bytes(), key].concat().into())
+}
+
+fn describe(key: &[u8], Position { main, sub }: Position) -> String {
+    format!("a change of \"{}\" at revision {main}, sub revision {sub}", key.escape_ascii())
+}
+
+fn refused(expected: &str, found: &str) -> StoreError {
+    StoreError::Snapshot(format!("expected {expected}, found {found}"))
+}

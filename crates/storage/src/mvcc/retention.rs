@@ -1,0 +1,107 @@
+//! The history that a store still has below its compacted revision.
+//!
+//! Clients see a compaction at once. Other members of a divided keyspace may be a little behind, or
+//! in the middle of a long copy, so they can read a span for as long as the sweep has left it
+//! alone. [`Store::hold_sweep`] makes the sweep wait for them.
+//!
+//! A span that was copied to this store has no history below the base of its copy. If the store's
+//! own history is older than that, the span and its base are recorded in `Meta`.
+
+use bytes::Bytes;
+
+use super::{
+    Revision, Store, StoreError, View,
+    encoding::{Decoder, put_signed, put_span},
+    record::damaged,
+    versions::is_missing,
+};
+use crate::kv::{Kv, Reader, Space, Span};
+
+/// The `Meta` key of the bases of copied spans.
+const BASES_KEY: Bytes = Bytes::from_static(&[3]);
+
+impl<K: Kv> Store<K> {
+    /// Keeps the history as if it were compacted at `revision`, as far as it is still there: the
+    /// changes from that revision on, and the previous versions of the later ones. `None` releases
+    /// the hold of `holder`. The lowest hold counts. Holds do not survive a restart.
+    pub fn hold_sweep(&mut self, holder: &'static str, revision: Option<Revision>) {
+        match revision {
+            Some(revision) => self.sweep_holds.insert(holder, revision),
+            None => self.sweep_holds.remove(holder),
+        };
+        self.overlay.keeps_compacted = !self.sweep_holds.is_empty();
+    }
+
+    /// Whether a hold keeps compacted versions. [`Store::compact_step`] is then done early, and has
+    /// more to do once the hold is raised or released.
+    pub fn is_sweep_held(&self) -> bool {
+        self.sweep_end() <= self.state.compacted
+    }
+
+    /// The first revision that the sweep must not visit.
+    pub(super) fn sweep_end(&self) -> Revision {
+        // A revision that is swept in part is of no use to anybody.
+        let hold = self.sweep_holds.values().min().map(|hold| self.state.oldest().max(*hold));
+        hold.filter(|hold| *hold < self.state.compacted).unwrap_or(self.state.compacted + 1)
+    }
+
+    /// Records that `span` has no history below `base`.
+    pub(super) fn record_base(&mut self, span: &Span, base: Revision) -> Result<(), StoreError> {
+        let mut bases = bases(&self.overlay)?;
+        bases.retain(|(known, _)| !span.covers(known));
+        bases.push((span.clone(), base));
+        let mut out = Vec::new();
+        for (span, base) in bases.iter().filter(|(_, base)| *base > self.state.oldest()) {
+            put_span(&mut out, span);
+            put_signed(&mut out, *base);
+        }
+        if out.is_empty() {
+            self.overlay.remove(Space::Meta, BASES_KEY);
+        } else {
+            self.overlay.put(Space::Meta, BASES_KEY, out.into());
+        }
+        Ok(())
+    }
+}
+
+impl<S: Reader> View<S> {
+    /// The oldest revision from which `span` can be copied and its history read. It is the
+    /// compacted revision, or a lower one while the sweep is behind.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn oldest_revision(&self, span: &Span) -> Result<Revision, StoreError> {
+        let oldest = self.state.oldest();
+        if oldest == self.state.compacted {
+            return Ok(oldest);
+        }
+        let bases = bases(&self.snapshot)?.into_iter().filter(|(copied, _)| copied.overlaps(span));
+        Ok(bases.map(|(_, base)| base).fold(oldest, Revision::max))
+    }
+
+    /// Runs `read`, which needs the history of `span` from `from` on. It gets the oldest revision.
+    pub(super) fn read_retained<T>(
+        &self,
+        span: &Span,
+        from: Revision,
+        read: impl FnOnce(Revision) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let (oldest, compacted) = (self.oldest_revision(span)?, self.state.compacted);
+        let gone = StoreError::Compacted { requested: from, compacted };
+        if from < oldest {
+            return Err(gone);
+        }
+        // Without a hold, a range tombstone drops compacted versions ahead of the sweep.
+        read(oldest).map_err(|error| if from < compacted && is_missing(&error) { gone } else { error })
+    }
+}
+
+fn bases(reader: &impl Reader) -> Result<Vec<(Span, Revision)>, StoreError> {
+    let mut decoder = Decoder::new(reader.get(Space::Meta, &BASES_KEY)?.unwrap_or_default());
+    let mut bases = Vec::new();
+    while !decoder.is_empty() {
+        let span = decoder.span("copied span").map_err(damaged(Space::Meta))?;
+        bases.push((span, decoder.signed("base of a copy").map_err(damaged(Space::Meta))?));
+    }
+    Ok(bases)
+}
