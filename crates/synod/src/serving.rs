@@ -134,6 +134,7 @@ pub async fn start_with(
     }
     let mut member = MemberOptions::default();
     member.peer_tls = peer_options(config)?;
+    member.zone.clone_from(&config.zone);
     member.peer_sockets = sockets::for_peers(config);
     member.votes.replace_after = config.replace_voter_after;
     member.retained_entries_max = Some(config.retained_entries);

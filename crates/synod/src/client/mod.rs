@@ -37,6 +37,7 @@ use synod_server::proto::etcdserverpb::kv_client::KvClient;
 use synod_server::proto::etcdserverpb::lease_client::LeaseClient;
 use synod_server::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use synod_server::proto::etcdserverpb::watch_client::WatchClient;
+use synod_server::proto::shards::shards_client::ShardsClient;
 use tokio::time::Instant;
 use tonic::{Code, Response, Status};
 
@@ -354,4 +355,8 @@ pub fn auth(channel: Channel) -> AuthClient<Channel> {
 
 pub fn maintenance(channel: Channel) -> MaintenanceClient<Channel> {
     MaintenanceClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
+}
+
+pub fn shards(channel: Channel) -> ShardsClient<Channel> {
+    ShardsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }

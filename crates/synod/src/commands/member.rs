@@ -8,7 +8,7 @@ use synod_server::proto::etcdserverpb::{
 };
 use tonic::Status;
 
-use super::{Context, block_on};
+use super::{Context, block_on, shard};
 use crate::cli::example;
 use crate::client::{self, Repeat};
 use crate::failure::{Exit, Failure};
@@ -50,7 +50,7 @@ enum Action {
         #[arg(long)]
         learner: bool,
     },
-    /// Remove a member permanently
+    /// Remove a member permanently. Its shards move to other members first
     #[command(before_help = example("member remove ac7c97ef0ec193b0"))]
     Remove {
         /// The ID of the member, in hexadecimal
@@ -112,6 +112,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             }
         }
         Action::Remove { id } => {
+            block_on(shard::evacuate(&context.client_options()?, id))?;
             let answer = change!(member_remove, MemberRemoveRequest { id });
             printer.print(&MembersChanged::of(id, "removed from", answer.header, answer.members))?;
         }

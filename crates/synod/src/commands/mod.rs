@@ -41,6 +41,7 @@ mod put;
 mod role;
 mod serve;
 mod session;
+mod shard;
 mod snapshot;
 pub mod status;
 mod txn;
@@ -156,6 +157,8 @@ pub enum Command {
     Snapshot(snapshot::Command),
     /// List, add, update, promote or remove members
     Member(member::Arguments),
+    /// Divide the keys among the members, for more room and more writes
+    Shard(shard::Arguments),
     /// Transfer leadership to another member
     MoveLeader(move_leader::Arguments),
     /// Copy keys to another cluster, and keep copying their changes
@@ -228,6 +231,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Auth(command) => auth::run(&context, &command),
         Command::Snapshot(command) => snapshot::run(&context, &command),
         Command::Member(arguments) => member::run(&context, arguments),
+        Command::Shard(arguments) => shard::run(&context, &arguments),
         Command::Gateway(command) => gateway::run(&context, &command),
         Command::GrpcProxy(command) => grpc_proxy::run(&context, &command),
         Command::Endpoint(arguments) => endpoint::run(&context, &arguments),

@@ -186,6 +186,11 @@ const MEMBER: &[Flag] = &[
          are then ignored.",
     ),
     value("name", "default", "The name of this member, which must be unique in the cluster."),
+    value(
+        "zone",
+        "",
+        "The rack, room or data centre of this member. The copies of a shard go to different zones.",
+    ),
     value("data-dir", "<name>.etcd", "The directory for this member's data."),
     value("wal-dir", "", "A separate directory for the write-ahead log, such as one on its own disk."),
     value(

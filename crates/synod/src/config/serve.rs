@@ -32,6 +32,8 @@ const REQUEST_BYTES_MAX: u32 = 16 << 20;
 const REQUEST_HEADERS_BYTES: u32 = 64 << 10;
 /// The shortest interval of progress notifications, as in etcd.
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The longest name of a zone. The shard map has one for each member.
+const ZONE_BYTES_MAX: usize = 128;
 /// The costs that a password can be hashed with.
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 /// The longest election timeout, as in etcd.
@@ -50,6 +52,8 @@ pub struct Loaded {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServeConfig {
     pub name: String,
+    /// The group of members that may fail together with this one; empty if it is not known.
+    pub zone: String,
     /// Derived from its peer URLs and the token; see [`cluster`].
     pub member_id: u64,
     /// Derived from the initial members and the token.
@@ -190,6 +194,7 @@ impl ServeConfig {
             log: read.log()?,
             has_extensive_metrics: read.has_extensive_metrics(),
             name,
+            zone: read.zone()?,
             data_dir,
             wal_dir: read.path("wal-dir"),
             listen_client_urls,
@@ -256,6 +261,16 @@ impl Reader<'_> {
             return Err(setting.expected("a name without commas, = and control characters"));
         }
         Ok(setting.value)
+    }
+
+    fn zone(&self) -> Result<String, ConfigError> {
+        let setting = self.setting("zone");
+        let zone = trim_quotes(&setting.value);
+        if zone.len() > ZONE_BYTES_MAX || zone.chars().any(char::is_control) {
+            let expected = format!("a name of at most {ZONE_BYTES_MAX} bytes without control characters");
+            return Err(setting.expected(expected));
+        }
+        Ok(zone.to_owned())
     }
 
     fn data_dir(&self, name: &str) -> Result<PathBuf, ConfigError> {
