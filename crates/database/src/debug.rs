@@ -326,6 +326,7 @@ impl Debug for Done {
                 Some(ToNode::Send { to, messages }) => write!(f, "for {to}: {}", describe(messages).0),
                 Some(ToNode::Observers { observers, .. }) => write!(f, "{} observers", observers.len()),
                 Some(ToNode::Settle(_)) => f.write_str("settle shards"),
+                Some(ToNode::Awaits(index)) => write!(f, "a call waits for {index:?}"),
                 Some(ToNode::Decided { decided, .. }) => {
                     write!(f, "decided {}", operation(&decided.operation))
                 }

@@ -87,6 +87,12 @@ impl Node {
         self.groups.values_mut().for_each(|group| group.set_vote_config(config));
     }
 
+    /// Sets how long entries may wait for company on their way to an observer for which nobody
+    /// waits, in a cluster of more than five members. By default they do not wait.
+    pub fn set_observer_delay(&mut self, delay: std::time::Duration) {
+        self.groups.values_mut().for_each(|group| group.set_observer_delay(delay));
+    }
+
     fn start(&mut self, cx: &Context<'_>, saved: Vec<Write>, fx: &mut Effects<'_, Node>) {
         let mut by_group: BTreeMap<GroupId, Vec<_>> = BTreeMap::new();
         for write in saved {

@@ -57,6 +57,8 @@ pub(crate) enum ToNode {
     },
     /// Propose this as the leader.
     Settle(Settlement),
+    /// A call waits for this entry, which the leader may be holding back.
+    Awaits(Index),
     /// Replace a pending proposal.
     Decided {
         sequence: u64,
@@ -91,6 +93,7 @@ variants!(ToNode {
     2 => Settle(settlement),
     3 => Decided { sequence, caller, decided },
     7 => Observers { version, observers },
+    20 => Awaits(index),
 });
 record!(Status { tick, truncation, unavailable, skips_validation });
 

@@ -73,9 +73,15 @@ impl Group {
             return false;
         };
         self.inquiries.push(Inquiry { envelope, action, since: cx.now, round: self.raft.round() + 1 });
-        self.request_raft(RaftRequest::Untracked, raft::Command::ReadIndex);
+        self.poll_members();
         self.arm_resend_timer(fx);
         true
+    }
+
+    /// Begins a round of heartbeats that goes to all members.
+    fn poll_members(&mut self) {
+        self.raft.poll_all_members();
+        self.request_raft(RaftRequest::Untracked, raft::Command::ReadIndex);
     }
 
     /// Proposes the changes whose members have answered or were waited for long enough.
@@ -198,7 +204,7 @@ impl Group {
     /// Repeats the round of heartbeats, if a change waits for that.
     pub(super) fn repeat_inquiries(&mut self, fx: &mut Fx<'_, '_>) {
         if self.awaits_majority || !self.inquiries.is_empty() {
-            self.request_raft(RaftRequest::Untracked, raft::Command::ReadIndex);
+            self.poll_members();
             self.arm_resend_timer(fx);
         }
     }

@@ -231,6 +231,10 @@ impl Group {
         &self.raft
     }
 
+    pub(crate) fn set_observer_delay(&mut self, delay: Duration) {
+        self.raft.set_learner_delay(delay);
+    }
+
     /// The leader that this node knows of.
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
@@ -325,6 +329,10 @@ impl Group {
             Message::Forward { group: ROUTER, envelopes } => self.receive_routed(from, envelopes, fx),
             // Otherwise the message is dropped. Its sender sends it again when it knows the leader.
             Message::Forward { envelopes, .. } if self.role == Role::Leader => {
+                // Somebody waits at the sender. A message without proposals says only that.
+                if self.raft.expedite(from) && envelopes.is_empty() {
+                    self.request_raft(RaftRequest::Untracked, raft::Command::Wake);
+                }
                 self.propose_forwarded(cx, from, envelopes, fx);
             }
             Message::Forward { .. } => fx.note("forward to a node that does not lead", 1),

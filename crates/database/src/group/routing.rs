@@ -10,7 +10,7 @@ use crate::auth::{AuthChange, AuthError, Caller};
 use crate::proposal::{Change, Envelope};
 use crate::routing::{ROUTER, Status, ToNode, ToReplica, carrier};
 use crate::shard_map::{ShardChange, ShardError};
-use crate::{GroupTimer, Timer};
+use crate::{GroupTimer, Message, Timer};
 
 impl Group {
     /// Whether the keyspace is divided, as far as the replica has said.
@@ -33,6 +33,12 @@ impl Group {
             ToNode::Settle(_) => {}
             ToNode::Observers { version, observers } => {
                 (self.votes.version, self.votes.observers) = (version, observers)
+            }
+            ToNode::Awaits(index) => {
+                let is_observer = self.raft.configuration().learners.contains(&self.me);
+                if let Some(leader) = self.leader.filter(|_| is_observer && self.raft.last_index() < index) {
+                    fx.send(leader, Message::Forward { group: self.group, envelopes: Vec::new() });
+                }
             }
             ToNode::Decided { sequence, caller, decided } => {
                 let change = Change::Auth(caller, AuthChange::Decided(decided));

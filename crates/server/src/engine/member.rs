@@ -42,6 +42,8 @@ const PERSIST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Heartbeats of a leader at rest within an election timeout. They are few because each wakes every
 /// member, and a broken connection reveals most crashes anyway.
 const HEARTBEATS_AT_REST: u32 = 4;
+/// How long entries wait for company on their way to an observer for which nobody waits.
+const OBSERVER_DELAY: Duration = Duration::from_millis(10);
 /// The wait before a member's name and URLs are published again.
 const PUBLISH_RETRY: Duration = Duration::from_millis(500);
 
@@ -334,6 +336,7 @@ fn create_node(
     let groups = vec![(group, GroupConfig::new(raft), boot)];
     let mut node = Node::new(NodeConfig { me: NodeId(config.member_id), groups });
     node.remember(group, replica.remembered());
+    node.set_observer_delay(OBSERVER_DELAY);
     Ok(node)
 }
 

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use synod_database::routing::ROUTER;
 use synod_database::{GroupId, Message, raft, wire};
 use synod_machine::{NodeId, SendId};
 use synod_transport::Transport;
@@ -139,7 +140,9 @@ impl Outbox {
 
     /// Must see every message that a peer sends.
     pub fn received(&mut self, from: NodeId, message: &Message) {
-        if let Message::Forward { group, .. } = message {
+        if let Message::Forward { group, .. } = message
+            && *group != ROUTER
+        {
             self.peers.entry(from).or_default().groups.entry(*group).or_default().is_waiting = true;
         }
     }

@@ -39,6 +39,8 @@ pub(super) struct Calls {
     open: BTreeMap<u64, Call>,
     /// Requests of other members, by the entry that they wait for and their arrival.
     parked: BTreeMap<(Index, u64), Parked>,
+    /// The last entry for which the node was told that a request waits.
+    awaited: Index,
     /// Messages of this member to itself.
     local: VecDeque<ShardMessage>,
     /// Encoded messages that leave at the end of the job, in frames.
@@ -167,6 +169,12 @@ impl<K: Kv> Replica<K> {
             } else {
                 break;
             }
+        }
+        let calls = &mut self.sharding.calls;
+        if let Some(&(index, _)) = calls.parked.keys().next_back().filter(|(index, _)| *index > calls.awaited)
+        {
+            calls.awaited = index;
+            out.done(ToNode::Awaits(index).into_done());
         }
         for (to, frames) in std::mem::take(&mut self.sharding.calls.outgoing) {
             frames

@@ -6,7 +6,9 @@ use core::time::Duration;
 
 use synod_machine::{Context, Mono, NodeId, RequestId};
 
+use super::learner_delay::DelayedEntries;
 use super::read::PendingRead;
+use super::read_rounds::ReadRounds;
 use super::{Event, Fx, Index, Job, Message, Mode, Payload, Progress, Raft, Refusal, State, Timer};
 
 /// The state that only a leader has.
@@ -30,6 +32,8 @@ pub(super) struct Leader {
     pub lease_void: bool,
     /// Reads that wait for a round.
     pub reads: VecDeque<PendingRead>,
+    pub read_rounds: ReadRounds,
+    pub delayed: DelayedEntries,
     /// The request for the configuration change in progress.
     pub change: Option<RequestId>,
     /// The last index at the last heartbeat, to see whether the log has grown since.
@@ -54,6 +58,8 @@ impl Raft {
             confirmed: (0, None),
             lease_void: false,
             reads: VecDeque::new(),
+            read_rounds: ReadRounds::default(),
+            delayed: DelayedEntries::default(),
             change: None,
             last_at_heartbeat: Index(0),
             patience: BTreeMap::new(),
@@ -134,6 +140,15 @@ impl Raft {
 
     /// Starts a round of heartbeats. A node that answers had not left this term.
     pub(super) fn start_round(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        self.start_round_among(cx, |_| true, fx);
+    }
+
+    pub(super) fn start_round_among(
+        &mut self,
+        cx: &Context<'_>,
+        is_asked: impl Fn(NodeId) -> bool,
+        fx: &mut Fx,
+    ) {
         let (term, commit, now) = (self.term, self.commit, cx.now);
         let Some(leader) = self.as_leader_mut() else { return };
         leader.round += 1;
@@ -148,6 +163,7 @@ impl Raft {
         let heartbeats: Vec<_> = leader
             .progress
             .iter_mut()
+            .filter(|(peer, _)| is_asked(**peer))
             .map(|(peer, progress)| {
                 let commit = commit.min(progress.matched);
                 progress.commit_told = progress.commit_told.max(commit);
@@ -194,6 +210,9 @@ impl Raft {
                 leader.open_rounds.pop_front();
             }
             leader.confirmed = (round, sent);
+            if self.leads_large_group() {
+                self.note_quickest(round);
+            }
         }
         self.serve_reads(cx, fx);
     }

@@ -26,6 +26,7 @@
 //! - **A linearizable read** needs a round of heartbeats or a lease (thesis, section 6.4):
 //!   `read.rs`. **Leadership can be transferred** (section 3.10): `transfer.rs`. **An idle group
 //!   can stop its heartbeats**: `quiescence.rs`.
+//! - **A leader of more than five members saves messages**: `read_rounds.rs`, `learner_delay.rs`.
 //!
 //! `log.rs` is the log in memory, `progress.rs` a leader's view of each follower, `wire.rs` the
 //! binary format, `invariants.rs` the guarantees below as functions, and `checks.rs` the part of
@@ -141,12 +142,14 @@ mod election;
 mod follower;
 pub mod invariants;
 mod leader;
+mod learner_delay;
 mod log;
 mod membership;
 mod message;
 mod progress;
 mod quiescence;
 mod read;
+mod read_rounds;
 mod replication;
 mod restore;
 mod snapshot;
@@ -204,6 +207,7 @@ pub struct Raft {
     base_ticket: Ticket,
     pending_forget: Option<PendingForget>,
     contradiction: Option<Contradiction>,
+    learner_delay: core::time::Duration,
 }
 
 /// Writes before `before` may be forgotten once the write `after` is durable.
@@ -255,6 +259,7 @@ impl Raft {
             base_ticket: Ticket(0),
             pending_forget: None,
             contradiction: None,
+            learner_delay: core::time::Duration::ZERO,
         }
     }
 
@@ -447,11 +452,18 @@ impl Raft {
             Command::ReadIndex => self.read(cx, id, fx),
             Command::Wake => {
                 self.wake(cx, fx);
+                if self.delays_entries() {
+                    self.broadcast_appends(cx, fx);
+                }
                 fx.reply(id, Reply::Completed);
             }
             Command::Transfer(target) => self.transfer(cx, id, target, fx),
             Command::Configure { voters, learners } => self.configure(cx, id, voters, learners, fx),
-            Command::Compact(point) => self.compact(id, &point, fx),
+            Command::Compact(point) => {
+                // Otherwise a learner might need a snapshot for entries that were held back.
+                self.release_entries(cx, fx);
+                self.compact(id, &point, fx);
+            }
         }
     }
 
@@ -461,7 +473,9 @@ impl Raft {
             Timer::Heartbeat => self.on_heartbeat_timer(cx, fx),
             Timer::CheckQuorum => self.on_check_quorum_timer(cx, fx),
             Timer::Transfer => self.on_transfer_timer(fx),
+            Timer::Retry(peer) if peer == self.me => self.release_entries(cx, fx),
             Timer::Retry(peer) => self.on_retry_timer(cx, peer, fx),
+            Timer::Read if self.is_leader() => self.on_read_round_timer(cx, fx),
             Timer::Read => self.on_read_timer(fx),
         }
     }

@@ -44,6 +44,10 @@ enum Reader {
 }
 
 impl PendingRead {
+    pub(super) fn is_forwarded(&self) -> bool {
+        matches!(self.reader, Reader::Follower { .. })
+    }
+
     /// Refuses a client. A follower gets no answer, because it repeats its request to the next
     /// leader.
     pub(super) fn refuse(self, refusal: Refusal, fx: &mut Fx) {
@@ -146,7 +150,7 @@ impl Raft {
         let round = leader.round + 1;
         leader.reads.push_back(PendingRead { reader, index, round });
         if !is_round_open {
-            self.start_round(cx, fx);
+            self.start_read_round(cx, fx);
         }
     }
 
@@ -167,7 +171,7 @@ impl Raft {
             if waiting.round > confirmed || waiting.index > commit {
                 // The next round begins only when the current one is confirmed.
                 if waiting.round > leader.round && leader.round <= confirmed {
-                    self.start_round(cx, fx);
+                    self.start_read_round(cx, fx);
                 }
                 return;
             }
@@ -195,6 +199,9 @@ impl Raft {
     pub(super) fn on_read_request(&mut self, cx: &Context<'_>, from: NodeId, token: u64, fx: &mut Fx) {
         self.wake(cx, fx);
         if self.is_leader() {
+            if self.delays_entries() {
+                self.expedite_for_read(cx, from, fx);
+            }
             self.read_as_leader(cx, Reader::Follower { node: from, token }, fx);
         }
     }

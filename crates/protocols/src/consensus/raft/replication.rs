@@ -124,6 +124,9 @@ impl Raft {
     }
 
     pub(super) fn broadcast_appends(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        if self.delays_entries() {
+            self.delay_new_entries(fx);
+        }
         let Some(leader) = self.as_leader() else { return };
         // The vector stays empty in the usual case, where no follower has room or all have
         // everything.
@@ -145,6 +148,9 @@ impl Raft {
             if progress.next > self.log.last().index || !progress.has_room(&self.config) {
                 return;
             }
+            if self.is_delayed(peer, progress) {
+                return;
+            }
             let Progress { matched, next, .. } = *progress;
             assert!(matched < next, "expected to send {peer} entries after {matched}, found {next}");
             let index = next.previous();
@@ -163,7 +169,12 @@ impl Raft {
             let previous = EntryId { term, index };
             let (term, commit) = (self.term, self.commit);
             self.send(peer, Message::Append { term, previous, entries, commit }, fx);
-            let Some(progress) = self.progress_mut(peer) else { return };
+            let is_complete = last == self.log.last().index;
+            let Some(leader) = self.as_leader_mut() else { return };
+            if is_complete {
+                leader.delayed.awaited.remove(&peer);
+            }
+            let Some(progress) = leader.progress.get_mut(&peer) else { return };
             progress.sent(last, bytes, cx.now);
             progress.commit_told = progress.commit_told.max(commit.min(last));
             self.arm_retry(peer, fx);

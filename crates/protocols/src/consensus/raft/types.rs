@@ -299,9 +299,10 @@ pub enum Timer {
     CheckQuorum,
     /// A transfer of leadership took too long.
     Transfer,
-    /// An append or a chunk sent to this peer may be lost.
+    /// An append or a chunk sent to this peer may be lost. With a leader's own id: the entries for
+    /// learners have waited long enough.
     Retry(NodeId),
-    /// The leader has not answered a forwarded read.
+    /// The leader has not answered a forwarded read. At a leader: a round for reads is due or late.
     Read,
 }
 

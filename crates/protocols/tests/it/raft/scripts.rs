@@ -33,6 +33,8 @@ impl Stage<Raft> for Replicas {
         "pieces_of",
         "spoil",
         "renew",
+        "delay_learners",
+        "expedite",
         "next_heartbeat",
         "remember",
         "disk",
@@ -107,6 +109,14 @@ impl Stage<Raft> for Replicas {
             "pieces_of" => stage.chunk_commands = args.at(0)?,
             "spoil" => stage.replica(args.at(0)?).spoils_next = true,
             "renew" => cluster.call(args.at(0)?, |raft, _, fx| raft.renew(fx)),
+            "delay_learners" => {
+                let delay = args.at(1)?;
+                cluster.call(args.at(0)?, |raft, _, _| raft.set_learner_delay(delay));
+            }
+            "expedite" => {
+                let member = args.at(1)?;
+                cluster.call(args.at(0)?, |raft, _, _| _ = raft.expedite(member));
+            }
             "next_heartbeat" => {
                 let (id, now) = (args.at(0)?, cluster.now);
                 let deadline = cluster.node(id).timers.get(&Timer::Heartbeat).ok_or("it is not armed")?;
@@ -165,6 +175,10 @@ fn campaign(cluster: &mut Cluster, id: NodeId) -> Outcome<()> {
 // `snapshot_of_two_leaders`).
 // Guarantee (raft): A follower that can catch up from the log is not sent a snapshot (script
 // `snapshot_needless`).
+// Guarantee (observers): A round for reads goes to a bare majority of the voters, and to all of
+// them when one is silent (script `read_rounds`).
+// Guarantee (observers): Entries wait on their way to an observer only while nobody waits there
+// (script `learner_delay`).
 #[test]
 fn scripts_read_as_they_did() {
     run_scripts::<Raft, Replicas>("raft/scripts", 15);
