@@ -15,7 +15,7 @@ use bytes::{Buf, BufMut, Bytes};
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::consensus::raft::{self, Index, Term};
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{KeyRange, Operation, StoreError};
+use synod_storage::mvcc::{CopyCursor, KeyRange, Operation, StoreError};
 
 /// A type with a binary form.
 pub trait Codec: Sized {
@@ -157,6 +157,10 @@ forms! {
     <K: Ord, V> for BTreeMap<K, V>:
         |map, out| put_all(map.iter(), out, |(key, value), out| { key.encode(out); value.encode(out) }),
         |bytes| take_all(bytes);
+
+    for CopyCursor:
+        |cursor, out| put_slice(&CopyCursor::encode(cursor), out),
+        |bytes| CopyCursor::decode(decode(bytes)?).ok();
 
     // These have encodings of their own, and take all remaining bytes without a copy.
     for Operation:

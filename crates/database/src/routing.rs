@@ -78,8 +78,12 @@ pub(crate) enum ToNode {
 pub(crate) struct Status {
     /// The interval of ticks.
     pub tick: std::time::Duration,
-    /// See [`ShardMap::truncation`](crate::shard_map::ShardMap::truncation).
+    /// The entry that divided the keyspace.
+    pub divided: Index,
+    /// The last entry that may leave the log: the shards allow it, and it is durable in the store.
     pub truncation: Index,
+    /// See [`ShardingConfig::log_bytes_max`](crate::ShardingConfig::log_bytes_max).
+    pub log_bytes_max: u64,
     /// The shards that take no changes, with their replicas that are in touch and all of them.
     pub unavailable: Vec<(Span, (u8, u8))>,
     /// A known bug: the leader takes decisions unchecked.
@@ -95,7 +99,7 @@ variants!(ToNode {
     7 => Observers { version, observers },
     20 => Awaits(index),
 });
-record!(Status { tick, truncation, unavailable, skips_validation });
+record!(Status { tick, divided, truncation, log_bytes_max, unavailable, skips_validation });
 
 impl ToReplica {
     pub fn into_job(self) -> Job {

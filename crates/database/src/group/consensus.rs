@@ -9,7 +9,7 @@ use synod_protocols::consensus::raft::{self, Raft, Role};
 
 use super::scope::{RaftOutput, RaftScope};
 use super::{Fx, Group, RaftRequest};
-use crate::{Event, Job, Refusal, Reply};
+use crate::{Event, Job, Level, Refusal, Reply};
 
 impl Group {
     /// Passes an input to Raft.
@@ -94,7 +94,12 @@ impl Group {
             }
             raft::Event::Restored(point) => {
                 self.committed = point.index;
-                self.set_applied(point.index);
+                // A snapshot of a divided keyspace brings the replica further.
+                self.set_applied(if self.level >= Level::SHARDS {
+                    self.applied.max(point.index)
+                } else {
+                    point.index
+                });
                 self.release_reads(cx, fx);
             }
             raft::Event::Configured(configuration) => fx.emit(Event::Configured { group, configuration }),

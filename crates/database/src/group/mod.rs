@@ -6,7 +6,7 @@
 //! - [`members`]: the configuration of consensus follows the replicated list of members;
 //! - [`votes`]: observers get the votes of silent members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
-//! - [`routing`] and [`validation`]: the work for a divided keyspace;
+//! - [`routing`], [`validation`] and [`truncation`]: the work for a divided keyspace;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
 //!
 //! The number of pending requests is limited ([`GroupConfig`]); further ones are refused at once.
@@ -23,6 +23,7 @@ mod reads;
 mod routing;
 mod scope;
 mod timers;
+mod truncation;
 mod validation;
 mod votes;
 
@@ -256,7 +257,11 @@ impl Group {
         // This passes the boot number to the replica. It comes before any entry, because a snapshot
         // may be installed first and answer clients of this boot.
         fx.work(Job::Apply { group: self.group, boot, entries: Vec::new() });
+        if self.level >= Level::SHARDS {
+            self.raft.keep_log_behind_state();
+        }
         self.step_raft(cx, Input::Start { saved }, fx);
+        self.committed = self.raft.commit();
     }
 
     /// Handles clients' commands. The proposals are sent together, and the reads share a read
@@ -380,9 +385,7 @@ impl Group {
     pub fn done(&mut self, cx: &Context<'_>, done: Done, fx: &mut Fx<'_, '_>) {
         match done {
             Done::Applied { applied, .. } => self.handle_applied(cx, applied, fx),
-            Done::Persisted { point, .. } => {
-                self.request_raft(RaftRequest::Untracked, raft::Command::Compact(point));
-            }
+            Done::Persisted { point, .. } => self.truncate(point.index),
             Done::Restored { leases, level, .. } => {
                 self.raise_level(level);
                 self.lessor.replace(leases, cx.now);
@@ -396,7 +399,10 @@ impl Group {
             Done::Snapshot { group: ROUTER, .. } => {
                 self.handle_routed(cx, ToNode::of(&done).expect("the replica has encoded it"), fx)
             }
-            Done::Snapshot { done, .. } => self.raft_inputs.push_back(Input::Done(done)),
+            Done::Snapshot { mut done, .. } => {
+                self.backdate(&mut done);
+                self.raft_inputs.push_back(Input::Done(done));
+            }
         }
         self.run_raft(cx, fx);
     }

@@ -28,7 +28,9 @@ impl Group {
         assert!(id.0 >= self.next_sequence, "command ids must grow: {} after {}", id.0, self.next_sequence);
         self.first_sequence.get_or_insert(id.0);
         self.next_sequence = id.0 + 1;
-        if self.proposals.len() >= self.config.proposals_max {
+        if self.proposals.len() >= self.config.proposals_max
+            || (self.is_log_full() && change.operation().is_some())
+        {
             fx.reply(id, Reply::Refused(Refusal::Overloaded));
             return;
         }

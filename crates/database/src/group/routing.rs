@@ -21,8 +21,11 @@ impl Group {
     pub(super) fn handle_routed(&mut self, cx: &Context<'_>, output: ToNode, fx: &mut Fx<'_, '_>) {
         match output {
             ToNode::Status(status) => {
-                if self.divided.replace(status).is_none() {
-                    self.tick(cx, fx);
+                let truncation = status.truncation;
+                match self.divided.replace(status) {
+                    Some(before) if before.truncation == truncation => {}
+                    Some(_) => self.truncate(truncation),
+                    None => self.tick(cx, fx),
                 }
             }
             ToNode::Send { to, messages } => fx.send(to, carrier(messages)),
@@ -69,6 +72,9 @@ impl Group {
         fx.arm(Timer::Shard(ROUTER, GroupTimer::Resend), tick..=tick);
         fx.work(ToReplica::Tick { leader: self.leader }.into_job());
         self.expire_reservations(cx);
+        if self.is_log_full() {
+            self.truncate(self.applied);
+        }
         self.run_raft(cx, fx);
     }
 

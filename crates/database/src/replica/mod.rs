@@ -293,7 +293,7 @@ impl<K: Kv> Replica<K> {
     /// When the engine fails. A replica that cannot write must stop.
     pub fn work(&mut self, job: Job, out: &mut Output<Node>) {
         match job {
-            Job::Apply { boot, entries, .. } => self.apply(boot, entries, out),
+            Job::Apply { boot, entries, .. } => self.apply_or_queue(boot, entries, out),
             Job::Read { group, id, query } if !self.can_answer(&query) => {
                 self.gather(id, query, group == ROUTER, out)
             }
@@ -327,11 +327,11 @@ impl<K: Kv> Replica<K> {
     /// Whether [`Replica::idle`] has something to do now.
     pub fn has_idle_work(&self) -> bool {
         let may_sweep = self.compacting && self.persisting.is_none();
-        may_sweep || !self.awaiting_compaction.is_empty() || self.hub.wants_history()
+        may_sweep || self.may_clear() || !self.awaiting_compaction.is_empty() || self.hub.wants_history()
     }
 
-    /// Does work that can wait: feeds watches that are behind, removes compacted changes, and
-    /// checks what has become durable. Returns whether there is more of the first two.
+    /// Does work that can wait: feeds watches that are behind, removes compacted changes and
+    /// dropped shards, and checks what has become durable. Returns whether there is more to do.
     pub fn idle(&mut self, out: &mut Output<Node>) -> bool {
         self.note_persisted(out);
         let mut more = false;
@@ -352,6 +352,10 @@ impl<K: Kv> Replica<K> {
                 self.begin_persist(out);
             }
             more |= self.compacting && self.persisting.is_none();
+        }
+        if self.may_clear() {
+            self.clear_step(out);
+            more |= self.may_clear();
         }
         if !self.compacting {
             for (id, _) in self.awaiting_compaction.drain(..) {
@@ -503,7 +507,7 @@ impl<K: Kv> Replica<K> {
                 self.publish(attributes);
                 Reply::Completed
             }
-            Change::Membership(change) => Reply::Membership(self.change_list(index, change)),
+            Change::Membership(change) => self.change_members(index, change),
             Change::Member(change) => {
                 self.change_cluster(index, origin, change);
                 Reply::Completed

@@ -5,19 +5,24 @@
 //! written beside the present store, which serves until the last one is there. Then the snapshot
 //! replaces it. A chunk that is repeated or out of order is answered with the cursor of the next
 //! one.
+//!
+//! A snapshot of a divided keyspace has the shared state only. Its receiver keeps its keys, and
+//! copies their changes from other replicas. Raft knows such a snapshot by an earlier entry than
+//! the one that it was taken at (`group/truncation.rs`).
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output, RequestId};
 use synod_protocols::consensus::raft::{self, SnapshotMeta};
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{SnapshotCursor, StoreError};
+use synod_storage::mvcc::{Installer, SnapshotCursor, StoreError, View};
 
 use super::metadata::META_SESSIONS;
+use super::sharding::{ShardFlaw, is_local};
 use super::{Replica, Unpersisted, expect_engine};
 use crate::level::exit_with;
 use crate::lives::REPLACE;
 use crate::session::Sessions;
-use crate::{Alarm, AlarmKind, Applied, Done, Node, Refusal, Reply};
+use crate::{Alarm, AlarmKind, Applied, Done, Level, Node, Refusal, Reply};
 
 /// A disk that was full for a moment fails one transfer, and the next one begins by itself. A
 /// member whose engine fails again has to stop, since it would never catch up.
@@ -37,10 +42,13 @@ impl<K: Kv> Replica<K> {
         out.done(Done::Snapshot { group: self.config.group, done });
     }
 
+    pub(super) fn is_corrupt(&self, member: NodeId) -> bool {
+        self.cluster.alarms.contains(&Alarm { member, kind: AlarmKind::Corrupt })
+    }
+
     fn read_chunk(&mut self, peer: NodeId, point: Option<SnapshotMeta>, cursor: Bytes) -> raft::Done {
         // Corrupt data must not spread.
-        let own = Alarm { member: self.config.me, kind: AlarmKind::Corrupt };
-        if self.cluster.alarms.contains(&own) {
+        if self.is_corrupt(self.config.me) {
             return raft::Done::Unreadable { peer };
         }
         // A first chunk that is read again belongs to the same snapshot. If each retry began
@@ -56,7 +64,8 @@ impl<K: Kv> Replica<K> {
             }
         }
         let Some((held, view)) = self.outgoing.get(&peer) else { return raft::Done::Unreadable { peer } };
-        if point.as_ref().is_some_and(|point| point != held) {
+        let is_shared = self.shard_map().divided.is_some_and(|divided| divided <= held.index);
+        if !is_shared && point.as_ref().is_some_and(|point| point != held) {
             return raft::Done::Unreadable { peer };
         }
         let start = if cursor.is_empty() {
@@ -64,7 +73,8 @@ impl<K: Kv> Replica<K> {
         } else {
             SnapshotCursor::decode(cursor.clone())
         };
-        match start.map(|start| view.snapshot_chunk(&start, self.config.chunk_bytes)) {
+        let read = if is_shared { View::shared_chunk } else { View::snapshot_chunk };
+        match start.map(|start| read(view, &start, self.config.chunk_bytes)) {
             Ok(Ok(chunk)) => {
                 let next = chunk.next.map(|next| next.encode());
                 let chunk = raft::Chunk { cursor, next, data: chunk.bytes };
@@ -122,9 +132,38 @@ impl<K: Kv> Replica<K> {
             }
         }
         let Some((_, installer)) = self.incoming.take() else { return raft::Done::Uninstallable { point } };
-        let seen = self.store.revision();
-        match self.store.install(installer) {
-            Ok(_) => self.failed_transfers = 0,
+        self.resume(out);
+        if self.cluster.level >= Level::SHARDS && self.point.index >= point.index {
+            // The store is ahead of the log, and only the log needs this snapshot.
+            self.persist(out);
+            return raft::Done::Installed { point, next: None };
+        }
+        self.install(point, installer, out)
+    }
+
+    /// Replaces the store, or only its shared state, durably.
+    fn replace_store(&mut self, installer: Installer<K::Staging>) -> Result<(), StoreError> {
+        if !installer.is_shared() {
+            return self.store.install(installer).map(drop);
+        }
+        let (seen, is_flawed) =
+            (self.store.revision(), self.sharding.has(ShardFlaw::SharedStateLacksSessions));
+        self.store
+            .install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
+        self.fall_behind(seen);
+        self.store.flush()?;
+        self.store.persist().map(drop)
+    }
+
+    fn install(
+        &mut self,
+        point: SnapshotMeta,
+        installer: Installer<K::Staging>,
+        out: &mut Output<Node>,
+    ) -> raft::Done {
+        let (seen, is_shared) = (self.store.revision(), installer.is_shared());
+        match self.replace_store(installer) {
+            Ok(()) => self.failed_transfers = 0,
             // The engine may have replaced the content or not. The next start finds out.
             Err(error) if error.is_fatal() => {
                 exit_with(format!("the store cannot take the leader's snapshot: {error}"))
@@ -135,7 +174,8 @@ impl<K: Kv> Replica<K> {
         if let Err(error) = self.load() {
             exit_with(error.to_string());
         }
-        assert!(self.point == point, "expected the snapshot of {point:?}, found that of {:?}", self.point);
+        let fits = self.point == point || (is_shared && self.point.index > point.index);
+        assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", self.point);
         let boot = self.sessions.boot(self.config.me);
         if boot > self.boot {
             exit_with(format!(
@@ -143,6 +183,10 @@ impl<K: Kv> Replica<K> {
                  start {boot}. Its data directory is an older copy: {REPLACE}",
                 self.boot
             ));
+        }
+        let sequences = self.sessions.decided_since(&sessions, self.config.me, self.boot);
+        if is_shared {
+            self.follow_snapshot(&sequences);
         }
         if !self.config.flaws.watch_skips_snapshot {
             self.hub.replaced(seen);
@@ -153,15 +197,14 @@ impl<K: Kv> Replica<K> {
         let leases = expect_engine(self.leases());
         out.done(Done::Restored { group: self.config.group, leases, level: self.cluster.level });
         self.report_list(out);
-        self.answer_decided(&sessions, out);
+        self.answer_decided(sequences, out);
         raft::Done::Installed { point, next: None }
     }
 
     /// Answers clients whose changes were applied by entries that the snapshot replaces. The
     /// snapshot's sessions show that they were applied, but their results are lost, so the reply
     /// reports an unknown outcome.
-    fn answer_decided(&mut self, before: &Sessions, out: &mut Output<Node>) {
-        let sequences = self.sessions.decided_since(before, self.config.me, self.boot);
+    fn answer_decided(&mut self, sequences: Vec<u64>, out: &mut Output<Node>) {
         for sequence in &sequences {
             out.reply(RequestId(*sequence), Reply::Refused(Refusal::TimedOut { leader_known: true }));
         }

@@ -32,6 +32,8 @@ pub struct Tally {
     pub passed_on: u64,
     /// Decisions about operations over several shards that this member has proposed.
     pub decisions: u64,
+    /// The bytes of shards that this member has copied from others.
+    pub copied_bytes: u64,
     /// For each kind in [`Tally::OPERATIONS`], the operations that failed and those that succeeded.
     pub operations: [[u64; 2]; Tally::OPERATIONS.len()],
 }

@@ -8,6 +8,7 @@
 //! Until a plan leaves some member without some shard, the keyspace is *whole*: every member holds
 //! every key, and the shards name no members. From then on it is *divided*, for good.
 
+mod members;
 pub mod placement;
 mod plan;
 mod settlement;
@@ -25,7 +26,7 @@ use synod_storage::mvcc::{StoreError, View};
 use crate::codec::{decode_stored, record, variants};
 
 pub use plan::Plan;
-pub use settlement::{Report, Settlement};
+pub use settlement::{CopyProgress, Report, Settlement};
 pub use spans::SpanSet;
 
 /// The most shards.
@@ -45,6 +46,8 @@ pub struct Shard {
     pub replicas: BTreeSet<NodeId>,
     /// The members that shall hold it.
     pub target: BTreeSet<NodeId>,
+    /// The replicas that are known to have on disk all that has left the log.
+    pub complete: BTreeSet<NodeId>,
 }
 
 impl Shard {
@@ -112,6 +115,14 @@ pub enum ShardError {
     /// A plan merges shards that different members hold.
     #[error("only shards that the same members hold can be merged; move them there first")]
     DifferentReplicas,
+    /// A member cannot be removed.
+    #[error(
+        "no other member is known to have all keys of shard {shard}; move it with `synod shard move` first"
+    )]
+    OnlyReplica {
+        /// The number of the shard, from 1.
+        shard: u16,
+    },
     /// A request about this member's own store names keys that it lacks.
     #[error("this member does not hold all of these keys; `synod shard list` shows which members do")]
     NotHeld,
@@ -123,7 +134,7 @@ pub enum ShardError {
     OutdatedMember(NodeId),
 }
 
-record!(Shard { start, replicas, target });
+record!(Shard { start, replicas, target, complete });
 record!(ShardMap { version, planned, divided, truncation, copies, zones, shards });
 variants!(ShardChange { 0 => Plan(plan), 1 => Settle(settlement) });
 

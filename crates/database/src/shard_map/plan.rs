@@ -56,14 +56,21 @@ impl ShardMap {
             let span =
                 Span { start: start.clone(), end: plan.shards.get(rank + 1).map(|next| next.0.clone()) };
             let former = &self.shards[self.ranks(&span)];
-            if former.iter().any(|shard| shard.replicas != former[0].replicas) {
+            let mut complete = former[0].complete.clone();
+            complete.retain(|member| former.iter().all(|shard| shard.complete.contains(member)));
+            // A member that lacks a part of a merged shard stops applying all of it.
+            let differs = |shard: &Shard| {
+                shard.replicas != former[0].replicas || shard.complete.is_empty() != complete.is_empty()
+            };
+            if former.iter().any(differs) {
                 return Err(ShardError::DifferentReplicas);
             }
             let replicas = named(&former[0].replicas, !self.is_divided());
-            shards.push(Shard { start: span.start, replicas, target: named(target, target.is_empty()) });
+            let target = named(target, target.is_empty());
+            shards.push(Shard { start: span.start, replicas, target, complete });
         }
         if is_divided && !self.is_divided() {
-            (self.divided, self.truncation) = (Some(index), index);
+            self.divided = Some(index);
         }
         (self.planned, self.copies, self.zones, self.shards) =
             (index, plan.copies.max(1), plan.zones, shards);

@@ -1,13 +1,20 @@
 //! The members' reports, and the changes of the map that the leader derives from them.
+//!
+//! A report may be old. It still counts if its durable state is from after the last plan: from
+//! there on a member gives up no shard that names it, and it skips entries only if it lacks some
+//! that have left the log. A settlement names the map that it rests on, so that it has no effect
+//! after another one or after a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::Revision;
 
-use super::{ShardError, ShardMap, SpanSet};
+use super::{Shard, ShardError, ShardMap, SpanSet};
+use crate::ShardFlaw;
 use crate::codec::record;
 
 /// A member's state, which it sends to all others from time to time.
@@ -27,6 +34,20 @@ pub struct Report {
     pub persisted: Index,
     /// The keys that it holds at that entry.
     pub persisted_held: SpanSet,
+    /// The shards that it is copying now.
+    pub copying: Vec<CopyProgress>,
+}
+
+/// The progress of a member's copy of a shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct CopyProgress {
+    /// The first key of the shard.
+    pub start: Bytes,
+    /// The bytes that have arrived since the copy began, or since the member started.
+    pub bytes: u64,
+    /// An estimate of all bytes, without the history; 0 while there is none.
+    pub expected_bytes: u64,
 }
 
 /// The leader's change of the map.
@@ -35,14 +56,26 @@ pub struct Report {
 pub struct Settlement {
     /// [`ShardMap::version`] of the map on which it rests.
     pub after: Index,
-    /// The new replicas of the shards with these ranks.
-    pub replicas: Vec<(u32, BTreeSet<NodeId>)>,
+    /// The shards that change, by rank.
+    pub(crate) shards: BTreeMap<u32, Holders>,
     /// See [`ShardMap::truncation`].
     pub truncation: Index,
 }
 
-record!(Report { number, applied, revision, held, persisted, persisted_held });
-record!(Settlement { after, replicas, truncation });
+/// The fields of a [`Shard`] that the leader changes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Holders {
+    replicas: BTreeSet<NodeId>,
+    complete: BTreeSet<NodeId>,
+}
+
+/// For the members that hold a shard on disk, the last entry that they have there.
+type Persisted = BTreeMap<NodeId, Index>;
+
+record!(Report { number, applied, revision, held, persisted, persisted_held, copying });
+record!(CopyProgress { start, bytes, expected_bytes });
+record!(Settlement { after, shards, truncation });
+record!(Holders { replicas, complete });
 
 impl Report {
     /// The last entry up to which the member has a span on disk; `None` if it lacks the span.
@@ -51,49 +84,81 @@ impl Report {
     }
 }
 
+impl CopyProgress {
+    /// An estimate of the share that has arrived, from 0 to 99.
+    pub fn percent(&self) -> u64 {
+        self.bytes.saturating_mul(100).checked_div(self.expected_bytes).unwrap_or(0).min(99)
+    }
+}
+
 impl ShardMap {
     /// The next step towards the targets, or a later truncation point, if the reports of the
     /// members that are in touch allow one.
-    pub fn settlement(&self, reports: &BTreeMap<NodeId, &Report>) -> Option<Settlement> {
-        let mut settlement =
-            Settlement { after: self.version, replicas: Vec::new(), truncation: self.truncation };
-        let mut truncation = Index(u64::MAX);
-        for (rank, (span, shard)) in (0..).zip(self.iter()) {
-            let persisted = |member: &NodeId| reports.get(member)?.persisted_for(&span);
-            let most_have = |members: &BTreeSet<NodeId>| {
-                let mut indexes: Vec<Index> = members.iter().filter_map(persisted).collect();
-                indexes.sort_unstable_by(|a, b| b.cmp(a));
-                indexes.get(members.len() / 2).copied().unwrap_or_default()
-            };
-            // A report from before the plan may be about a copy that the member has dropped since.
-            let has_copied = |member: &&NodeId| persisted(member) >= Some(self.planned.max(self.truncation));
-            let mut replicas = shard.replicas.clone();
-            replicas.extend(shard.target.iter().filter(has_copied));
-            if shard.target.is_subset(&replicas) && most_have(&shard.target) >= self.truncation {
-                replicas.clone_from(&shard.target);
-            }
-            truncation = truncation.min(most_have(&replicas));
-            if replicas != shard.replicas {
-                settlement.replicas.push((rank, replicas));
-            }
+    pub(crate) fn settlement(
+        &self,
+        reports: &BTreeMap<NodeId, &Report>,
+        flaw: Option<ShardFlaw>,
+    ) -> Option<Settlement> {
+        let (least, mut truncation) = (Some(self.planned.max(self.truncation)), Index(u64::MAX));
+        let mut shards = Vec::with_capacity(self.shards.len());
+        for (span, shard) in self.iter() {
+            let current = reports.iter().filter(|(_, report)| report.persisted_for(&span) >= least);
+            let persisted: Persisted = current.map(|(id, report)| (*id, report.persisted)).collect();
+            let replicas = shard.next_replicas(&persisted, flaw);
+            let of_replicas = replicas.iter().filter_map(|member| persisted.get(member).copied());
+            let of_all = reports.values().map(|report| report.persisted);
+            let most = replicas.len() / 2 + 1;
+            truncation = truncation.min(match flaw {
+                Some(ShardFlaw::LogForgetsWhatVotersHave) => of_all.max().unwrap_or_default(),
+                Some(ShardFlaw::LogForgetsWhatOneReplicaHas) => reached_by(1, of_replicas),
+                Some(ShardFlaw::LogForgetsWhatFormerReplicaHad) => reached_by(most, of_all),
+                _ => reached_by(most, of_replicas),
+            });
+            shards.push((shard, replicas, persisted));
         }
         // A settlement is an entry itself, and must not be the only reason for the next one.
-        if truncation > self.version {
-            settlement.truncation = truncation;
-        }
-        (!settlement.replicas.is_empty() || settlement.truncation > self.truncation).then_some(settlement)
+        let advances = truncation > self.truncation.next();
+        let truncation = if advances { truncation } else { self.truncation };
+        let changed = (0..).zip(shards).filter_map(|(rank, (shard, replicas, persisted))| {
+            let is_complete = |member: &NodeId| {
+                persisted.get(member) >= Some(&truncation) || (!advances && shard.complete.contains(member))
+            };
+            let complete = replicas.iter().copied().filter(is_complete).collect();
+            ((&replicas, &complete) != (&shard.replicas, &shard.complete))
+                .then_some((rank, Holders { replicas, complete }))
+        });
+        let shards: BTreeMap<u32, Holders> = changed.collect();
+        (advances || !shards.is_empty()).then_some(Settlement { after: self.version, shards, truncation })
     }
 
     pub(super) fn settle(&mut self, settlement: Settlement) -> Result<(), ShardError> {
         if settlement.after != self.version {
             return Err(ShardError::MapChanged);
         }
-        for (rank, replicas) in settlement.replicas {
+        for (rank, Holders { replicas, complete }) in settlement.shards {
             if let Some(shard) = self.shards.get_mut(rank as usize) {
-                shard.replicas = replicas;
+                (shard.replicas, shard.complete) = (replicas, complete);
             }
         }
         self.truncation = self.truncation.max(settlement.truncation);
         Ok(())
     }
+}
+
+impl Shard {
+    /// The members of the target become replicas when they have their copies. The other replicas go
+    /// after the last of them, if most of the target have all that has left the log.
+    fn next_replicas(&self, persisted: &Persisted, flaw: Option<ShardFlaw>) -> BTreeSet<NodeId> {
+        let ready = || self.target.iter().copied().filter(|member| persisted.contains_key(member));
+        let replicas: BTreeSet<NodeId> = ready().chain(self.replicas.iter().copied()).collect();
+        let may_go = self.target.is_subset(&replicas) && ready().count() > self.target.len() / 2;
+        if may_go || flaw == Some(ShardFlaw::GivenUpUnchecked) { self.target.clone() } else { replicas }
+    }
+}
+
+/// The highest index that `count` of these have reached; 0 if there are fewer.
+fn reached_by(count: usize, indexes: impl Iterator<Item = Index>) -> Index {
+    let mut indexes: Vec<Index> = indexes.collect();
+    indexes.sort_unstable_by(|a, b| b.cmp(a));
+    indexes.get(count - 1).copied().unwrap_or_default()
 }

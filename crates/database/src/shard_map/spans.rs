@@ -26,9 +26,14 @@ impl SpanSet {
         span.is_empty() || self.0[..after].last().is_some_and(|own| own.covers(span))
     }
 
+    /// The keys of both sets.
+    pub fn with(&self, other: &SpanSet) -> SpanSet {
+        self.0.iter().chain(&other.0).cloned().collect()
+    }
+
     /// The keys that are not in `other`.
     pub fn without(&self, other: &SpanSet) -> SpanSet {
-        self.complement().0.into_iter().chain(other.0.iter().cloned()).collect::<SpanSet>().complement()
+        self.complement().with(other).complement()
     }
 
     fn complement(&self) -> SpanSet {

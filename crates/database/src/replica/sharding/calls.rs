@@ -31,6 +31,10 @@ pub(super) enum Owner {
     Read { read: u64, scan: usize, part: usize },
     /// A part of the result of an entry.
     Result { entry: Index, part: usize },
+    /// The next page of a copy.
+    Copy(u64),
+    /// The size of a copy.
+    CopySize(u64),
 }
 
 #[derive(Default)]
@@ -97,6 +101,8 @@ impl<K: Kv> Replica<K> {
         match call.owner {
             Owner::Read { read, scan, part } => self.take_page(read, (scan, part), response, out),
             Owner::Result { entry, part } => self.take_result(entry, part, response, out),
+            Owner::Copy(copy) => self.take_copy_page(copy, response, out),
+            Owner::CopySize(copy) => self.take_copy_size(copy, response),
         }
     }
 
@@ -105,6 +111,8 @@ impl<K: Kv> Replica<K> {
             Request::Page(request) => self.serve_page(request),
             Request::LeaseKeys { lease, span } => self.serve_lease_keys(lease, &span),
             Request::Result { entry, start, offset } => self.serve_result(entry, start, offset),
+            Request::Copy { span, cursor, until } => self.serve_copy(&span, &cursor, until),
+            Request::CopySize { span } => self.serve_copy_size(&span),
         }
     }
 

@@ -20,6 +20,11 @@ pub struct ShardingConfig {
     pub page_bytes: usize,
     /// The most bytes of results that are kept for other members.
     pub results_bytes_max: usize,
+    /// The most bytes of shards that a member copies from others in a second.
+    pub copy_bytes_per_second: u64,
+    /// The most bytes of entries that the log keeps in memory for replicas that are away or behind.
+    /// Beyond it clients' changes are refused as overloaded.
+    pub log_bytes_max: usize,
     /// A known bug, switched on by tests.
     #[doc(hidden)]
     pub flaw: Option<ShardFlaw>,
@@ -35,8 +40,16 @@ impl Default for ShardingConfig {
             patience: Duration::from_secs(3),
             page_bytes: 1 << 20,
             results_bytes_max: 64 << 20,
+            copy_bytes_per_second: 100_000_000,
+            log_bytes_max: 2 << 30,
             flaw: None,
         }
+    }
+}
+
+impl ShardingConfig {
+    pub(super) fn copy_bytes_per_tick(&self) -> u64 {
+        (self.copy_bytes_per_second.saturating_mul(self.tick.as_micros() as u64) / 1_000_000).max(1)
     }
 }
 
@@ -54,4 +67,18 @@ pub enum ShardFlaw {
     ReadSkipsReplica,
     /// The origin answers a change from the keys that it holds, before it has the other results.
     ResultTooEarly,
+    /// The log lets committed entries go, whatever the replicas have.
+    LogForgetsWhatVotersHave,
+    /// The log lets entries go that one replica of each shard has.
+    LogForgetsWhatOneReplicaHas,
+    /// Members that have given a shard up still count for the entries that may leave the log.
+    LogForgetsWhatFormerReplicaHad,
+    /// A member that gets a snapshot keeps its shards, although it has skipped their changes.
+    ReturnKeepsShards,
+    /// A copy has the source's newest changes, which its receiver applies again.
+    CopyTooNew,
+    /// Replicas give a shard up without a look at those that remain.
+    GivenUpUnchecked,
+    /// A snapshot of the shared state leaves the receiver with its old sessions.
+    SharedStateLacksSessions,
 }

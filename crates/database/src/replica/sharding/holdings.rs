@@ -1,15 +1,28 @@
-//! The keys that this member holds: its store has all their versions up to the applied entry.
+//! The keys that this member's store has, and how far.
+//!
+//! - A *held* span has all versions up to the applied entry. Only such spans are read and applied,
+//!   and they consist of whole shards.
+//! - A *partial* span has the versions up to a cursor. [`copies`](super::copies) completes it.
+//! - A *dropped* span is hidden, and is cleared in idle steps. Then it can be copied again.
+//!
+//! This state is in the store, and changes in one batch with the keys. It is the member's own, so
+//! a snapshot from another member does not replace it.
 
+use synod_machine::Output;
 use synod_protocols::consensus::raft::Index;
-use synod_storage::kv::{Kv, Reader};
-use synod_storage::mvcc::{StoreError, View};
+use synod_storage::kv::{Kv, Reader, Span};
+use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, StoreError, Sweep, View};
 
-use crate::Replica;
+use super::ShardFlaw;
 use crate::codec::{Codec, decode_stored};
+use crate::replica::{EXPANSION_STEPS, SWEEP_STEPS_MAX, expect_engine};
 use crate::shard_map::SpanSet;
+use crate::{Node, Replica};
 
 /// The held keys, among the store's metadata; missing while the keyspace is whole.
-const META_HELD: &[u8] = b"held";
+pub(in crate::replica) const META_HELD: &[u8] = b"held";
+/// The partial spans and the dropped ones.
+const META_UNHELD: &[u8] = b"unheld";
 
 /// The keys whose versions a view has; `None` while the keyspace is whole.
 ///
@@ -19,14 +32,53 @@ pub fn held_keys_of<S: Reader>(view: &View<S>) -> Result<Option<SpanSet>, StoreE
     decode_stored(view.meta(META_HELD)?, "held keys")
 }
 
+/// Whether metadata of this name is the member's own, and so differs between members.
+pub(in crate::replica) fn is_local(name: &[u8]) -> bool {
+    [META_HELD, META_UNHELD].contains(&name)
+}
+
 #[derive(Default)]
 pub(super) struct Holdings {
-    /// Whole shards only.
     pub held: SpanSet,
+    /// Disjoint spans. A span may reach over several shards, and a shard may have several spans.
+    partial: Vec<(Span, CopyCursor)>,
+    dropped: SpanSet,
+    /// The dropped span that is being cleared.
+    clearing: Option<(Span, ClearCursor)>,
     /// The last durable entry, and the keys that were held there.
     pub persisted: (Index, SpanSet),
     /// The keys that were held when the engine last began to persist.
     persisting: SpanSet,
+}
+
+impl Holdings {
+    /// The partial spans within a span.
+    pub fn partial_in(&self, span: &Span) -> Vec<(Span, CopyCursor)> {
+        let overlapping = self.partial.iter().filter(|(part, _)| part.overlaps(span));
+        overlapping.map(|(part, cursor)| (part.intersection(span), cursor.clone())).collect()
+    }
+
+    /// Whether some keys of a span have yet to be cleared.
+    pub fn is_dropped(&self, span: &Span) -> bool {
+        self.dropped.spans().iter().any(|dropped| dropped.overlaps(span))
+    }
+
+    /// Takes keys out of the partial spans, and returns those that were there.
+    fn take_partial(&mut self, keys: &SpanSet) -> SpanSet {
+        let mut taken = Vec::new();
+        for (span, cursor) in std::mem::take(&mut self.partial) {
+            let all = SpanSet::from_iter([span]);
+            let left = all.without(keys);
+            taken.extend_from_slice(all.without(&left).spans());
+            self.partial.extend(left.spans().iter().map(|span| (span.clone(), cursor.clone())));
+        }
+        taken.into_iter().collect()
+    }
+
+    /// Records that these keys are complete up to a revision.
+    fn add_partial(&mut self, keys: &SpanSet, revision: Revision) {
+        self.partial.extend(keys.spans().iter().map(|span| (span.clone(), CopyCursor::after(revision))));
+    }
 }
 
 impl<K: Kv> Replica<K> {
@@ -35,26 +87,120 @@ impl<K: Kv> Replica<K> {
         &self.sharding.holdings.held
     }
 
+    /// Whether the keys of shards that this member has given up are still being removed.
+    pub fn is_clearing(&self) -> bool {
+        !self.sharding.holdings.dropped.spans().is_empty()
+    }
+
     pub(super) fn load_holdings(&mut self) -> Result<(), StoreError> {
         let held = decode_stored(self.store.meta(META_HELD)?, "held keys")?.unwrap_or_else(SpanSet::all);
         let holdings = &mut self.sharding.holdings;
+        (holdings.partial, holdings.dropped) =
+            decode_stored(self.store.meta(META_UNHELD)?, "partial spans")?.unwrap_or_default();
         holdings.persisted = (self.point.index, held.clone());
         holdings.held = held;
         Ok(())
     }
 
-    /// Gives up the shards that the map has taken from this member.
+    /// Gives up the shards that the map has taken from this member. A merged shard that it holds
+    /// only in part becomes partial.
     pub(super) fn follow_map(&mut self) {
         if !self.is_divided() {
             return;
         }
-        let (map, held) = (&self.sharding.map, &mut self.sharding.holdings.held);
-        let kept = map.iter().filter(|(span, shard)| shard.names(self.config.me) && held.covers(span));
-        *held = kept.map(|(span, _)| span).collect();
+        let (map, holdings) = (&self.sharding.map, &mut self.sharding.holdings);
+        let own = || map.iter().filter(|(_, shard)| shard.names(self.config.me)).map(|(span, _)| span);
+        let held: SpanSet = own().filter(|span| holdings.held.covers(span)).collect();
+        holdings.add_partial(&holdings.held.without(&held), self.store.revision());
+        let foreign = SpanSet::all().without(&own().collect());
+        self.set_held(held);
+        self.drop_partial(&foreign);
+        self.review_copies();
+    }
+
+    /// Makes the held keys partial, because the store has skipped the entries after a revision.
+    /// The new map is not loaded yet.
+    pub(in crate::replica) fn fall_behind(&mut self, revision: Revision) {
+        let holdings = &mut self.sharding.holdings;
+        let held = holdings.held.clone();
+        if self.sharding.config.flaw == Some(ShardFlaw::ReturnKeepsShards) {
+            return self.set_held(held);
+        }
+        holdings.add_partial(&held, revision);
+        self.set_held(SpanSet::default());
+        self.store_unheld();
+    }
+
+    /// Records how far a span has been copied.
+    pub(super) fn set_partial(&mut self, span: Span, cursor: CopyCursor) {
+        self.sharding.holdings.take_partial(&SpanSet::from_iter([span.clone()]));
+        self.sharding.holdings.partial.push((span, cursor));
+        self.store_unheld();
+    }
+
+    /// Gives up the partial spans among these keys.
+    pub(super) fn drop_partial(&mut self, keys: &SpanSet) {
+        let holdings = &mut self.sharding.holdings;
+        holdings.dropped = holdings.take_partial(keys).with(&holdings.dropped);
+        self.store_unheld();
+    }
+
+    /// Holds a shard whose partial spans are complete up to the store's revision.
+    pub(super) fn hold(&mut self, span: Span) {
+        let keys = SpanSet::from_iter([span]);
+        self.sharding.holdings.take_partial(&keys);
+        self.store_unheld();
+        self.set_held(keys.with(self.held_keys()));
+        expect_engine(self.store.flush());
+        self.report_soon();
+    }
+
+    fn set_held(&mut self, held: SpanSet) {
         self.store.set_meta(META_HELD, Some(held.to_bytes()));
-        if map.planned == map.version {
-            // The leader waits for reports about a durable state after the plan.
-            self.unpersisted.entries = self.config.persist_entries;
+        self.sharding.holdings.held = held;
+    }
+
+    fn store_unheld(&mut self) {
+        let Holdings { partial, dropped, .. } = &self.sharding.holdings;
+        self.store.set_meta(META_UNHELD, Some((partial.clone(), dropped.clone()).to_bytes()));
+    }
+
+    /// Whether [`Replica::clear_step`] has something to do now.
+    pub(in crate::replica) fn may_clear(&self) -> bool {
+        self.is_clearing() && self.persisting.is_none()
+    }
+
+    /// Removes some keys of a dropped span. Like the sweep, it waits for the engine now and then.
+    pub(in crate::replica) fn clear_step(&mut self, out: &mut Output<Node>) {
+        let holdings = &mut self.sharding.holdings;
+        let Some(first) = holdings.dropped.spans().first() else { return };
+        let (span, cursor) = holdings.clearing.get_or_insert_with(|| (first.clone(), ClearCursor::default()));
+        if expect_engine(self.store.clear_step(span, cursor, self.config.compact_step_changes)) == Sweep::Done
+        {
+            holdings.dropped = holdings.dropped.without(&SpanSet::from_iter([span.clone()]));
+            holdings.clearing = None;
+            self.store_unheld();
+            expect_engine(self.store.flush());
+            self.review_copies();
+        }
+        self.sweep_steps += EXPANSION_STEPS;
+        if self.sweep_steps >= SWEEP_STEPS_MAX {
+            self.begin_persist(out);
+        }
+    }
+
+    /// Begins to persist if the leader waits for that: after a plan, after a copy, and before the
+    /// log is full.
+    pub(super) fn persist_holdings(&mut self, out: &mut Output<Node>) {
+        self.note_persisted(out);
+        let (index, held) = &self.sharding.holdings.persisted;
+        let bytes_max = self.config.persist_bytes.min(self.sharding.config.log_bytes_max / 16);
+        let is_due = *index < self.sharding.map.planned
+            || held != self.held_keys()
+            || self.unpersisted.entries >= self.config.persist_entries
+            || self.unpersisted.bytes > bytes_max;
+        if is_due && self.persisting.is_none() {
+            self.begin_persist(out);
         }
     }
 
@@ -65,6 +211,10 @@ impl<K: Kv> Replica<K> {
 
     pub(in crate::replica) fn note_persisted_holdings(&mut self, index: Index) {
         let holdings = &mut self.sharding.holdings;
-        holdings.persisted = (index, holdings.persisting.clone());
+        let (before, held) = std::mem::replace(&mut holdings.persisted, (index, holdings.persisting.clone()));
+        if before < self.sharding.map.planned || held != holdings.persisting {
+            self.report_soon();
+        }
+        self.review_status();
     }
 }

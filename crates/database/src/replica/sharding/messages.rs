@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{KeyValue, LeaseId, RangeResponse, Revision};
+use synod_storage::mvcc::{CopyCursor, KeyValue, LeaseId, RangeResponse, Revision};
 
 use crate::codec::{Codec, record, variants};
 use crate::shard_map::Report;
@@ -34,6 +34,11 @@ pub(super) enum Request {
     LeaseKeys { lease: LeaseId, span: Span },
     /// The encoded result of an entry in the shard that began at `start`, from `offset` on.
     Result { entry: Index, start: Bytes, offset: u64 },
+    /// The next changes of a span, up to a revision. Answered by [`Response::Copy`] or
+    /// [`Response::Compacted`].
+    Copy { span: Span, cursor: CopyCursor, until: Revision },
+    /// Answered by [`Response::CopySize`].
+    CopySize { span: Span },
 }
 
 /// Asks for the first keys of a span, or for the last ones.
@@ -60,6 +65,9 @@ pub(super) enum Response {
         bytes: Bytes,
         is_last: bool,
     },
+    Copy(Bytes),
+    /// An estimate of the bytes of a span.
+    CopySize(u64),
 }
 
 variants!(ShardMessage {
@@ -71,12 +79,16 @@ variants!(Request {
     0 => Page(request),
     1 => LeaseKeys { lease, span },
     2 => Result { entry, start, offset },
+    10 => Copy { span, cursor, until },
+    11 => CopySize { span },
 });
 variants!(Response {
     0 => Lacking,
     1 => Compacted(revision),
     2 => Page(page),
     3 => Result { bytes, is_last },
+    10 => Copy(page),
+    11 => CopySize(bytes),
 });
 record!(PageRequest { span, revision, limit, keys_only, backward, counts });
 record!(RangeResponse { kvs, more, count });
@@ -109,6 +121,8 @@ impl Request {
             Request::Page(PageRequest { revision, .. }) => format!("keys at {revision}?"),
             Request::LeaseKeys { lease, .. } => format!("keys of lease {lease:x}?"),
             Request::Result { entry, .. } => format!("result of {entry:?}?"),
+            Request::Copy { until, .. } => format!("copy up to {until}?"),
+            Request::CopySize { .. } => "size of the copy?".to_owned(),
         }
     }
 }
@@ -120,6 +134,8 @@ impl Response {
             Response::Compacted(revision) => format!("compacted at {revision}"),
             Response::Page(page) => format!("{} keys", page.kvs.len()),
             Response::Result { .. } => "result".to_owned(),
+            Response::Copy(page) => format!("{} bytes of a copy", page.len()),
+            Response::CopySize(bytes) => format!("about {bytes} bytes"),
         }
     }
 }

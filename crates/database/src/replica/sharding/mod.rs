@@ -5,13 +5,16 @@
 //! - [`reads`]: reads, and decisions about operations, from the keys of several members;
 //! - [`results`]: the results of this node's changes, from the members that have applied them;
 //! - [`reports`]: which members are in touch, and what they hold;
-//! - [`holdings`]: the keys that this member holds.
+//! - [`holdings`]: the keys that this member holds;
+//! - [`copies`] and [`copy_source`]: shards on their way from one member to another.
 //!
 //! The time is the sum of the node's ticks. None of this runs while the keyspace is whole.
 
 mod apply;
 mod calls;
 mod config;
+mod copies;
+mod copy_source;
 mod holdings;
 mod messages;
 mod reads;
@@ -27,15 +30,16 @@ use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::StoreError;
 
-use super::Replica;
+use super::{Replica, expect_engine};
 use crate::auth::AuthError;
 use crate::codec::{Codec, decode_stored};
 use crate::routing::{Status, ToReplica};
 use crate::shard_map::{META_SHARDS, ShardChange, ShardMap};
-use crate::{Node, Reply};
+use crate::{MembershipAction, MembershipChange, Node, Reply};
 
 pub use config::{ShardFlaw, ShardingConfig};
 pub use holdings::held_keys_of;
+pub(super) use holdings::is_local;
 pub(crate) use messages::describe;
 
 /// The state of a replica about shards.
@@ -49,6 +53,8 @@ pub(super) struct Sharding {
     /// The last status that the node was given.
     status: Option<Status>,
     holdings: holdings::Holdings,
+    copies: copies::Copies,
+    pins: copy_source::Pins,
     calls: calls::Calls,
     reads: reads::Reads,
     results: results::Results,
@@ -56,7 +62,7 @@ pub(super) struct Sharding {
 }
 
 impl Sharding {
-    fn has(&self, flaw: ShardFlaw) -> bool {
+    pub(super) fn has(&self, flaw: ShardFlaw) -> bool {
         self.config.flaw == Some(flaw)
     }
 }
@@ -90,9 +96,38 @@ impl<K: Kv> Replica<K> {
         if let Err(error) = self.sharding.map.change(index, change, &members) {
             return Reply::Denied(AuthError::Shards(error));
         }
+        self.store_map();
+        Reply::Completed
+    }
+
+    /// Changes the members, and the shards with them. A removal that could lose keys is refused.
+    pub(super) fn change_members(&mut self, index: Index, change: MembershipChange) -> Reply {
+        if let MembershipAction::Remove(member) = change.action
+            && let Err(error) = self.sharding.map.check_removal(member)
+        {
+            return Reply::Denied(AuthError::Shards(error));
+        }
+        let changed = self.change_list(index, change);
+        if let Some(list) = self.list.as_ref().filter(|_| changed.is_ok() && self.sharding.map.is_divided())
+            && self.sharding.map.follow_members(index, list)
+        {
+            self.store_map();
+        }
+        Reply::Membership(changed)
+    }
+
+    fn store_map(&mut self) {
         self.store.set_meta(META_SHARDS, Some(self.sharding.map.to_bytes()));
         self.follow_map();
-        Reply::Completed
+    }
+
+    /// Continues after a snapshot of the shared state, which has applied these proposals of this
+    /// node.
+    pub(super) fn follow_snapshot(&mut self, sequences: &[u64]) {
+        sequences.iter().for_each(|sequence| self.end_decision(*sequence));
+        self.follow_map();
+        expect_engine(self.store.flush());
+        self.report_soon();
     }
 
     pub(super) fn routed(&mut self, input: ToReplica, out: &mut Output<Node>) {
@@ -100,6 +135,9 @@ impl<K: Kv> Replica<K> {
             ToReplica::Tick { leader } => {
                 self.sharding.now += self.sharding.config.tick;
                 self.sharding.leader = leader;
+                self.persist_holdings(out);
+                self.tick_copies();
+                self.tick_pins();
                 self.tick_reports(out);
                 self.tick_calls(out);
                 self.tick_reads(out);
@@ -108,6 +146,7 @@ impl<K: Kv> Replica<K> {
             ToReplica::Receive { from, messages } => self.receive(from, messages, out),
             ToReplica::Link { peer, up } => self.link(peer, up, out),
         }
+        self.advance_copies(out);
     }
 
     /// Finishes a job: answers the calls that can be answered now, and sends what has piled up.

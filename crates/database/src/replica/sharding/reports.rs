@@ -20,7 +20,7 @@ pub(super) struct Reports {
     peers: BTreeMap<NodeId, Peer>,
     sent: u64,
     /// When this member's next report is due.
-    pub due: Duration,
+    due: Duration,
     /// When the leader may propose the next settlement.
     settles_at: Duration,
     /// The map's version in the last status; `None` if the status has to be computed again.
@@ -103,6 +103,7 @@ impl<K: Kv> Replica<K> {
             held: self.held_keys().clone(),
             persisted,
             persisted_held,
+            copying: self.copy_progress(),
         }
     }
 
@@ -117,13 +118,23 @@ impl<K: Kv> Replica<K> {
         }
         if self.sharding.leader == Some(me) && self.sharding.reports.settles_at <= now {
             let peers = self.sharding.reports.peers.iter().filter(|(id, _)| self.is_in_touch(**id));
-            let reports =
-                peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?))).chain([(me, &own)]);
-            if let Some(settlement) = self.sharding.map.settlement(&reports.collect()) {
+            let reports = peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?)));
+            let reports = reports.chain([(me, &own)]).filter(|(id, _)| !self.is_corrupt(*id)).collect();
+            if let Some(settlement) = self.sharding.map.settlement(&reports, self.sharding.config.flaw) {
                 self.sharding.reports.settles_at = next;
                 out.done(ToNode::Settle(settlement).into_done());
             }
         }
+    }
+
+    /// Sends this member's report at the next tick.
+    pub(super) fn report_soon(&mut self) {
+        self.sharding.reports.due = Duration::ZERO;
+    }
+
+    /// Makes the next job compute the status again.
+    pub(super) fn review_status(&mut self) {
+        self.sharding.reports.status_of = None;
     }
 
     /// Makes the next job repeat the status, because the last one has reached no node.
@@ -144,7 +155,9 @@ impl<K: Kv> Replica<K> {
         });
         let status = Status {
             tick: self.sharding.config.tick,
-            truncation: map.truncation,
+            divided: map.divided.unwrap_or_default(),
+            truncation: map.truncation.min(self.sharding.holdings.persisted.0),
+            log_bytes_max: self.sharding.config.log_bytes_max as u64,
             unavailable: unavailable.collect(),
             skips_validation: self.sharding.has(ShardFlaw::DecisionUnchecked),
         };

@@ -1,7 +1,10 @@
 //! Clusters whose keys are divided into shards.
 
+mod copies;
 mod decisions;
+mod members;
 mod requests;
+mod truncation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +12,7 @@ use std::time::Duration;
 use synod_database::auth::{AuthChange, AuthError, Caller};
 use synod_database::shard_map::{ShardChange, ShardError};
 use synod_database::*;
-use synod_machine::{Input, NodeId, RequestId};
+use synod_machine::{Input, NodeId, Output, RequestId};
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{KeyRange, Operation, Outcome, RangeRequest, RangeResponse};
@@ -81,7 +84,19 @@ impl World {
 
     fn run(&mut self, millis: u64) {
         self.cluster.run(Duration::from_millis(millis), |_| ());
+        self.up().into_iter().for_each(|id| self.idle(id));
         assert_eq!(self.cluster.violation, None);
+    }
+
+    /// Lets a replica do all the work that can wait.
+    fn idle(&mut self, id: NodeId) {
+        let (replicas, mut out) = (self.cluster.environment.0.get_mut(&id).unwrap(), Output::default());
+        while replicas.get_mut(GROUP).unwrap().idle(&mut out) {}
+        let now = self.cluster.now;
+        self.cluster
+            .replies
+            .extend(out.replies.into_iter().map(|(request, reply)| (now, id, request, reply)));
+        out.done.into_iter().for_each(|done| self.cluster.step(id, Input::Done(done)));
     }
 
     /// Runs until a condition holds, for at most a minute.

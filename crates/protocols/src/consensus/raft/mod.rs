@@ -190,6 +190,8 @@ pub struct Raft {
     config: Config,
     /// The entries that the state machine included when the node started.
     applied: SnapshotMeta,
+    /// See [`Raft::keep_log_behind_state`].
+    keeps_log: bool,
     term: Term,
     vote: Option<NodeId>,
     hard_state: HardState,
@@ -245,6 +247,7 @@ impl Raft {
             log: Log::new(applied.clone()),
             commit: applied.index,
             applied,
+            keeps_log: false,
             term: Term(0),
             vote: None,
             hard_state: HardState::default(),

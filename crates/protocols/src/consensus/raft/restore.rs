@@ -62,6 +62,13 @@ impl Saved {
 }
 
 impl Raft {
+    /// Makes a log that ends before the state machine stay as it is at the start, so that the
+    /// leader sends the missing entries. The state machine must skip the entries and snapshots
+    /// that it includes already. Call this before the start.
+    pub fn keep_log_behind_state(&mut self) {
+        self.keeps_log = true;
+    }
+
     pub(super) fn start(&mut self, cx: &Context<'_>, writes: Vec<Write>, fx: &mut Fx) {
         let fresh = writes.is_empty();
         let saved = Saved::replay(writes);
@@ -88,7 +95,10 @@ impl Raft {
         self.log.append(&saved.entries);
         self.log.confirm_all();
         self.commit = applied.index;
-        if fresh || !self.log.matches(applied.last_included()) {
+        let is_behind = !self.log.matches(applied.last_included());
+        if is_behind && self.keeps_log {
+            self.commit = self.log.base().index;
+        } else if fresh || is_behind {
             self.reset_log(applied, fx);
         }
         fx.emit(Event::Configured(self.log.configuration().clone()));

@@ -1,0 +1,224 @@
+//! Shards that move: copies, and the keys that their former replicas clear away.
+
+use synod_database::shard_map::SpanSet;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{DeleteRequest, Revision};
+
+use super::*;
+
+/// Member 5 takes the first shard over from member 1.
+const MOVED: Shards = &[("", &[2, 3, 5]), ("c", &[2, 3, 4]), ("f", &[1, 4])];
+
+impl World {
+    /// Puts keys with a prefix, and waits for the last of them.
+    pub(super) fn fill(&mut self, prefix: &str, keys: usize) {
+        let leader = self.leader();
+        (1..keys).for_each(|key| _ = self.send(leader, Command::Propose(put(format!("{prefix}{key}"), 0))));
+        self.change(leader, put(format!("{prefix}0"), 0));
+    }
+
+    /// Runs until each member that is up has exactly its shards, and checks that the replicas of
+    /// each shard have the same history.
+    #[track_caller]
+    pub(super) fn assert_replicas_agree(&mut self) {
+        self.settle();
+        self.run_until("members that hold their shards", |world| {
+            let newest = world.up().iter().map(|id| world.replica(id.0).point().index).max();
+            world.up().into_iter().all(|id| {
+                let replica = world.replica(id.0);
+                let own = replica.shard_map().iter().filter(|(_, shard)| shard.names(id));
+                *replica.held_keys() == own.map(|(span, _)| span).collect()
+                    && !replica.is_clearing()
+                    && Some(replica.point().index) == newest
+            })
+        });
+        for (span, shard) in self.replica(self.up()[0].0).shard_map().iter() {
+            let sum = |id: &NodeId| {
+                let replica = self.replica(id.0);
+                replica.view().span_sum(&span, replica.compacted(), replica.revision()).unwrap()
+            };
+            let sums: BTreeSet<u64> = self.up().iter().filter(|id| shard.names(**id)).map(sum).collect();
+            assert_eq!(sums.len(), 1, "the replicas of {span:?} differ");
+        }
+    }
+
+    /// The keys that are in a member's store, held or not.
+    pub(super) fn stored_keys(&self, id: u64) -> u64 {
+        self.replica(id).view().span_size(&Span::ALL).unwrap().keys
+    }
+
+    pub(super) fn compact(&mut self) {
+        let leader = self.leader();
+        self.change(leader, Operation::Compact { revision: self.replica(leader).revision() });
+    }
+
+    fn copied_bytes(&self, id: u64) -> u64 {
+        self.replica(id).copy_progress().iter().map(|copy| copy.bytes).sum()
+    }
+
+    /// Three hundred keys of the first shard, whose copy to member 5 has begun and takes seconds.
+    fn copying(seed: u64) -> World {
+        let mut world = World::divided(seed, SPREAD, |config| {
+            (config.page_bytes, config.copy_bytes_per_second) = (200, 2_000);
+        });
+        world.fill("a", 150);
+        world.fill("b", 150);
+        assert_eq!(world.plan(MOVED), Reply::Completed);
+        world.run_until("some pages", |world| world.copied_bytes(5) > 1_000);
+        world
+    }
+}
+
+// Guarantee (shards): A shard moves with its history, and its former replica clears it away.
+#[test]
+fn a_shard_moves_with_its_history() {
+    let mut world = World::divided(1, SPREAD, |config| config.page_bytes = 100);
+    world.fill("a", 20);
+    let before: Revision = world.replica(1).revision();
+    world.change(1, Operation::Delete(DeleteRequest { range: KeyRange::key("a7"), prev_kv: false }));
+    world.fill("g", 3);
+    assert_eq!(world.plan(MOVED), Reply::Completed);
+    world.assert_replicas_agree();
+    let old = RangeRequest { range: KeyRange::key("a7"), revision: before, ..RangeRequest::default() };
+    assert!(matches!(world.replica(5).answer(&Query::Range(old)).1, Ok(Answer::Range(it)) if it.count == 1));
+    assert_eq!((world.stored_keys(5), world.stored_keys(1)), (19, 3));
+}
+
+/// Moves the first shard while a change is applied at every moment, and history is compacted.
+fn move_under_load(flaw: Option<ShardFlaw>) {
+    let mut world = World::divided(2, SPREAD, |config| (config.page_bytes, config.flaw) = (1_000, flaw));
+    world.fill("a", 400);
+    world.cluster.delay = synod_sim::Delay::Constant(Duration::from_millis(3));
+    assert_eq!(world.plan(MOVED), Reply::Completed);
+    let leader = world.leader();
+    for step in 0.. {
+        assert!(step < 2_000, "expected the copy to finish");
+        if *world.replica(5).held_keys() != SpanSet::default() {
+            break;
+        }
+        let compaction = Operation::Compact { revision: world.replica(leader).revision() };
+        let operation = if step % 10 == 9 { compaction } else { put(format!("a{}", step % 7), 0) };
+        world.send(leader, Command::Propose(operation));
+        world.run(1);
+    }
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(5), 400);
+}
+
+// Guarantee (shards): A copy finishes although its keys are changed and compacted all the time.
+#[test]
+fn a_copy_finishes_under_writes_and_compactions() {
+    move_under_load(None);
+}
+
+#[test]
+fn a_copy_keeps_to_its_rate_and_shows_its_progress() {
+    let mut world = World::copying(3);
+    let before = world.copied_bytes(5);
+    world.run(1_000);
+    assert!((1_500..=2_500).contains(&(world.copied_bytes(5) - before)), "{}", world.copied_bytes(5));
+    let reported = &world.replica(4).report_of(NodeId(5)).unwrap().copying;
+    assert!(matches!(&reported[..], [copy] if copy.start.is_empty() && copy.percent() > 0), "{reported:?}");
+    assert!(world.replica(1).shard_map().shards[0].replicas.contains(&NodeId(1)), "it stays until the end");
+}
+
+// Guarantee (shards): A copy continues after a crash of its receiver or of its source.
+#[test]
+fn a_copy_survives_crashes_at_both_sides() {
+    let mut world = World::copying(4);
+    for member in [5, 1, 2, 3] {
+        world.fill("a", 6);
+        world.crash(member);
+        world.run(300);
+        world.start(member);
+        assert!(world.stored_keys(5) > 0, "the durable pages stay");
+        world.run(200);
+    }
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(5), 300);
+}
+
+#[test]
+fn a_copy_begins_anew_when_its_changes_are_compacted_away() {
+    let mut world = World::copying(5);
+    world.fill("a", 6);
+    world.crash(5);
+    world.change(1, Operation::Delete(DeleteRequest { range: KeyRange::key("a1"), prev_kv: false }));
+    world.fill("b", 2);
+    world.compact();
+    world.run(15_000);
+    world.start(5);
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(5), 299);
+}
+
+#[test]
+fn a_copy_follows_splits_merges_and_new_plans() {
+    let mut world = World::copying(6);
+    let split: Shards = &[("", &[2, 3, 5]), ("b", &[1, 2, 3]), ("c", &[2, 3, 4]), ("f", &[1, 4])];
+    for shards in [split, MOVED, SPREAD, MOVED, split] {
+        assert_eq!(world.plan(shards), Reply::Completed);
+        world.fill("b", 2);
+        world.run(300);
+    }
+    world.assert_replicas_agree();
+    assert_eq!((world.stored_keys(5), world.stored_keys(1)), (150, 150));
+}
+
+#[test]
+fn a_member_that_holds_a_part_of_a_merged_shard_copies_the_rest() {
+    let mut world = World::divided(7, &[("", &[1, 2, 3]), ("b", &[1, 2, 3])], |_| ());
+    world.fill("a", 5);
+    world.fill("b", 5);
+    assert_eq!(world.plan(&[("", &[1, 2, 5]), ("b", &[1, 2, 3])]), Reply::Completed);
+    world.run_until("a copy", |world| world.stored_keys(5) == 5);
+    assert_eq!(world.plan(&[("", &[1, 2, 5])]), Reply::Completed);
+    world.fill("a", 7);
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(5), 12);
+}
+
+// Guarantee (shards): Nothing is copied from a member that has the alarm CORRUPT.
+#[test]
+fn nothing_is_copied_from_a_corrupt_member() {
+    let mut world = World::divided(8, &[("", &[1])], |_| ());
+    world.fill("a", 3);
+    let alarm = Alarm { member: NodeId(1), kind: AlarmKind::Corrupt };
+    world.ask(2, Command::Member(MemberChange::Raise(alarm)));
+    assert_eq!(world.plan(&[("", &[2])]), Reply::Completed);
+    world.run(5_000);
+    assert_eq!((world.stored_keys(1), world.stored_keys(2)), (3, 0));
+    world.ask(2, Command::Member(MemberChange::Lower(alarm)));
+    world.assert_replicas_agree();
+    assert_eq!((world.stored_keys(1), world.stored_keys(2)), (0, 3));
+}
+
+// Guarantee (shards): A shard that has lost most of its replicas is mended by a plan.
+#[test]
+fn a_plan_mends_a_shard_from_its_last_replica() {
+    let mut world = World::divided(9, &[("", &[1, 2, 3])], |_| ());
+    world.fill("a", 10);
+    world.crash(2);
+    world.crash(3);
+    world.run(3_000);
+    let too_few = refused(ShardError::TooFewReplicas { in_touch: 1, replicas: 3 });
+    assert_eq!(world.ask(4, Command::Propose(put("b", 0))), too_few);
+    assert_eq!(world.plan(&[("", &[1, 4, 5])]), Reply::Completed);
+    world.settle();
+    world.change(4, put("b", 0));
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(5), 11);
+}
+
+// Guarantee (shards): A replica gives a shard up only when its successors have it on disk.
+#[test]
+fn a_replica_stays_until_its_successor_has_the_shard() {
+    for (flaw, left) in [(None, 4), (Some(ShardFlaw::GivenUpUnchecked), 0)] {
+        let mut world = World::divided(10, &[("", &[1])], |config| config.flaw = flaw);
+        world.fill("a", 4);
+        world.crash(2);
+        assert_eq!(world.plan(&[("", &[2])]), Reply::Completed);
+        world.run(5_000);
+        assert_eq!(world.stored_keys(1), left);
+    }
+}

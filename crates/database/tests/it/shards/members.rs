@@ -1,0 +1,108 @@
+//! Members that are added to a divided cluster, or removed from it.
+
+use super::*;
+
+impl World {
+    fn change_members(&mut self, action: MembershipAction) -> Reply {
+        let founders = self.members.iter().map(|id| (*id, listed(id.0, false))).collect();
+        let change = MembershipChange { founders, observed: Observed::default(), action };
+        let leader = self.leader();
+        self.ask(leader, Command::Membership(change))
+    }
+
+    /// Like [`World::divided`], with members that have published themselves.
+    fn started(seed: u64, shards: Shards) -> World {
+        let mut world = World::divided(seed, shards, |_| ());
+        for member in world.up() {
+            world.ask(member.0, Command::Publish(Attributes { member, ..Attributes::default() }));
+        }
+        world
+    }
+
+    /// Removes a member that has failed.
+    fn lose(&mut self, id: u64) -> Reply {
+        self.crash(id);
+        self.run(3_000);
+        self.change_members(MembershipAction::Remove(NodeId(id)))
+    }
+
+    fn targets(&mut self) -> Vec<Vec<u64>> {
+        let leader = self.leader();
+        let shards = self.replica(leader).shard_map().shards.iter();
+        shards.map(|shard| shard.target.iter().map(|id| id.0).collect()).collect()
+    }
+}
+
+fn listed(id: u64, is_learner: bool) -> ListedMember {
+    ListedMember { peer_urls: vec![format!("http://n{id}:2380")], is_learner }
+}
+
+const ACCEPTED: Reply = Reply::Membership(Ok(()));
+
+// Guarantee (shards): The shards of a removed member are copied to other members.
+#[test]
+fn a_removed_member_is_replaced_by_those_with_the_fewest_shards() {
+    let mut world = World::started(1, &[("", &[1, 2, 3]), ("c", &[1, 2, 4])]);
+    world.fill("a", 5);
+    world.fill("d", 3);
+    assert_eq!(world.lose(1), ACCEPTED);
+    assert_eq!(world.targets(), [[2, 3, 5], [2, 3, 4]]);
+    world.assert_replicas_agree();
+    assert_eq!((world.stored_keys(5), world.stored_keys(3)), (5, 8));
+}
+
+#[test]
+fn a_replacement_is_in_another_zone() {
+    let mut world = World::started(2, &[("", &[1, 2, 3]), ("c", &[2, 3, 5])]);
+    let mut plan = world.replica(1).shard_map().unchanged();
+    plan.zones = (1..).map(NodeId).zip(["x", "y", "z", "z", "x"].map(String::from)).collect();
+    world.ask(1, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))));
+    assert_eq!(world.lose(1), ACCEPTED);
+    assert_eq!(world.targets()[0], [2, 3, 5]);
+}
+
+// Guarantee (shards): A member is not removed while it has the only complete replica of a shard.
+#[test]
+fn the_only_complete_replica_is_not_removed() {
+    let mut world = World::started(3, &[("", &[1, 2, 3]), ("c", &[4])]);
+    let remove = |id| MembershipAction::Remove(NodeId(id));
+    assert_eq!(world.change_members(remove(4)), refused(ShardError::OnlyReplica { shard: 2 }));
+    // The log goes on without member 3, so the first shard is complete at two members only.
+    world.crash(3);
+    world.fill("a", 30);
+    world.run(3_000);
+    let map = world.replica(5).shard_map();
+    assert_eq!(map.shards[0].complete, [NodeId(1), NodeId(2)].into());
+    for id in [4, 5] {
+        world
+            .cluster
+            .environment
+            .0
+            .get_mut(&NodeId(id))
+            .unwrap()
+            .get_mut(GROUP)
+            .unwrap()
+            .suspend_copies(true);
+    }
+    assert_eq!(world.change_members(remove(3)), ACCEPTED);
+    assert_eq!(world.lose(1), ACCEPTED);
+    assert_eq!(world.change_members(remove(2)), refused(ShardError::OnlyReplica { shard: 1 }));
+}
+
+#[test]
+fn a_new_member_gets_the_shards_with_too_few_copies_unless_it_is_a_learner() {
+    let mut world = World::started(4, &[("", &[1, 2, 3, 4]), ("c", &[1, 2, 3, 4, 5])]);
+    let mut plan = world.replica(1).shard_map().unchanged();
+    plan.copies = 6;
+    world.ask(1, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))));
+    world.fill("a", 30);
+    world.run(2_000);
+    assert_eq!(world.change_members(MembershipAction::Add(NodeId(6), listed(6, true))), ACCEPTED);
+    assert_eq!(world.targets(), [[1, 2, 3, 4, 5]; 2]);
+    world.start(6);
+    world.run(2_000);
+    assert_eq!(world.change_members(MembershipAction::Promote(NodeId(6))), ACCEPTED);
+    assert_eq!(world.targets(), [[1, 2, 3, 4, 5, 6]; 2]);
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(6), 30);
+}

@@ -1,0 +1,190 @@
+//! The log that is kept for replicas, and members that come back after it has gone on.
+
+use synod_database::raft::Index;
+use synod_storage::mvcc::DeleteRequest;
+
+use super::*;
+
+impl World {
+    fn base(&self, id: u64) -> Index {
+        self.group(id).raft().log().base().index
+    }
+
+    fn snapshots(&self) -> u64 {
+        self.cluster.notes.get("raft.snapshot_installed").copied().unwrap_or(0)
+    }
+
+    /// Writes to the second shard until no running member has the entries of today.
+    fn outrun(&mut self) {
+        let leader = self.leader();
+        let last = self.replica(leader).point().index;
+        while self.up().iter().any(|id| self.base(id.0) <= last) {
+            assert!(self.replica(leader).point().index.0 < last.0 + 500, "expected the logs to go on");
+            self.fill("d", 10);
+            self.run(300);
+        }
+    }
+
+    /// Hands the leadership to a member.
+    fn elect(&mut self, id: u64) {
+        while self.leader() != id {
+            let leader = self.leader();
+            self.ask(leader, Command::Transfer(NodeId(id)));
+            self.run(100);
+        }
+    }
+}
+
+const THREE_COPIES: Shards = &[("", &[1, 2, 3]), ("c", &[3, 4, 5])];
+
+/// Whether all members keep the entries that two of three replicas lack, across a restart.
+fn keeps_log(flaw: Option<ShardFlaw>) -> bool {
+    let mut world = World::divided(1, THREE_COPIES, |config| config.flaw = flaw);
+    world.fill("a", 3);
+    let needed = world.replica(1).point().index;
+    world.crash(1);
+    world.crash(2);
+    world.fill("d", 50);
+    world.run(3_000);
+    world.crash(4);
+    world.start(4);
+    world.fill("d", 50);
+    world.run(3_000);
+    let is_kept = (3..=5).all(|id| world.base(id) <= needed);
+    if flaw.is_none() {
+        world.start(1);
+        world.run_until("short logs", |world| (3..=5).all(|id| world.group(id).kept_entries() < 20));
+        assert_eq!(world.snapshots(), 0);
+    }
+    is_kept
+}
+
+// Guarantee (shards): An entry stays in every log until most replicas of each shard have it on disk.
+#[test]
+fn the_log_waits_for_most_replicas_of_each_shard() {
+    assert!(keeps_log(None));
+    assert!(!keeps_log(Some(ShardFlaw::LogForgetsWhatVotersHave)));
+    assert!(!keeps_log(Some(ShardFlaw::LogForgetsWhatOneReplicaHas)));
+    assert!(!keeps_log(Some(ShardFlaw::LogForgetsWhatFormerReplicaHad)));
+}
+
+#[test]
+fn a_cluster_at_rest_writes_no_entries() {
+    let mut world = World::divided(2, SPREAD, |_| ());
+    world.fill("a", 30);
+    world.run(5_000);
+    let last = world.replica(1).point().index;
+    world.run(5_000);
+    assert_eq!(world.replica(1).point().index, last);
+}
+
+// Guarantee (shards): A full log refuses clients' changes, and still takes a plan that mends it.
+#[test]
+fn a_full_log_refuses_changes_until_the_shards_are_mended() {
+    let mut world = World::divided(3, THREE_COPIES, |config| config.log_bytes_max = 10_000);
+    world.crash(1);
+    world.crash(2);
+    let refusal = (0..500).map(|_| world.ask(4, Command::Propose(put("d", 0))));
+    let refusal = refusal.into_iter().find(|reply| !matches!(reply, Reply::Applied { .. }));
+    assert_eq!(refusal, Some(Reply::Refused(Refusal::Overloaded)));
+    assert_eq!(world.plan(&[("", &[3, 4, 5]), ("c", &[3, 4, 5])]), Reply::Completed);
+    world.run_until("room in the log", |world| !world.group(4).is_log_full());
+    world.change(4, put("a", 0));
+}
+
+/// The keys of member 1 after it has missed puts, a deletion and the end of a lease.
+fn keys_after_return(compacts: bool, flaw: Option<ShardFlaw>) -> u64 {
+    let mut world = World::divided(4, THREE_COPIES, |config| config.flaw = flaw);
+    world.change(3, Operation::LeaseGrant { id: 7, ttl_seconds: 1_000 });
+    world.change(3, put("b", 7));
+    world.fill("a", 10);
+    world.run(1_000);
+    world.crash(1);
+    world.change(3, Operation::LeaseRevoke { id: 7 });
+    world.change(3, Operation::Delete(DeleteRequest { range: KeyRange::key("a1"), prev_kv: false }));
+    world.fill("aa", 5);
+    if compacts {
+        world.compact();
+    }
+    world.outrun();
+    world.start(1);
+    world.run_until("a snapshot", |world| world.snapshots() == 1);
+    if flaw.is_none() {
+        assert_eq!(world.list(1, KeyRange::all()).count, 24);
+        world.assert_replicas_agree();
+        assert_eq!(world.replica(1).sessions(), world.replica(3).sessions());
+    }
+    world.run(2_000);
+    world.stored_keys(1)
+}
+
+// Guarantee (shards): A member that comes back gets the changes of its shards from other replicas.
+#[test]
+fn a_member_that_comes_back_catches_up() {
+    assert_eq!(keys_after_return(false, None), 14);
+    assert_eq!(keys_after_return(true, None), 14);
+    assert_ne!(keys_after_return(false, Some(ShardFlaw::ReturnKeepsShards)), 14);
+}
+
+#[test]
+fn a_member_that_was_away_at_the_division_keeps_only_its_shards() {
+    let mut world = World::new(5, |_| ());
+    world.fill("a", 10);
+    world.fill("e", 10);
+    assert_eq!(world.plan(&[("", &[]), ("c", &[])]), Reply::Completed);
+    world.crash(1);
+    world.fill("b", 4);
+    assert_eq!(world.plan(THREE_COPIES), Reply::Completed);
+    world.outrun();
+    world.start(1);
+    world.assert_replicas_agree();
+    assert_eq!((world.snapshots(), world.stored_keys(1)), (1, 14));
+}
+
+// Guarantee (shards): A member that has got a snapshot can give every replica the entries that it needs.
+#[test]
+fn a_leader_that_got_a_snapshot_has_the_entries_for_an_only_replica() {
+    let mut world = World::divided(6, &[("", &[1]), ("c", &[3, 4])], |_| ());
+    world.crash(5);
+    world.outrun();
+    world.elect(3);
+    world.crash(1);
+    // Member 1 counts as in touch for a moment, so this change is taken.
+    world.change(3, put("a", 0));
+    world.fill("d", 30);
+    world.start(5);
+    world.run_until("a snapshot", |world| world.snapshots() == 1);
+    // Its store is ahead of its log now.
+    world.crash(5);
+    world.start(5);
+    world.run(1_000);
+    world.elect(5);
+    world.start(1);
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(1), 1);
+}
+
+// Guarantee (shards): A snapshot that comes late does not make a replica skip entries.
+#[test]
+fn a_late_snapshot_is_ignored() {
+    let mut world = World::divided(7, THREE_COPIES, |_| ());
+    world.elect(3);
+    world.crash(1);
+    world.outrun();
+    world.start(1);
+    let is_chunk =
+        |message: &Message| matches!(message, Message::Raft { message: raft::Message::Snapshot { .. }, .. });
+    let mut late = None;
+    while late.is_none() {
+        world.cluster.advance();
+        late = world.cluster.network.iter().map(|sent| sent.message.clone()).find(is_chunk);
+    }
+    let Some(Message::Raft { message: raft::Message::Snapshot { point, .. }, .. }) = &late else {
+        unreachable!()
+    };
+    assert!(point.index <= world.replica(3).shard_map().truncation, "no replica that counts lacks it");
+    world.assert_replicas_agree();
+    world.cluster.step(NodeId(1), Input::Receive { from: NodeId(3), message: late.unwrap() });
+    world.run(100);
+    assert_eq!(world.snapshots(), 1);
+}
