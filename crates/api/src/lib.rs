@@ -7,6 +7,7 @@
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
 mod client;
+pub mod observers;
 mod rpcs;
 mod server;
 

@@ -90,8 +90,16 @@ metrics! {
     has_leader: Gauge = "etcd_server_has_leader";
     /// Whether this member leads.
     is_leader: Gauge = "etcd_server_is_leader";
-    /// Whether this member follows without a vote.
+    /// Whether this member is a learner.
     is_learner: Gauge = "etcd_server_is_learner";
+    /// Whether this member answers all requests without a vote.
+    is_observer: Gauge = "synod_server_is_observer";
+    /// Members that vote.
+    voters: Gauge = "synod_cluster_voters";
+    /// Members that answer all requests without a vote.
+    observers: Gauge = "synod_cluster_observers";
+    /// Votes that observers have taken since this member's start.
+    votes_moved: Counter = "synod_cluster_votes_moved";
     /// Changes of leader seen.
     leader_changes: Counter = "etcd_server_leader_changes_seen";
     /// Log entries committed.

@@ -12,6 +12,7 @@ use super::{convert, errors};
 use crate::backend::{Backend, BackendError, Consistency, ListedMember, Member, MembershipAction};
 use crate::engine::peer_url;
 use crate::proto::etcdserverpb as pb;
+use crate::proto::observers::{ListRequest, ListResponse};
 
 /// The Cluster service.
 pub struct ClusterService<B>(pub Arc<Edge<B>>);
@@ -29,6 +30,16 @@ impl<B: Backend> ClusterService<B> {
         let members = self.0.backend.members(consistency).await?.into_iter().map(member).collect();
         // As in etcd, the header has no revision.
         Ok(pb::MemberListResponse { header: self.0.header(0), members })
+    }
+
+    /// Lists the members, and names the observers among them if the client asks for that.
+    pub(crate) async fn member_list_with_observers(
+        &self,
+        request: ListRequest,
+    ) -> Result<ListResponse, Status> {
+        let listed = self.member_list(pb::MemberListRequest { linearizable: request.linearizable }).await?;
+        let observers = if request.observers { self.0.backend.observers() } else { Vec::new() };
+        Ok(ListResponse { header: listed.header, members: listed.members, observers })
     }
 
     /// Adds a member. The operator starts it afterwards.

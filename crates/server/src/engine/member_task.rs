@@ -58,7 +58,7 @@ pub async fn run(backend: MemberBackend) {
     let mut last_state = members.state();
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
-        votes::log_changes(&backend.config, &last_state, &state);
+        votes::report(&backend, &last_state, &state);
         last_state = Arc::clone(&state);
         let is_removed = state.has_left(me) || *reported.borrow_and_update();
         if let Some(transport) = backend.transport.upgrade() {

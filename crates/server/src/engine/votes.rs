@@ -1,4 +1,4 @@
-//! The member's part in the [votes](synod_database::votes): it logs their moves, and limits them in
+//! The member's part in the [votes](synod_database::votes): it reports them, and limits them in
 //! a cluster that was founded with more than five members.
 //!
 //! All founders vote at first. A cluster that an older program has founded keeps these votes, so a
@@ -61,14 +61,20 @@ pub(super) async fn limit(backend: MemberBackend) {
     }
 }
 
-/// Logs the votes that observers have got or given up between two states.
-pub(super) fn log_changes(config: &MemberConfig, before: &MembersState, now: &MembersState) {
+/// Shows the votes in the metrics, and logs those that have moved between two states.
+pub(super) fn report(backend: &MemberBackend, before: &MembersState, now: &MembersState) {
+    let (config, metrics) = (&*backend.config, &backend.shared.metrics);
+    let (voters, observers) = (now.voters(config), now.observers());
+    metrics.is_observer.set(observers.contains(&NodeId(config.member_id)).into());
+    metrics.voters.set(voters.len() as i64);
+    metrics.observers.set(observers.len() as i64);
+    metrics.votes_moved.inc_by(before.observers().intersection(&voters).count() as u64);
     let describe = |ids: &BTreeSet<NodeId>, voters: BTreeSet<NodeId>| {
         let members: Vec<String> = ids.intersection(&voters).map(|id| now.describe(config, id.0)).collect();
         Some(members.join(", ")).filter(|members| !members.is_empty())
     };
-    let from = describe(&now.observers(), before.voters(config));
-    match (from, describe(&before.observers(), now.voters(config))) {
+    let from = describe(&observers, before.voters(config));
+    match (from, describe(&before.observers(), voters)) {
         (Some(from), Some(to)) => {
             tracing::warn!("the vote of {from} moves to {to}, because the leader has not heard the voter")
         }

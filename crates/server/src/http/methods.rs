@@ -107,7 +107,7 @@ table! {
     MemberAdd: Root, ["cluster/member/add"], unary!(ClusterService.member_add);
     MemberRemove: Root, ["cluster/member/remove"], unary!(ClusterService.member_remove);
     MemberUpdate: Root, ["cluster/member/update"], unary!(ClusterService.member_update);
-    MemberList: Anybody, ["cluster/member/list"], unary!(ClusterService.member_list);
+    MemberList: Anybody, ["cluster/member/list"], unary!(ClusterService.member_list_with_observers);
     MemberPromote: Root, ["cluster/member/promote"], unary!(ClusterService.member_promote);
 
     // The service lets only root change alarms.

@@ -37,6 +37,7 @@ use synod_server::proto::etcdserverpb::kv_client::KvClient;
 use synod_server::proto::etcdserverpb::lease_client::LeaseClient;
 use synod_server::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use synod_server::proto::etcdserverpb::watch_client::WatchClient;
+use synod_server::proto::observers::ObserversClient;
 use synod_server::proto::shards::shards_client::ShardsClient;
 use tokio::time::Instant;
 use tonic::{Code, Response, Status};
@@ -347,6 +348,10 @@ pub fn lease(channel: Channel) -> LeaseClient<Channel> {
 
 pub fn cluster(channel: Channel) -> ClusterClient<Channel> {
     ClusterClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
+}
+
+pub fn observers(channel: Channel) -> ObserversClient<Channel> {
+    ObserversClient::new(channel)
 }
 
 pub fn auth(channel: Channel) -> AuthClient<Channel> {

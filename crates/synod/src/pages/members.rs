@@ -51,6 +51,11 @@ impl Members {
         listed.clone()
     }
 
+    /// The ids of the observers; none while no member of this process runs.
+    pub fn observers(&self) -> Vec<u64> {
+        self.best_local().map(|backend| backend.observers()).unwrap_or_default()
+    }
+
     /// The entry of a member of this process.
     pub async fn entry_of(&self, id: u64) -> Result<Member, Error> {
         let member = self.list().await.into_iter().find(|member| member.id == id);

@@ -35,6 +35,7 @@ function show(answer) {
       leader: `leads term ${term}`,
       candidate: "asks for votes",
       learner: "is a learner, without a vote",
+      observer: "is an observer: it answers clients, without a vote",
       follower: leader && !errors.some((error) => error.endsWith("no leader")) ? `follows ${leader} in term ${term}`
         : "knows no leader",
     };

@@ -2,6 +2,7 @@
 
 mod decisions;
 mod losses;
+mod observers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,25 +23,33 @@ struct World {
     engines: BTreeMap<NodeId, MemoryKv>,
     acknowledged: Vec<String>,
     flaws: Flaws,
+    founders: Vec<NodeId>,
+    votes: VoteConfig,
 }
 
 impl World {
     fn new(seed: u64, flaws: Flaws) -> World {
+        World::founded(seed, flaws, FOUNDERS.into(), VoteConfig::default())
+    }
+
+    fn founded(seed: u64, flaws: Flaws, founders: Vec<NodeId>, votes: VoteConfig) -> World {
         let cluster = Cluster::with(Workers(BTreeMap::new())).seeded(seed);
-        let mut world = World { cluster, engines: BTreeMap::new(), acknowledged: Vec::new(), flaws };
-        FOUNDERS.iter().for_each(|id| world.start(*id));
+        let mut world =
+            World { cluster, engines: BTreeMap::new(), acknowledged: Vec::new(), flaws, founders, votes };
+        world.founders.clone().into_iter().for_each(|id| world.start(id));
         world
     }
 
     /// Starts a node on what its disk has.
     fn start(&mut self, me: NodeId) {
         let engine = self.engines.remove(&me).unwrap_or_default();
-        let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..config(me, &FOUNDERS) };
+        let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..config(me, &self.founders) };
         let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
         let group = GroupConfig { flaws: self.flaws, ..GroupConfig::new(raft) };
         let groups = vec![(GROUP, group, replica.boot().unwrap())];
         let mut node = Node::new(NodeConfig { me, groups });
+        node.set_vote_config(self.votes);
         node.remember(GROUP, replica.remembered());
         self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
         self.cluster.start(me, node);
@@ -118,8 +127,12 @@ impl World {
     }
 
     fn change(&mut self, node: NodeId, action: MembershipAction) -> Reply {
-        let change = of_founders(action);
+        let change = MembershipChange { founders: self.listed_founders(), ..of_founders(action) };
         self.ask(node, Command::Membership(change)).expect("an answer")
+    }
+
+    fn listed_founders(&self) -> BTreeMap<NodeId, ListedMember> {
+        self.founders.iter().map(|id| (*id, member(id.0, false))).collect()
     }
 
     /// Tries until the change is accepted.

@@ -13,7 +13,7 @@ use synod_transport::TlsOptions;
 use super::support::*;
 
 /// Adds a member, and returns its slot and its id. Waits until the cluster is healthy.
-async fn add(cluster: &mut Cluster, through: usize, is_learner: bool) -> (usize, u64) {
+pub async fn add(cluster: &mut Cluster, through: usize, is_learner: bool) -> (usize, u64) {
     let slot = cluster.add_slot();
     let request = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(slot), is_learner };
     let mut client = cluster.membership(through).await;
@@ -28,17 +28,17 @@ async fn add(cluster: &mut Cluster, through: usize, is_learner: bool) -> (usize,
     (slot, added.member.expect("the member").id)
 }
 
-async fn remove(cluster: &Cluster, through: usize, id: u64) {
+pub async fn remove(cluster: &Cluster, through: usize, id: u64) {
     let mut client = cluster.membership(through).await;
     wait_for("a removal", async || client.member_remove(pb::MemberRemoveRequest { id }).await.ok()).await;
 }
 
-async fn members(cluster: &Cluster, through: usize) -> Vec<pb::Member> {
+pub async fn members(cluster: &Cluster, through: usize) -> Vec<pb::Member> {
     let request = pb::MemberListRequest { linearizable: true };
     ok(cluster.membership(through).await.member_list(request)).await.members
 }
 
-fn id_of(cluster: &Cluster, member: usize) -> u64 {
+pub fn id_of(cluster: &Cluster, member: usize) -> u64 {
     cluster.running(member).backend().identity().member_id
 }
 

@@ -9,6 +9,7 @@ mod inspect;
 mod lives;
 mod members;
 mod metrics;
+mod observers;
 mod stalls;
 pub mod support;
 

@@ -12,6 +12,7 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
+use synod_database::VoteConfig;
 use synod_server::api::errors::ApiError;
 use synod_server::backend::{Backend, WatchControl, WatchCreate, WatchOutput, WatchStream};
 use synod_server::engine::{
@@ -51,6 +52,8 @@ pub struct Cluster {
     pub auth: AuthOptions,
     /// The entries between two snapshots, and those kept behind one, from the next start on.
     pub log_entries: Option<u16>,
+    /// When votes move, from the next start on.
+    pub votes: VoteConfig,
 }
 
 impl Cluster {
@@ -78,7 +81,15 @@ impl Cluster {
         let running = (0..members).map(|_| None).collect();
         // The cheapest hash: tests are not compiled to be quick.
         let auth = AuthOptions { bcrypt_cost: 4, ..AuthOptions::default() };
-        Cluster { directory, peer_ports, quotas_bytes: vec![0; members], running, auth, log_entries: None }
+        Cluster {
+            directory,
+            peer_ports,
+            quotas_bytes: vec![0; members],
+            running,
+            auth,
+            log_entries: None,
+            votes: VoteConfig::default(),
+        }
     }
 
     /// Adds a slot for another member, with a port of its own.
@@ -175,6 +186,7 @@ impl Cluster {
                 auto_compaction: AutoCompaction::Off,
             };
             let mut member_options = MemberOptions::default();
+            member_options.votes = self.votes;
             member_options.retained_entries_max = self.log_entries.map(usize::from);
             match Running::start_with_options(options, member_options, Vec::new(), Metrics::new()).await {
                 Ok(running) => Some(running),

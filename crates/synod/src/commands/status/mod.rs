@@ -8,7 +8,8 @@ pub mod report;
 use std::io::Write as _;
 
 use futures_util::future::join_all;
-use synod_server::proto::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
+use synod_server::proto::etcdserverpb::{Member, StatusRequest, StatusResponse};
+use synod_server::proto::observers::{ListRequest, ListResponse};
 
 use super::{Context, block_on};
 use crate::client::{Client, Options};
@@ -39,11 +40,12 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let options = Options { user: None, ..context.client_options()? };
     let report = block_on(async {
         // The list is read without a quorum, because it is needed most when there is none.
-        let request = MemberListRequest { linearizable: false };
-        let mut members = call!(Client::new(&options)?, Allowed, cluster.member_list(request)).await?.members;
+        let request = ListRequest { linearizable: false, observers: true };
+        let ListResponse { mut members, observers, .. } =
+            call!(Client::new(&options)?, Allowed, observers.member_list(request)).await?;
         members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
         let status = async |member| MemberStatus { answer: ask(&options, &member).await, member };
-        Ok(Report { members: join_all(members.into_iter().map(status)).await })
+        Ok(Report { members: join_all(members.into_iter().map(status)).await, observers })
     })?;
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
     match context.printer().format {

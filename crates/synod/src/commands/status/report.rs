@@ -37,6 +37,8 @@ impl MemberStatus {
 pub struct Report {
     /// Sorted by name.
     pub members: Vec<MemberStatus>,
+    /// The ids of the members that have no vote and are no learners.
+    pub observers: Vec<u64>,
 }
 
 /// The cluster's health.
@@ -77,7 +79,8 @@ impl Report {
         let standing = match (self.failures_allowed(), self.leader()) {
             (Some(allowed), Some(leader)) => {
                 let (verdict, leader) = (self.verdict(), self.name_of(leader));
-                format!("{verdict:?}: {counted}, {leader} leads; {}.", self.may_fail(allowed))
+                let stop = if self.observers.is_empty() { ';' } else { '.' };
+                format!("{verdict:?}: {counted}, {leader} leads{stop} {}.", self.may_fail(allowed))
             }
             _ => format!("Unhealthy: {counted}, {}.", self.cause()),
         };
@@ -117,12 +120,25 @@ impl Report {
     /// Why the cluster cannot serve, if it cannot.
     fn cause(&self) -> String {
         match self.failures_allowed() {
+            None if !self.observers.is_empty() => {
+                let (voters, working) = (self.voters().count(), self.working_voters());
+                format!("but the cluster needs {} of its {voters} voters, and has {working}", voters / 2 + 1)
+            }
             None => format!("but the cluster needs {} voting members", self.voters().count() / 2 + 1),
             Some(_) => "but none of them leads".to_owned(),
         }
     }
 
     fn may_fail(&self, allowed: usize) -> String {
+        if !self.observers.is_empty() {
+            let allowed = match (allowed, self.voters().all(|voter| self.is_working(voter))) {
+                (0, true) => "none".to_owned(),
+                (0, false) => "no more".to_owned(),
+                (allowed, true) => allowed.to_string(),
+                (allowed, false) => format!("{allowed} more"),
+            };
+            return format!("{} vote, {allowed} of them may fail", self.voters().count());
+        }
         let more = if self.members.iter().all(|member| self.is_working(member)) { "" } else { "more " };
         match allowed {
             0 => format!("no {more}member may fail"),
@@ -168,7 +184,15 @@ impl Report {
     }
 
     fn voters(&self) -> impl Iterator<Item = &MemberStatus> {
-        self.members.iter().filter(|member| !member.member.is_learner)
+        self.members.iter().filter(|member| !member.member.is_learner && !self.is_observer(member))
+    }
+
+    pub fn is_observer(&self, member: &MemberStatus) -> bool {
+        self.observers.contains(&member.member.id)
+    }
+
+    fn working_voters(&self) -> usize {
+        self.voters().filter(|member| self.is_working(member)).count()
     }
 
     fn answering(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {
@@ -178,7 +202,7 @@ impl Report {
     /// How many more voters may fail without losing the majority; `None` if it is lost.
     fn failures_allowed(&self) -> Option<usize> {
         let majority = self.voters().count() / 2 + 1;
-        self.voters().filter(|member| self.is_working(member)).count().checked_sub(majority)
+        self.working_voters().checked_sub(majority)
     }
 
     /// The leader of the newest known term, if it answers.
@@ -214,6 +238,7 @@ impl Report {
             Err(_) => "no answer",
             Ok(_) if member.member.is_learner => "learner",
             Ok(_) if self.leader() == Some(member.member.id) => "leader",
+            Ok(_) if self.is_observer(member) => "observer",
             Ok(_) => "follower",
         }
     }
@@ -233,7 +258,8 @@ impl Report {
                 ]),
                 Err(reason) => {
                     row.extend(std::iter::repeat_n("-".to_owned(), 5));
-                    row.push(reason.clone());
+                    let kind = if self.is_observer(member) { "an observer; " } else { "" };
+                    row.push(format!("{kind}{reason}"));
                 }
             }
             row
@@ -249,6 +275,8 @@ impl Report {
             .text("name", &member.member.name)
             .raw("endpoints", &strings(&member.member.client_ur_ls))
             .text("role", self.role(member));
+        // A member that does not answer has no role.
+        let fields = if self.is_observer(member) { fields.raw("observer", "true") } else { fields };
         match &member.answer {
             Err(reason) => fields.text("reason", reason),
             Ok(status) => fields
@@ -302,7 +330,35 @@ mod tests {
     }
 
     fn three(answers: [Result<StatusResponse, String>; 3]) -> Report {
-        Report { members: answers.into_iter().zip(1..).map(|(answer, id)| member(id, answer)).collect() }
+        let members = answers.into_iter().zip(1..).map(|(answer, id)| member(id, answer)).collect();
+        Report { members, observers: Vec::new() }
+    }
+
+    // Guarantee (observers): `synod status` counts only voters when it says how many may fail.
+    #[test]
+    fn observers_count_for_no_majority() {
+        let nine = |down: &[u64]| {
+            let answer = |id| if down.contains(&id) { silent() } else { status(id, 1) };
+            Report {
+                members: (1..=9).map(|id| member(id, answer(id))).collect(),
+                observers: vec![6, 7, 8, 9],
+            }
+        };
+        for (down, sentence) in [
+            (&[][..], "Healthy: 9 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
+            (&[6, 7, 8, 9], "Degraded: 5 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
+            (&[2], "Degraded: 8 of 9 members answer, n1 leads. 5 vote, 1 more of them may fail."),
+            (&[2, 3], "Degraded: 7 of 9 members answer, n1 leads. 5 vote, no more of them may fail."),
+            (
+                &[2, 3, 4],
+                "Unhealthy: 6 of 9 members answer, but the cluster needs 3 of its 5 voters, and has 2.",
+            ),
+        ] {
+            assert_eq!(nine(down).sentence(), sentence);
+        }
+        let json = nine(&[9]).to_json();
+        assert!(json.contains(r#""voters":5,"#) && json.contains(r#""role":"observer","observer":true"#));
+        assert!(json.contains(r#""role":"no answer","observer":true"#), "{json}");
     }
 
     #[test]

@@ -240,7 +240,7 @@ mod tests {
         });
         Round {
             at: start + Duration::from_secs(seconds),
-            report: Report { members: members.iter().zip(1..).map(member).collect() },
+            report: Report { members: members.iter().zip(1..).map(member).collect(), observers: Vec::new() },
             details: details.collect(),
             is_for_root: true,
         }

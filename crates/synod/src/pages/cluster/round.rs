@@ -43,7 +43,8 @@ impl Round {
             details.extend(detail.map(|detail| (member.id, detail)));
             statuses.push(MemberStatus { member, answer });
         }
-        Round { at, report: Report { members: statuses }, details, is_for_root: visitor.is_root }
+        let report = Report { members: statuses, observers: members.observers() };
+        Round { at, report, details, is_for_root: visitor.is_root }
     }
 
     /// How long a member's process has been running.

@@ -61,8 +61,10 @@ impl Cluster {
     async fn local_voters(&self) -> (Option<(Member, u64)>, Vec<Member>) {
         let (mut leader, mut others) = (None::<(Member, u64)>, Vec::new());
         let listed = self.members.list().await;
-        let backends = self.members.local.backends();
-        for member in listed.into_iter().filter(|member| !member.is_learner) {
+        let (backends, observers) = (self.members.local.backends(), self.members.observers());
+        for member in
+            listed.into_iter().filter(|member| !member.is_learner && !observers.contains(&member.id))
+        {
             let backend = backends.iter().find(|backend| backend.identity().member_id == member.id);
             let Some(position) = backend.map(|backend| backend.position()) else { continue };
             let is_newest = leader.as_ref().is_none_or(|(_, term)| position.term > *term);

@@ -221,7 +221,9 @@ impl<'a> Writer<'a> {
 
     /// The role and the entries of the state that have changed.
     fn changes(&self, before: Option<&State>, after: &State) -> String {
-        let mark = ROLES.iter().find(|(_, name)| *name == after.role).map_or("·", |(mark, _)| mark);
+        // For Raft an observer is a learner.
+        let role = if after.role == "observer" { "learner" } else { &after.role };
+        let mark = ROLES.iter().find(|(_, name)| *name == role).map_or("·", |(mark, _)| mark);
         if before == Some(after) {
             return format!(r#","role":"{mark}""#);
         }
