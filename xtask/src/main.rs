@@ -42,6 +42,8 @@ enum Command {
     Mermaid(mermaid::Mermaid),
     Picture(browser::Picture),
     Released(released::Released),
+    /// Measure how many more puts and gets six and nine members can take than three
+    Scale(Forwarded),
     /// Inject faults into a real cluster under load, and check what its clients saw
     Torture(Forwarded),
     /// Upgrade a released cluster under load, one member at a time
@@ -72,7 +74,7 @@ fn main() -> anyhow::Result<()> {
         Command::Mermaid(command) => command.run(),
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
-        Command::CompareEtcd(_) | Command::Torture(_) | Command::Upgrade(_) => {
+        Command::CompareEtcd(_) | Command::Scale(_) | Command::Torture(_) | Command::Upgrade(_) => {
             Err(cargo("run --quiet --package synod-torture --")
                 .args(std::env::args_os().skip(1))
                 .exec()

@@ -93,7 +93,19 @@ impl Generator {
             37..72 => self.swap(&key, value),
             72..81 => Request::Delete { span: Span::key(key), return_previous },
             81..84 => Request::Delete { span: self.keys.span(number, 2), return_previous },
-            84..94 => {
+            84..88 => {
+                // One key decides whether another one is written.
+                let other = self.keys.key(self.rng.below(self.keys.count));
+                let operand = Operand::Version(self.rng.below(6));
+                let compares =
+                    vec![Compare { span: Span::key(&other), operand, relation: Relation::Greater }];
+                Request::Txn {
+                    compares,
+                    success: vec![Request::put(key, value)],
+                    failure: vec![Request::range(span)],
+                }
+            }
+            88..94 => {
                 // Two keys change in one transaction, which also reads the result.
                 let count = self.keys.count.max(2);
                 let other = self.keys.key((number + 1 + self.rng.below(count - 1)) % count);

@@ -21,6 +21,8 @@ use crate::judge::{KvOperation, Observations, Verdict, judge};
 use crate::lease_holder::{self, LeaseHolder};
 use crate::nemesis::{Nemesis, Pace, Restored};
 use crate::replay::Replay;
+use crate::reshaper::Reshaper;
+use crate::shards::Shards;
 use crate::stop_flag::StopFlag;
 use crate::stranger;
 use crate::testbed::Testbed;
@@ -75,7 +77,7 @@ pub enum Action {
     },
     /// The majority is lost for good, and the member that is left goes on alone.
     LoseMajority,
-    /// New members join the surviving one.
+    /// New members join until the cluster has its size.
     Refill,
     /// A snapshot is saved.
     SaveSnapshot,
@@ -101,6 +103,12 @@ impl Campaign {
         let shared = testbed.shared.clone();
         let nemesis = Nemesis::new(testbed, Rng::new(plan.seed, 1), &plan.kinds, plan.pace);
         Self { plan, shared, nemesis, base: Replay::default(), carried: Vec::new(), windows: 0 }
+    }
+
+    /// Divides the keyspace in the next window, and changes its shards from then on.
+    pub fn begin_shards(&mut self) {
+        let shards = Shards::new(&self.nemesis.cluster.members[0].program, self.shared.clone());
+        self.nemesis.reshaper = Some(Reshaper::new(shards, self.shared.clone()));
     }
 
     /// Runs all windows, or those that begin before `stop` is set. The error lists every violation.
@@ -177,6 +185,8 @@ impl Campaign {
             None => {
                 let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
                 supervisor.wait_until_ready(cluster).await?;
+                self.nemesis.settle_shards().await?;
+                let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
                 let last = supervisor.check_writes(cluster).await?;
                 supervisor.check_health(cluster).await?;
                 last.revision
@@ -193,6 +203,7 @@ impl Campaign {
             base: self.base.clone(),
             until,
             is_cut_short: survivor.is_some(),
+            may_skip: self.nemesis.reshaper.is_some(),
             window,
             carried: std::mem::take(&mut self.carried),
             ended,
@@ -273,6 +284,9 @@ impl Campaign {
                 let address = member.place.client;
                 clients.spawn(stranger::run(self.shared.clone(), address, rng(number), stop.clone()));
             }
+        }
+        if let Some(reshaper) = self.nemesis.reshaper.clone() {
+            clients.spawn(reshaper.run(rng(190), stop.clone()));
         }
         clients.spawn(compact(shared, self.base.revision, rng(200), stop.clone()));
         clients

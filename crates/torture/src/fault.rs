@@ -47,6 +47,12 @@ pub enum FaultKind {
     RollingReplacement,
     /// Restore the cluster from a snapshot while an old member still runs or comes back
     Restore,
+    /// Split, merge and move shards all the time (with --shards)
+    Shards,
+    /// Kill most replicas of a shard, or all of them (with --shards)
+    LostReplicas,
+    /// Kill a voter, and two more once an observer has replaced it (with more than five members)
+    LostVoters,
     /// Enable authentication, and check that forbidden requests are denied (by default in a third
     /// of the runs)
     Users,
@@ -61,12 +67,14 @@ impl fmt::Display for FaultKind {
 impl FaultKind {
     /// Whether it takes too long for a short run.
     pub fn is_slow(self) -> bool {
-        self.needs_synod() || matches!(self, Self::Members | Self::LostMajority | Self::RollingReplacement)
+        (self.needs_synod() && !matches!(self, Self::Shards | Self::LostReplicas))
+            || matches!(self, Self::Members | Self::LostMajority | Self::RollingReplacement)
     }
 
     /// Whether it relies on Synod's files, commands or promises.
     pub fn needs_synod(self) -> bool {
         matches!(self, Self::Outage | Self::WipedDisk | Self::OldCopy | Self::DamagedStore | Self::Restore)
+            || matches!(self, Self::Shards | Self::LostReplicas | Self::LostVoters)
     }
 
     /// Whether members need disks of their own for it.
@@ -82,7 +90,7 @@ pub enum Fault {
     KillOne,
     /// Kills the leader's process.
     KillLeader,
-    /// Kills a majority at once.
+    /// Kills two processes at once, which are a majority of three.
     KillTwo,
     /// Kills all processes at once.
     KillAll,
@@ -146,6 +154,12 @@ pub enum Fault {
     FlippedBit,
     /// Adds a foreign file or folder among the store's tables.
     Leftover,
+    /// Kills all replicas of a shard but one.
+    KillMostReplicas,
+    /// Kills all replicas of a shard.
+    KillAllReplicas,
+    /// Kills three voters, the first of them so early that an observer replaces it.
+    KillVotersInTurn,
 }
 
 impl Fault {
@@ -168,6 +182,8 @@ impl Fault {
             (WipedDisk, &[WipeAfterOutage]),
             (OldCopy, &[StoppedCopy, FrozenCopy, LatestCopy]),
             (DamagedStore, &[MissingFile, MissingFile, FlippedBit, Leftover]),
+            (LostReplicas, &[KillMostReplicas, KillAllReplicas]),
+            (LostVoters, &[KillVotersInTurn]),
         ]
     };
 
@@ -182,7 +198,7 @@ impl Fault {
 
     /// Whether all members must serve when it begins.
     pub fn needs_all_members(self) -> bool {
-        self.kind().is_slow() || self.kind() == FaultKind::LostDisk
+        self.kind().is_slow() || matches!(self.kind(), FaultKind::LostDisk | FaultKind::LostReplicas)
     }
 
     /// Whether it shows its effect late.

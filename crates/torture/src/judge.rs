@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use synod_check::etcd::{
     AcknowledgedWrite, Change, LeaseRun, StoreHistory, acknowledged_writes, acknowledged_writes_survive,
-    leased_keys_go_at_once, leases_never_expire_early, revisions_are_dense, watch_misses_nothing,
+    leased_keys_go_at_once, leases_never_expire_early, revisions_skip_only_after, watch_misses_nothing,
 };
 use synod_check::history::{History, Operation};
 use synod_check::linearizability::{Limits, check_within};
@@ -59,6 +59,8 @@ pub struct Observations {
     pub until: u64,
     /// Whether everything after that may be lost, with the majority.
     pub is_cut_short: bool,
+    /// Whether revisions may skip numbers, as those of a divided keyspace do.
+    pub may_skip: bool,
     /// The clients' records.
     pub window: Window,
     /// Unanswered operations of earlier windows.
@@ -87,7 +89,8 @@ pub struct Verdict {
 
 pub fn judge(observations: Observations) -> Verdict {
     let Observations { base, until, is_cut_short, mut window, mut carried, ended, .. } = observations;
-    let Observations { mut histories, watchers, leases, .. } = observations;
+    let Observations { mut histories, watchers, leases, may_skip, .. } = observations;
+    let dense_until = if may_skip { 0 } else { u64::MAX };
     if is_cut_short {
         window.operations = unanswered_after(until, window.operations);
         carried = unanswered_after(until, carried);
@@ -97,7 +100,8 @@ pub fn judge(observations: Observations) -> Verdict {
     violations.extend(different_histories(&histories));
     let changes = histories.swap_remove(0).1;
     let history = StoreHistory { base_revision: base.revision, changes };
-    violations.extend(revisions_are_dense(&history).err().map(|violation| violation.to_string()));
+    let in_order = revisions_skip_only_after(&history, dense_until);
+    violations.extend(in_order.err().map(|violation| violation.to_string()));
 
     let forbidden = Some(Blob::from(users::FORBIDDEN.as_bytes()));
     let forbidden = history.changes.iter().find(|change| change.value == forbidden);
@@ -113,7 +117,7 @@ pub fn judge(observations: Observations) -> Verdict {
     let (candidates, mut carried) = settle(&all, &history, &acknowledged);
     carried.retain(|operations| may_come(operations, ended));
     let checked = candidates.len();
-    violations.extend(not_linearizable(&base, candidates, &history));
+    violations.extend(not_linearizable(&base, candidates, &history, dense_until));
     for Seen { mut run, mut previous } in watchers {
         cut(&mut run.responses, until);
         run.complete_until = until;
@@ -228,9 +232,14 @@ fn fate(request: &Request, values: &BTreeSet<&Blob>, unowned_deletions: &[&Chang
     }
 }
 
-fn not_linearizable(base: &Replay, operations: Vec<KvOperation>, history: &StoreHistory) -> Option<String> {
+fn not_linearizable(
+    base: &Replay,
+    operations: Vec<KvOperation>,
+    history: &StoreHistory,
+    dense_until: u64,
+) -> Option<String> {
     let operations = History::from_operations(operations).expect("a part of a history is one");
-    let mut specification = KeyValue::for_history(&operations);
+    let mut specification = KeyValue::for_history(&operations).with_skips_after(dense_until);
     specification.initial = base.to_store();
     history.add_to(&mut specification.evidence);
     let verdict = check_within(&specification, &operations, Limits::default());
@@ -273,6 +282,7 @@ mod tests {
             base: Replay::default(),
             until,
             is_cut_short: false,
+            may_skip: false,
             window: Window { operations, ..Window::default() },
             carried: Vec::new(),
             ended: ms(1_000),
@@ -320,6 +330,14 @@ mod tests {
         assert_eq!(judge(back).violations, Vec::<String>::new(), "it may come back from the log");
         let lost = judge(cut(3, &[a])).violations.join("\n");
         assert!(lost.contains("acknowledged writes are never lost"), "{lost}");
+    }
+
+    #[test]
+    fn only_a_divided_keyspace_may_skip_revisions() {
+        let changes = [Change::put(2, "a", "1"), Change::put(5, "b", "2")];
+        let window = || observations(vec![put(1, 0, "a", "1", 2), put(1, 2, "b", "2", 5)], &changes);
+        assert!(judge(window()).violations[0].contains("skips revision 3"));
+        assert_eq!(judge(Observations { may_skip: true, ..window() }).violations, Vec::<String>::new());
     }
 
     #[test]

@@ -19,7 +19,7 @@ const TIME_TO_LIVE_MIN_SECONDS: u64 = 2;
 /// The lease of a key that these clients wrote.
 pub fn lease_of(key: &[u8]) -> Option<LeaseId> {
     let rest = std::str::from_utf8(key).ok()?.strip_prefix(PREFIX)?;
-    rest.split_once('/')?.0.parse().ok()
+    rest.split_once('/')?.1.parse().ok()
 }
 
 /// A client that holds one lease at a time.
@@ -57,7 +57,8 @@ impl LeaseHolder {
         self.ask(lease, Some(seconds)).await?;
         self.shared.count("leases granted");
         for number in 0..=self.rng.below(3) {
-            let key = format!("{PREFIX}{lease}/{number}").as_bytes().into();
+            // The number comes first, so that the keys of a lease can be in different shards.
+            let key = format!("{PREFIX}{number}/{lease}").as_bytes().into();
             let value = self.writer.generator.new_value().as_bytes().into();
             self.writer.perform(Request::Put { key, value, lease, return_previous: false }).await;
         }
@@ -107,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_key_names_its_lease() {
-        assert_eq!(lease_of(b"lease/77/0"), Some(77));
+        assert_eq!(lease_of(b"lease/0/77"), Some(77));
         assert_eq!(lease_of(b"lease/77"), None);
         assert_eq!(lease_of(b"reg/7"), None);
     }

@@ -1,7 +1,7 @@
 //! Tests and measures real clusters under load. `cargo xtask` hands these commands over to this
 //! program, so that it does not need a gRPC client itself.
 //!
-//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd` measures.
+//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd` and `scale.rs` measure.
 
 mod background;
 mod campaign;
@@ -19,7 +19,10 @@ mod network;
 mod proxy;
 mod replay;
 mod report;
+mod reshaper;
 mod run;
+mod scale;
+mod shards;
 mod stop_flag;
 mod store_damage;
 mod stranger;
@@ -37,6 +40,7 @@ use clap::Parser;
 #[command(bin_name = "cargo xtask", args_override_self = true)]
 enum Command {
     CompareEtcd(compare_etcd::CompareEtcd),
+    Scale(scale::Scale),
     Torture(run::Torture),
     Upgrade(upgrade::Upgrade),
 }
@@ -46,6 +50,7 @@ enum Command {
 async fn main() -> anyhow::Result<()> {
     match Command::parse() {
         Command::CompareEtcd(command) => command.run().await,
+        Command::Scale(command) => command.run().await,
         Command::Torture(command) => command.run().await,
         Command::Upgrade(command) => command.run().await,
     }

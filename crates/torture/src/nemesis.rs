@@ -3,6 +3,8 @@
 mod changes;
 mod damaged_store;
 mod lost_majority;
+mod lost_replicas;
+mod lost_voters;
 mod operator;
 mod outage;
 mod refusal;
@@ -22,6 +24,7 @@ use crate::disks::Disks;
 use crate::fault::{Fault, FaultKind, Schedule};
 use crate::journal::Shared;
 use crate::network::{Cut, Cuts};
+use crate::reshaper::Reshaper;
 use crate::supervisor::Supervisor;
 use crate::testbed::Testbed;
 use changes::Changes;
@@ -68,6 +71,10 @@ pub struct Nemesis {
     endpoints: Vec<Vec<String>>,
     /// Whether the members are being changed, so that there may be one more than clients know.
     is_changing: bool,
+    /// The number of members that the cluster shall have.
+    pub size: usize,
+    /// The operator of the shards, if the run has any.
+    pub reshaper: Option<Reshaper>,
     pub cluster: Cluster,
     pub changes: Changes,
     /// Keeps the members running, and checks how they behave.
@@ -96,6 +103,8 @@ impl Nemesis {
             progress: (0, Instant::now()),
             endpoints,
             is_changing: false,
+            size: cluster.present().len(),
+            reshaper: None,
             changes: Changes::default(),
             supervisor,
             cluster,
@@ -210,10 +219,13 @@ impl Nemesis {
             }
             _ => vec![one],
         };
-        let at_leader = leader.is_some_and(|leader| hit.contains(&leader));
+        // The faults of shards and voters choose their members themselves.
+        let chooses = matches!(fault.kind(), FaultKind::LostReplicas | FaultKind::LostVoters);
+        let at_leader = !chooses && leader.is_some_and(|leader| hit.contains(&leader));
         let count = self.injected.entry(fault).or_default();
         *count = (count.0 + 1, count.1 + u64::from(at_leader));
-        self.supervisor.timeline.push(format!("{fault}: {}", names(&hit, leader)));
+        let event = if chooses { fault.to_string() } else { format!("{fault}: {}", names(&hit, leader)) };
+        self.supervisor.timeline.push(event);
         match fault {
             Fault::KillOne | Fault::KillLeader | Fault::KillTwo | Fault::KillAll => {
                 for &index in &hit {
@@ -228,6 +240,8 @@ impl Nemesis {
             Fault::PauseOne | Fault::PauseLeader => self.cluster.members[one].pause()?,
             Fault::StartAlone => self.start_alone(one).await?,
             Fault::WipeAfterOutage => self.wipe_after_outage(one).await?,
+            Fault::KillMostReplicas | Fault::KillAllReplicas => self.lose_replicas(fault).await?,
+            Fault::KillVotersInTurn => self.lose_voters().await?,
             _ if fault.kind() == FaultKind::OldCopy => self.put_copy_back(fault, one).await?,
             _ if fault.kind() == FaultKind::DamagedStore => self.damage_store(fault, one).await?,
             _ if fault.kind() == FaultKind::Cut => self.cut(&self.cluster.present(), one, fault)?,

@@ -27,6 +27,9 @@ const MINIMUMS: &[(Option<FaultKind>, &str, u64)] = &[
     (Some(FaultKind::LostDisk), "lost disks replaced", 1),
     (Some(FaultKind::Members), "members removed or moved", 1),
     (Some(FaultKind::LostMajority), "majorities lost", 1),
+    (Some(FaultKind::Shards), "shards split", 1),
+    (Some(FaultKind::Shards), "replicas copied", 1),
+    (Some(FaultKind::LostVoters), "voters replaced by observers", 1),
     (Some(FaultKind::Proxy), "connections through proxies", 10),
 ];
 

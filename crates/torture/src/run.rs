@@ -14,6 +14,10 @@
 //! `supervisor.rs` checks that members never hang, and do only what they may when their machine
 //! fails. A run in which too little happened fails.
 //!
+//! With `--shards` there are six members, one of which is an observer, and three copies of each key.
+//! Shards are split, merged and moved all the time (`reshaper.rs`), replicas and voters are lost,
+//! and revisions may skip numbers. After each window every shard must have its copies again.
+//!
 //! # Requirements
 //! As root, each member gets a network and a disk of its own, which are removed with the processes
 //! that use them. Other users share this machine's, and the report says which faults were left out.
@@ -43,7 +47,7 @@ use crate::nemesis::Pace;
 use crate::network::{Cuts, Network};
 use crate::report::{check_coverage, report};
 use crate::stop_flag::StopFlag;
-use crate::testbed::{MEMBERS, Testbed, machines};
+use crate::testbed::{MEMBERS, MEMBERS_WITH_SHARDS, Size, Testbed, VOTERS_MAX};
 use crate::{corrupt, users};
 
 /// Authentication is enabled in one in this many runs.
@@ -84,11 +88,17 @@ pub struct Torture {
     /// Cut the network between members too (needs root)
     #[arg(long)]
     partitions: bool,
+    /// Divide the keyspace into shards with three copies, which split, merge and move all the time
+    #[arg(long)]
+    shards: bool,
+    /// The number of members, of which at most five vote [default: 3, or 6 with --shards]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(3..=9))]
+    members: Option<u8>,
     /// Inject only these kinds of faults; by default all that this machine allows
     #[arg(long, value_enum, value_delimiter = ',', value_name = "KIND")]
     only: Vec<FaultKind>,
     /// Damage the files of a stopped member instead
-    #[arg(long, conflicts_with_all = ["partitions", "only"])]
+    #[arg(long, conflicts_with_all = ["partitions", "only", "shards", "members"])]
     corrupt: bool,
     /// The seed of the random choices
     #[arg(long)]
@@ -107,16 +117,22 @@ impl Torture {
         {
             bail!("--only {} works with --server synod only", kind);
         }
+        let is_large = self.members() > VOTERS_MAX;
+        ensure!(
+            self.server == ServerKind::Synod || !(self.shards || is_large),
+            "etcd has no shards or observers"
+        );
+        ensure!(!self.shards || is_large, "--shards needs more than {VOTERS_MAX} members");
         let program = Program::find_checked(self.server, self.program.clone())?;
         if let Some(id) = self.inside {
-            let network = Network::inside(id, machines(&self.kinds()));
+            let network = Network::inside(id, self.size().machines);
             return self.run_here(&program, Some(network)).await;
         }
         let is_root = rustix::process::geteuid().is_root();
         if self.corrupt || !(is_root || self.partitions) {
             return self.run_here(&program, None).await;
         }
-        match Network::make(machines(&self.kinds())) {
+        match Network::make(self.size().machines) {
             Ok(network) => self.run_inside(network, &program).await,
             Err(error) if self.partitions => Err(error),
             Err(error) => {
@@ -128,15 +144,29 @@ impl Torture {
 
     /// The selected kinds of faults.
     fn kinds(&self) -> Vec<FaultKind> {
-        let all = if self.only.is_empty() { FaultKind::value_variants() } else { &self.only };
+        let is_selected =
+            |kind: &FaultKind| self.only.is_empty() || self.only.contains(kind) || *kind == FaultKind::Shards;
         let is_possible = |kind: &FaultKind| match kind {
             FaultKind::Cut => self.partitions,
+            FaultKind::Shards | FaultKind::LostReplicas => self.shards,
+            FaultKind::LostMajority if self.shards => false,
+            FaultKind::LostVoters if self.members() <= VOTERS_MAX => false,
             FaultKind::Users => !self.only.is_empty() || self.seed().is_multiple_of(USERS_EVERY),
             _ if kind.needs_synod() && self.server == ServerKind::Etcd => false,
             _ if kind.is_slow() => !self.short || !self.only.is_empty(),
             _ => true,
         };
-        all.iter().copied().filter(is_possible).collect()
+        FaultKind::value_variants().iter().copied().filter(is_selected).filter(is_possible).collect()
+    }
+
+    fn members(&self) -> usize {
+        self.members.map_or(if self.shards { MEMBERS_WITH_SHARDS } else { MEMBERS }, usize::from)
+    }
+
+    /// A run needs a spare machine if members leave for good.
+    fn size(&self) -> Size {
+        let members = self.members();
+        Size { members, machines: members + usize::from(self.kinds().contains(&FaultKind::Members)) }
     }
 
     /// Starts this program again inside the members' network namespace.
@@ -170,7 +200,11 @@ impl Torture {
     ) -> anyhow::Result<()> {
         let seed = self.seed();
         let say = |ready: Duration| {
-            println!("{MEMBERS} members serve clients after {:.2} s; seed {seed}", ready.as_secs_f32())
+            println!(
+                "{} members serve clients after {:.2} s; seed {seed}",
+                self.members(),
+                ready.as_secs_f32()
+            )
         };
         if self.corrupt {
             let mut cluster = Cluster::new(program, directory, Place::on_loopback(MEMBERS)?);
@@ -178,9 +212,16 @@ impl Torture {
             return corrupt::run(cluster, seed, self.server).await;
         }
         let mut kinds = self.kinds();
-        let mut testbed = Testbed::new(program, directory, &kinds, network, seed)?;
+        let mut testbed = Testbed::new(program, directory, self.size(), &kinds, network, seed)?;
         // Clients log in often, so passwords get the cheapest hashes.
-        testbed.cluster.flags = "--bcrypt-cost=4";
+        testbed.cluster.flags = if self.members() > VOTERS_MAX {
+            "--bcrypt-cost=4 --replace-voter-after=3s"
+        } else {
+            "--bcrypt-cost=4"
+        };
+        if self.shards {
+            testbed.left_out.push("lost-majority: the one member that is left lacks some shards".to_owned());
+        }
         say(testbed.cluster.start_all()?);
         if kinds.contains(&FaultKind::Users) {
             users::enable(&testbed.shared).await?;
@@ -194,6 +235,9 @@ impl Torture {
         };
         let plan = Plan { time, window, pace, kinds: kinds.clone(), seed, kind: self.server };
         let mut campaign = Campaign::new(plan, testbed);
+        if self.shards {
+            campaign.begin_shards();
+        }
         let outcome = campaign.run(stop).await;
         report(&campaign, &left_out);
         if outcome.is_err() {

@@ -15,8 +15,12 @@ use crate::journal::Shared;
 use crate::network::Cuts;
 use crate::proxy;
 
-/// The number of members.
+/// The usual number of members.
 pub const MEMBERS: usize = 3;
+/// The usual number of members with shards.
+pub const MEMBERS_WITH_SHARDS: usize = 6;
+/// Further members are observers.
+pub const VOTERS_MAX: usize = 5;
 /// The port of a proxy in a member's own network is the member's port plus this.
 const PROXY_PORTS: u16 = 10_000;
 /// The peer port to which a member in a network of its own moves is its first one plus this.
@@ -25,6 +29,15 @@ const MOVED_PORTS: u16 = 1_000;
 /// members may raise, and ignores the signal for files that are too large, so that writes fail with
 /// an error instead.
 const WRAPPER: &[&str] = &["sh", "-c", r#"ulimit -S -n 1024; trap '' XFSZ; exec "$@""#, "sh"];
+
+/// The size of a test bed.
+#[derive(Clone, Copy, Debug)]
+pub struct Size {
+    /// The members that found the cluster.
+    pub members: usize,
+    /// Their machines, and those for members that join later.
+    pub machines: usize,
+}
 
 /// The test bed.
 #[derive(Debug)]
@@ -47,13 +60,14 @@ impl Testbed {
     pub fn new(
         program: &Program,
         directory: &Path,
+        size: Size,
         kinds: &[FaultKind],
         network: Option<Cuts>,
         seed: u64,
     ) -> anyhow::Result<Self> {
         let mut places = match &network {
             Some(network) => network.places(),
-            None => Place::on_loopback(machines(kinds))?,
+            None => Place::on_loopback(size.machines)?,
         };
         let mut endpoints: Vec<Vec<String>> =
             places.iter().map(|place| vec![format!("http://{}", place.client)]).collect();
@@ -69,7 +83,7 @@ impl Testbed {
             place.other_peer = Some((SocketAddr::new(place.peer.ip(), port), None));
         }
         let mut cluster = Cluster::new(program, directory, places);
-        cluster.members.iter_mut().skip(MEMBERS).for_each(|spare| spare.is_member = false);
+        cluster.members.iter_mut().skip(size.members).for_each(|spare| spare.is_member = false);
         cluster.wrapper = WRAPPER.iter().map(Into::into).collect();
         let mut left_out = Vec::new();
         let disks = if kinds.iter().any(|kind| kind.needs_disk()) {
@@ -118,12 +132,7 @@ impl Testbed {
     }
 }
 
-/// How many machines a run needs: one more than members if some of them leave for good.
-pub fn machines(kinds: &[FaultKind]) -> usize {
-    MEMBERS + usize::from(kinds.contains(&FaultKind::Members))
-}
-
-/// Starts a proxy before each member's client port, and one before the last member's peer port.
+/// Starts a proxy before each member's client port, and one before the third member's peer port.
 /// Returns the proxies' client URLs.
 fn start_proxies(
     places: &mut [Place],
@@ -132,7 +141,6 @@ fn start_proxies(
     seed: u64,
 ) -> anyhow::Result<Vec<String>> {
     let mut endpoints = Vec::new();
-    let last = MEMBERS - 1;
     for (index, place) in places.iter_mut().enumerate() {
         let before = |address: SocketAddr, free: u16| match place.namespace {
             Some(_) => SocketAddr::new(address.ip(), address.port() + PROXY_PORTS),
@@ -140,7 +148,7 @@ fn start_proxies(
         };
         let (client, peer) = (before(place.client, free[index * 2]), before(place.peer, free[index * 2 + 1]));
         let mut routes = vec![(client, place.client)];
-        if index == last {
+        if index == MEMBERS - 1 {
             routes.push((peer, place.peer));
             place.advertised_peer = Some(peer);
         }

@@ -2,8 +2,10 @@
 //! clients use it.
 //!
 //! The members are upgraded one by one, as operators do it: each is stopped, and started on its
-//! data with the new program. Then one is downgraded and upgraded again. The clients' history is
-//! judged as by `cargo xtask torture`, and writes must not pause for longer than [`GAP_MAX`].
+//! data with the new program. Then one is downgraded and upgraded again. At last the cluster grows
+//! to six members, one of which becomes an observer, and its keyspace is divided into shards. The
+//! clients' history is judged as by `cargo xtask torture`, and writes must not pause for longer
+//! than [`GAP_MAX`].
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,17 +17,17 @@ use synod_harness::{Program, ServerKind};
 use crate::campaign::{Action, Campaign, Plan};
 use crate::run::{PACE, in_directory};
 use crate::stop_flag::StopFlag;
-use crate::testbed::Testbed;
+use crate::testbed::{MEMBERS, MEMBERS_WITH_SHARDS, Size, Testbed};
 
 /// The longest allowed time without a successful write.
 const GAP_MAX: Duration = Duration::from_secs(5);
 /// How long clients use the cluster between two replacements.
 const BETWEEN: Duration = Duration::from_secs(2);
-/// Length of a window without replacements.
-const CALM: Duration = Duration::from_secs(4);
+/// Length of a window in which shards change.
+const CALM: Duration = Duration::from_secs(8);
 
-/// Upgrade a released cluster under load, one member at a time; then downgrade and upgrade one
-/// member again
+/// Upgrade a released cluster under load, one member at a time; downgrade and upgrade one
+/// member again; then add members and shards
 #[derive(clap::Args, Clone, Debug)]
 pub struct Upgrade {
     /// The released program; built from git if it is not named
@@ -54,7 +56,9 @@ async fn upgrade(
     seed: u64,
     stop: &StopFlag,
 ) -> anyhow::Result<()> {
-    let mut testbed = Testbed::new(old, directory, &[], None, seed)?;
+    let size = Size { members: MEMBERS, machines: MEMBERS_WITH_SHARDS };
+    let mut testbed = Testbed::new(old, directory, size, &[], None, seed)?;
+    testbed.cluster.members.iter_mut().skip(MEMBERS).for_each(|spare| spare.program = new.clone());
     testbed.cluster.start_all()?;
     let plan =
         Plan { time: CALM, window: CALM, pace: PACE, kinds: Vec::new(), seed, kind: ServerKind::Synod };
@@ -67,14 +71,32 @@ async fn upgrade(
         ("and forward again", vec![forward(2)]),
     ];
     for (what, programs) in steps {
-        ensure!(!stop.is_set(), "interrupted");
-        println!("{what}");
-        let gap = campaign.window(&Action::Replace { programs, between: BETWEEN }).await;
-        let gap = gap.inspect_err(|_| eprintln!("{}", campaign.nemesis.cluster.log_tails())).context(what)?;
-        println!("           the longest pause in writes was {gap:.2?}");
-        ensure!(gap <= GAP_MAX, "{what}: writes paused for {gap:.2?}, expected at most {GAP_MAX:?}");
+        step(&mut campaign, what, &Action::Replace { programs, between: BETWEEN }, stop).await?;
+    }
+    campaign.nemesis.size = size.machines;
+    step(&mut campaign, "three members join", &Action::Refill, stop).await?;
+    campaign.nemesis.wait_for_voters("five voters and an observer", |_| true).await?;
+    campaign.begin_shards();
+    // The plan has no faults, so these windows only let time pass.
+    for what in ["the keyspace is divided into shards", "the shards move"] {
+        step(&mut campaign, what, &Action::InjectFaults, stop).await?;
     }
     campaign.end().await?;
     println!("\nEvery promise was kept.");
+    Ok(())
+}
+
+async fn step(
+    campaign: &mut Campaign,
+    what: &'static str,
+    action: &Action,
+    stop: &StopFlag,
+) -> anyhow::Result<()> {
+    ensure!(!stop.is_set(), "interrupted");
+    println!("{what}");
+    let gap = campaign.window(action).await;
+    let gap = gap.inspect_err(|_| eprintln!("{}", campaign.nemesis.cluster.log_tails())).context(what)?;
+    println!("           the longest pause in writes was {gap:.2?}");
+    ensure!(gap <= GAP_MAX, "{what}: writes paused for {gap:.2?}, expected at most {GAP_MAX:?}");
     Ok(())
 }

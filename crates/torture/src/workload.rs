@@ -23,10 +23,17 @@ const LARGE_KEYS: u64 = 64;
 const LARGE_SIZES: [usize; 4] = [10_000, 100_000, 300_000, 900_000];
 /// The longest pause between two large values. All clients together write some MB per second.
 const LARGE_THINK_MAX_MS: u64 = 250;
+/// An error with this text promises that the change has no effect.
+pub const TOO_FEW_REPLICAS: &str = "replicas of this key's shard are in touch";
 
 /// The keys that the clients compete for.
 pub fn keys() -> Keys {
     Keys { prefix: "reg/".to_owned(), count: 8, per_range: 8 }
+}
+
+/// One of the keys with large values.
+pub fn large_key(rng: &mut Rng) -> String {
+    format!("large/{:02}", rng.below(LARGE_KEYS))
 }
 
 /// The result of an operation.
@@ -79,7 +86,7 @@ impl Worker {
     /// Writes large values until `stop` is set, so that disks fill and answers are large.
     pub async fn write_large_values(mut self, stop: StopFlag) {
         while !stop.is_set() {
-            let key = format!("large/{:02}", self.generator.rng.below(LARGE_KEYS));
+            let key = large_key(&mut self.generator.rng);
             self.generator.value_bytes = self.generator.rng.pick(&LARGE_SIZES);
             if let Outcome::Answered(_) = self.put(&key).await {
                 self.shared.count("large values written");
@@ -127,6 +134,11 @@ impl Worker {
                     return Outcome::Answered(answer);
                 }
                 Ok(Ok(Err(problem))) => (Outcome::Failed(problem.clone()), Some(problem)),
+                Ok(Err(status)) if status.message().contains(TOO_FEW_REPLICAS) => {
+                    journal.refuse(id);
+                    journal.add("changes refused for too few replicas", 1);
+                    return Outcome::Failed(status.message().to_owned());
+                }
                 Ok(Err(status)) if is_refusal(status.code()) => {
                     journal.refuse(id);
                     self.connection = None;

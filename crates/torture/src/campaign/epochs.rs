@@ -28,6 +28,10 @@ impl Campaign {
         );
         let kept = changes.iter().filter(|change| change.revision <= revision);
         kept.for_each(|change| self.base.apply(change));
+        if self.nemesis.reshaper.is_some() {
+            // The snapshot may be of a revision that changed nothing.
+            self.base.revision = revision;
+        }
         self.begin_epoch();
         self.window(&Action::MeetOldMember(restored)).await.map(drop)
     }

@@ -27,7 +27,7 @@ use std::time::Duration;
 use synod_harness::{Cluster, Program, ServerKind, Signal, command, debian};
 
 use rows::BENCH_ROWS;
-use server::Server;
+pub use server::Server;
 use table::Figure::{CpuShare, Resident, Seconds};
 use table::{Table, Targets};
 

@@ -86,7 +86,12 @@ impl Server {
 
     /// User and system time of all members.
     pub fn cpu_seconds(&self) -> anyhow::Result<f64> {
-        Ok(self.of_each("stat", ticks_of)?.iter().sum::<f64>() / TICKS_PER_SECOND)
+        Ok(self.cpu_seconds_of_each()?.iter().sum())
+    }
+
+    /// User and system time of each running member.
+    pub fn cpu_seconds_of_each(&self) -> anyhow::Result<Vec<f64>> {
+        self.of_each("stat", |stat| Some(ticks_of(stat)? / TICKS_PER_SECOND))
     }
 
     /// The resident memory of the largest member, in bytes.

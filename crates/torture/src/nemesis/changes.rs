@@ -204,7 +204,10 @@ impl Nemesis {
         }
         self.enter(one);
         self.shared.count("members joined");
-        Ok(())
+        // The member may replace one whose copies are lost. No further disk may be lost before they
+        // are made again.
+        let _paused = self.pause_reshaper().await?;
+        self.settle_shards().await.map(drop)
     }
 
     /// Clients use a member from now on, and it must not end.

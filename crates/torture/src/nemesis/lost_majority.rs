@@ -13,7 +13,6 @@ use super::changes::wipe;
 use super::operator::members;
 use crate::connection::Connection;
 use crate::supervisor::probe;
-use crate::testbed::MEMBERS;
 
 pub const FLAG: &str = "--force-new-cluster";
 /// How long a member may take to notice that it has no majority, and to report that.
@@ -88,10 +87,10 @@ impl Nemesis {
         Ok(applied)
     }
 
-    /// Others join until the cluster is whole again.
+    /// Others join until the cluster has its size.
     pub async fn refill(&mut self) -> anyhow::Result<()> {
         self.is_changing = true;
-        while self.cluster.present().len() < MEMBERS {
+        while self.cluster.present().len() < self.size {
             let gone = self.cluster.members.iter().position(|member| !member.is_member);
             self.add(gone.context("a machine is free")?, false).await?;
         }

@@ -19,7 +19,6 @@ use super::operator::members;
 use super::{Nemesis, SOME_WRITES};
 use crate::connection::ANSWER_TIMEOUT;
 use crate::connection::leader;
-use crate::testbed::MEMBERS;
 
 /// How long saving or restoring may take.
 const COMMAND_MAX: Duration = Duration::from_secs(180);
@@ -78,7 +77,7 @@ impl Nemesis {
         for one in others {
             let member = &self.cluster.members[one];
             let listed = self.count_members(&member.endpoint()).await?;
-            ensure!(listed == MEMBERS, "{} lists {listed} members, expected {MEMBERS}", member.name);
+            ensure!(listed == self.size, "{} lists {listed} members, expected {}", member.name, self.size);
         }
         Ok(Restored { revision, old })
     }

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use super::Nemesis;
 use super::changes::STEP_MAX;
 use crate::network::Cuts;
+use crate::testbed::VOTERS_MAX;
 
 /// Interval between two checks of the members.
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,7 +39,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Fails if clients cannot write although most members have no fault.
+    /// Fails if clients cannot write although enough members have no fault.
     fn check_progress(&mut self) -> anyhow::Result<()> {
         let latest = self.shared.journal().latest_revision;
         if latest != self.progress.0 {
@@ -51,7 +52,9 @@ impl Nemesis {
         let sound = self.cluster.running().into_iter().filter(is_sound).count();
         let is_cut = self.cuts.as_ref().is_some_and(Cuts::any);
         let members = self.cluster.present().len() + usize::from(self.is_changing);
-        if sound * 2 <= members || is_cut {
+        // Two members can be most replicas of every shard, and three can be most voters.
+        let spare = if self.reshaper.is_some() { 1 } else { (members.min(VOTERS_MAX) - 1) / 2 };
+        if sound + spare < members || is_cut {
             self.progress.1 = Instant::now();
         }
         ensure!(

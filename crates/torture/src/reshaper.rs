@@ -1,0 +1,126 @@
+//! An operator who splits, merges and moves shards all the time, whatever faults there are.
+//!
+//! The boundaries lie among the keys of all clients, so that their ranges, transactions, watches and
+//! leases span several shards. A change does not wait for the copies of the one before.
+
+use std::sync::Arc;
+
+use synod_load::Rng;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use crate::journal::Shared;
+use crate::shards::{ShardList, Shards};
+use crate::stop_flag::StopFlag;
+use crate::{lease_holder, workload};
+
+/// The number of shards stays around these.
+const SHARDS_MIN: usize = 4;
+const SHARDS_MAX: usize = 10;
+/// The longest pause between two changes, in milliseconds.
+const PAUSE_MAX_MS: u64 = 800;
+/// Spreads the present shards over the present members.
+pub const REBALANCE: &str = "rebalance --keep-boundaries";
+
+#[derive(Clone, Debug)]
+pub struct Reshaper {
+    pub shards: Shards,
+    shared: Shared,
+    /// Locked during a change.
+    turn: Arc<Mutex<()>>,
+}
+
+impl Reshaper {
+    pub fn new(shards: Shards, shared: Shared) -> Self {
+        Self { shards, shared, turn: Arc::default() }
+    }
+
+    /// Changes the shards until `stop` is set.
+    pub async fn run(self, mut rng: Rng, stop: StopFlag) {
+        let mut before: Option<ShardList> = None;
+        while !stop.is_set() {
+            tokio::time::sleep(rng.milliseconds(0, PAUSE_MAX_MS)).await;
+            let _turn = self.turn.lock().await;
+            let Ok(list) = self.shards.list().await else { continue };
+            if let Some(before) = before.replace(list.clone()) {
+                self.count_changes(&before, &list);
+            }
+            let Some(change) = choose(&list, &mut rng) else { continue };
+            if self.shards.change(&change).await.is_err() {
+                self.shared.count("changes of shards that failed");
+            }
+        }
+    }
+
+    /// Waits for the current change. No further one begins until the result is dropped.
+    pub async fn pause(self) -> OwnedMutexGuard<()> {
+        self.turn.lock_owned().await
+    }
+
+    /// Counts the changes that have taken effect.
+    fn count_changes(&self, before: &ShardList, now: &ShardList) {
+        let mut journal = self.shared.journal();
+        let find = |list: &ShardList, start: &[u8]| list.shards.iter().position(|shard| shard.start == start);
+        for shard in &now.shards {
+            let Some(former) = find(before, &shard.start) else {
+                journal.add("shards split", 1);
+                continue;
+            };
+            let new = shard.replicas.iter().filter(|name| !before.shards[former].replicas.contains(name));
+            journal.add("replicas copied", new.count() as u64);
+        }
+        let gone = before.shards.iter().filter(|shard| find(now, &shard.start).is_none());
+        journal.add("shards merged", gone.count() as u64);
+    }
+}
+
+/// The arguments of the next command, if the choice fits the shards.
+fn choose(list: &ShardList, rng: &mut Rng) -> Option<String> {
+    let count = list.shards.len();
+    if count < SHARDS_MIN {
+        let mut keys: Vec<String> = (count..SHARDS_MIN).filter_map(|_| new_boundary(list, rng)).collect();
+        keys.sort();
+        keys.dedup();
+        return (!keys.is_empty()).then(|| format!("split {}", keys.join(" ")));
+    }
+    if !list.is_planned() || rng.percent(5) {
+        return Some(REBALANCE.to_owned());
+    }
+    let pairs = || list.shards.windows(2).enumerate();
+    match rng.below(100) {
+        0..25 if count < SHARDS_MAX => Some(format!("split {}", new_boundary(list, rng)?)),
+        0..60 => {
+            // Only shards at the same members can be merged, so the closest neighbours come together.
+            let apart =
+                |left: &[String], right: &[String]| left.iter().filter(|name| !right.contains(name)).count();
+            let (rank, pair) =
+                pairs().min_by_key(|(_, pair)| (apart(&pair[0].target, &pair[1].target), rng.below(100)))?;
+            if pair[0].target == pair[1].target {
+                return (pair[0].replicas == pair[1].replicas).then(|| format!("merge {}", rank + 1));
+            }
+            move_to(list, rank + 1, &pair[0].target, rng)
+        }
+        _ => {
+            let (rank, to) = (rng.index(count), &list.members[rng.index(list.members.len())]);
+            move_to(list, rank, std::slice::from_ref(to), rng)
+        }
+    }
+}
+
+/// Moves one copy of a shard to one of the wanted members, from a member that is not wanted.
+fn move_to(list: &ShardList, rank: usize, wanted: &[String], rng: &mut Rng) -> Option<String> {
+    let target = &list.shards[rank].target;
+    let to = wanted.iter().find(|name| !name.is_empty() && !target.contains(name))?;
+    let from = target.iter().filter(|name| !wanted.contains(name)).min_by_key(|_| rng.below(100))?;
+    Some(format!("move {} --from {from} --to {to}", rank + 1))
+}
+
+/// A key among those of the clients, unless a shard begins there.
+fn new_boundary(list: &ShardList, rng: &mut Rng) -> Option<String> {
+    let keys = workload::keys();
+    let key = match rng.below(100) {
+        0..55 => keys.key(rng.below(keys.count)),
+        55..80 => workload::large_key(rng),
+        _ => format!("{}{}", lease_holder::PREFIX, rng.below(4)),
+    };
+    (list.shard_of(&key).start != key.as_bytes()).then_some(key)
+}
