@@ -40,8 +40,8 @@ pub enum ClusterState {
     Existing,
 }
 
-/// Most initial members. A group with more votes is slower and not safer.
-pub const MEMBERS_MAX: usize = 63;
+/// Most initial members: as many as a cluster can have.
+pub const MEMBERS_MAX: usize = 64;
 
 /// Parses `name=URL,name=URL`. A name may occur once for each of its URLs. The error says what was
 /// expected.

@@ -63,6 +63,7 @@ impl Database {
 
     fn check_consensus(&mut self, group: &Group, step: &Step<'_, Node>) -> Result<(), Violation> {
         let (node, raft) = (step.node, group.raft());
+        self.driver.check_votes(group, step)?;
         if self.driver.has_lost_data(node) {
             self.pool.applied.remove(&node);
             // Its broken promises do no harm until a member sends it a message.

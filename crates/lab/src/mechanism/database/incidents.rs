@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use synod_database::raft::Configuration;
-use synod_database::{Group, MembershipAction, Node, Replica};
+use synod_database::{Group, MemberList, MembershipAction, Node, Replica, VOTERS_MAX};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 
@@ -15,6 +15,7 @@ use super::driver::{Backup, DirectoryCopy, Driver, Start};
 use super::nodes::Nodes;
 use super::operator::{Operator, VOTERS_MIN};
 use super::scenario::Scenario;
+use super::votes;
 
 /// The incidents of a run.
 pub struct Incidents {
@@ -62,6 +63,9 @@ impl Incidents {
         operator: &mut Operator,
         clients: &mut Clients<Node>,
     ) -> bool {
+        let has_free_vote =
+            |list: &MemberList| !list.observers.is_empty() && list.voters().count() < VOTERS_MAX;
+        operator.awaits_vote = votes::newest_list(view, operator).is_some_and(has_free_vote);
         let now = view.time();
         if now < self.next_at {
             return false;
@@ -73,6 +77,7 @@ impl Incidents {
             (Scenario::LostMember, Stage::Calm) => self.lose(driver, operator),
             (Scenario::ForcedNewCluster, Stage::Calm) => self.force(view, driver, operator, clients),
             (Scenario::Restore, Stage::Calm) => self.back_up(view, operator),
+            (Scenario::Takeover, Stage::Calm) => self.lose_voter(view, driver, operator),
             (_, Stage::Copied(node, copy)) => self.strike(node, copy, driver, operator),
             (_, Stage::Impostor(node)) if driver.is_current(node) => Stage::Impostor(node),
             (_, Stage::Impostor(node)) => self.replace(node, operator),
@@ -143,6 +148,16 @@ impl Incidents {
         driver.retire(node);
         driver.count("members.lost for good");
         Stage::Lost(node, self.draw.between(2, 8))
+    }
+
+    fn lose_voter(&mut self, view: &dyn Nodes, driver: &mut Driver, operator: &mut Operator) -> Stage {
+        if let Some(node) = votes::voter_to_lose(view, driver, operator, &mut self.draw) {
+            operator.members.retain(|member| *member != node);
+            driver.retire(node);
+            driver.count("members.voters lost");
+            self.next_at = view.time() + self.draw.duration(Duration::ZERO, Duration::from_secs(3));
+        }
+        Stage::Calm
     }
 
     /// Requests the removal of a healthy member, mostly while a new leader has to be elected.

@@ -30,7 +30,8 @@
 //! In half of the worlds of five or seven nodes an operator adds, promotes and removes members. In
 //! a quarter of all worlds an administrator changes users, roles and permissions. Nearly half have
 //! incidents: members lose data and are replaced in turn, a member is lost while removals arrive at
-//! new leaders, or a new cluster is forced or restored beside the old members.
+//! new leaders, or a new cluster is forced or restored beside the old members. With six nodes or
+//! more, voters are lost one after the other, and observers have to take their votes.
 //!
 //! # What is left out
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
@@ -62,6 +63,7 @@ mod scenario;
 mod subject;
 mod timers;
 mod users;
+mod votes;
 mod watchers;
 mod workload;
 
@@ -162,7 +164,7 @@ impl Mechanism for DatabaseEntry {
             // A group of three does not survive two dead nodes.
             plan.leave_dead = 0;
         }
-        if scenario::has_users(plan) {
+        if scenario::has_users(plan) || Scenario::of(plan) == Scenario::Takeover {
             // Without notices, members never learn that the others can read changes of users.
             plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use synod_database::auth::{AuthChange, Caller, ROOT};
 use synod_database::{
     Attributes, Command, ListedMember, MembershipAction, MembershipChange, MembershipRefusal, Node, Observed,
-    Reply, raft,
+    Reply, VOTERS_MAX, VoteChange, raft,
 };
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
@@ -44,6 +44,8 @@ pub struct Operator {
     additions: BTreeSet<NodeId>,
     /// The number of changes made.
     pub changes: u64,
+    /// An observer has yet to take a free vote. A further removal could leave too few voters.
+    pub awaits_vote: bool,
 }
 
 enum Task {
@@ -51,11 +53,14 @@ enum Task {
     Change(MembershipAction),
     /// A change that is requested only once.
     Attempt(MembershipAction),
+    /// Only these founders keep their votes.
+    Limit(BTreeSet<NodeId>),
 }
 
 /// Whether the operator of a plan has a list of changes from the beginning.
 pub fn changes_members(plan: &Plan) -> bool {
-    let has_incidents = matches!(Scenario::of(plan), Scenario::Replacement | Scenario::LostMember);
+    let has_incidents =
+        matches!(Scenario::of(plan), Scenario::Replacement | Scenario::LostMember | Scenario::Takeover);
     plan.nodes >= NODES_MIN && plan.workload.is_multiple_of(2) && !has_incidents
 }
 
@@ -68,6 +73,7 @@ impl Operator {
             _ if changes_members(plan) => draw.between(VOTERS_MIN, plan.nodes),
             Scenario::Replacement => VOTERS_MIN,
             Scenario::ForcedNewCluster if plan.nodes > VOTERS_MIN => plan.nodes - 1,
+            Scenario::Takeover => draw.between(VOTERS_MAX as u64, plan.nodes),
             _ => plan.nodes,
         };
         let mut operator = Operator {
@@ -78,6 +84,7 @@ impl Operator {
             refusals: 0,
             additions: BTreeSet::new(),
             changes: 0,
+            awaits_vote: false,
         };
         if changes_members(plan) || scenario != Scenario::Ordinary {
             operator.tasks.extend(operator.members.iter().copied().map(Task::Publish));
@@ -85,7 +92,22 @@ impl Operator {
         if changes_members(plan) {
             operator.draw_tasks(plan.nodes, &mut draw);
         }
+        if scenario == Scenario::Takeover {
+            operator.draw_observers(plan.nodes, &mut draw);
+        }
         operator
+    }
+
+    /// Limits the votes of the founders, as their drivers would, and adds all other nodes.
+    fn draw_observers(&mut self, nodes: u64, draw: &mut Stream) {
+        let mut founders = self.members.clone();
+        if founders.len() > VOTERS_MAX {
+            draw.shuffle(&mut founders);
+            self.tasks.push_back(Task::Limit(founders[..VOTERS_MAX].iter().copied().collect()));
+        }
+        for id in founders.len() as u64 + 1..=nodes {
+            self.add(NodeId(id), draw.below(3) == 0);
+        }
     }
 
     /// Whether anything is left to do.
@@ -162,9 +184,15 @@ impl Operator {
         if self.waiting.take_if(|(_, since)| now > *since + PATIENCE).is_some() {
             self.tasks.pop_front_if(|task| matches!(task, Task::Attempt(_)));
         }
-        if let Some(task) = self.tasks.front().filter(|_| self.waiting.is_none()) {
+        let is_early =
+            |task: &Task| self.awaits_vote && matches!(task, Task::Change(MembershipAction::Remove(_)));
+        if let Some(task) = self.tasks.front().filter(|task| self.waiting.is_none() && !is_early(task)) {
             let command = match task {
                 Task::Publish(id) => publish(*id),
+                Task::Limit(voters) => {
+                    let limit = VoteChange::Limit { founders: self.founders.clone(), voters: voters.clone() };
+                    Command::Auth(Caller::Member, AuthChange::Votes(limit))
+                }
                 Task::Change(action) | Task::Attempt(action) => {
                     Command::Auth(Caller::certified(ROOT), change(&self.founders, action.clone()))
                 }

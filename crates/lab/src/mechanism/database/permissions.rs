@@ -122,6 +122,7 @@ impl Permissions {
         let next = self.revision + 1;
         match change {
             AuthChange::Membership(_) | AuthChange::Alarm(_) => return Ok(()),
+            AuthChange::Votes(_) => return Ok(()),
             AuthChange::Enable => {
                 let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
                 self.enabled = root.roles.contains(ROOT);

@@ -11,6 +11,7 @@ pub const FITTING_ANSWERS: &str = "answers fit their questions";
 pub const DENSE_REVISIONS: &str = "revisions are dense and increasing";
 pub const PROGRESS: &str = "a node's state does not go back";
 pub const ADMISSION: &str = "only members that have lost data are refused";
+pub const VOTES: &str = "only an observer with the log gets a vote";
 pub const WATCHES: &str = "watchers see every event once, in order, without a gap";
 pub const LEASES: &str = "leases never expire early";
 pub const EQUAL_REPLICAS: &str = "replicas are equal at equal applied index";
@@ -47,6 +48,8 @@ pub const PROPERTIES: &[Property] = properties![
     new(PROGRESS, "etcd API guarantees"),
     /// Peers admit every member that has all its data, however often it has crashed.
     new(ADMISSION, "the lives of members"),
+    /// It has on disk all entries up to the last change of the members.
+    new(VOTES, "Ongaro's thesis, section 4.2.1"),
     /// This also holds across crashes of their node and installed snapshots.
     new(WATCHES, "etcd API guarantees, watch"),
     /// A lease lasts its time to live, less the drift of clocks. Its keys are deleted when it ends.

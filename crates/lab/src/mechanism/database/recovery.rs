@@ -77,6 +77,7 @@ impl Recovery {
         let list = newest.and_then(|replica| replica.member_list());
         let expected = list.map_or_else(|| self.founders.clone(), |list| list.configuration());
         self.survivors = up().filter(|node| expected.members().any(|member| member == *node)).collect();
+        list.map_or(Ok(()), |list| driver.has_given_out_votes(list, &self.survivors))?;
         for node in &self.survivors {
             let found = view.group(*node).map(|group| group.raft().configuration());
             if found != Some(&expected) {

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use synod_database::VOTERS_MAX;
 use synod_sim::{FaultKind, Plan, Stream};
 
 /// The incidents of a run need this much time.
@@ -30,6 +31,8 @@ pub enum Scenario {
     ForcedNewCluster,
     /// A majority is restored from a backup, and the other members keep running.
     Restore,
+    /// Voters are lost one after the other, and observers take their votes.
+    Takeover,
 }
 
 impl Scenario {
@@ -45,6 +48,7 @@ impl Scenario {
             2 if plan.nodes >= 3 => Scenario::LostMember,
             3 => Scenario::ForcedNewCluster,
             4 => Scenario::Restore,
+            5..=7 if plan.nodes > VOTERS_MAX as u64 => Scenario::Takeover,
             _ => Scenario::Ordinary,
         }
     }
@@ -52,7 +56,8 @@ impl Scenario {
     /// Makes a plan one of this scenario, with another workload if necessary. A plan with too few
     /// nodes for it stays as it is.
     pub fn impose(self, plan: &mut Plan) {
-        if self == Scenario::Ordinary || (plan.nodes < 3 && !self.ends_cluster()) {
+        let nodes_min = if self == Scenario::Takeover { VOTERS_MAX as u64 + 1 } else { 3 };
+        if self == Scenario::Ordinary || (plan.nodes < nodes_min && !self.ends_cluster()) {
             return;
         }
         while Scenario::drawn(plan) != self {

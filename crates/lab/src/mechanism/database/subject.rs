@@ -142,6 +142,7 @@ impl Database {
         self.pool.node_started(me, *life);
         let mut node = Node::new(NodeConfig { me, groups: vec![(GROUP, self.config.shard.clone(), shard)] });
         node.remember(GROUP, replica.remembered());
+        self.driver.set_up_votes(&mut node);
         let replicas = Replicas::new([(GROUP, replica)]);
         (node, GuardedReplicas::new(replicas, self.pool.logins.readers.clone()))
     }

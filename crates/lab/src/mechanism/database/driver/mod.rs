@@ -21,6 +21,7 @@ use synod_sim::{Clients, InputKind, Intervention, LogSource, Plan, Step, Stream,
 use synod_storage::kv::MemoryKv;
 
 use super::nodes::Nodes;
+use super::votes::Votes;
 use super::workload::LANE;
 use directory::Directory;
 
@@ -45,6 +46,8 @@ pub enum DriverFlaw {
     RestoreKeepsLogins,
     /// A store is opened without a check of its checksum.
     OpensDamagedStore,
+    /// The leader gives a vote to any observer. The driver only passes this switch on.
+    VoteIgnoresLog,
 }
 
 /// The drivers of all nodes.
@@ -75,6 +78,8 @@ pub struct Driver {
     interventions: VecDeque<Intervention>,
     violation: Option<Violation>,
     draw: Stream,
+    /// The settings and the checks of observers.
+    pub votes: Votes,
     /// The counts of events, by name.
     pub counts: BTreeMap<&'static str, u64>,
 }
@@ -119,6 +124,7 @@ impl Driver {
             interventions: VecDeque::new(),
             violation: None,
             draw,
+            votes: Votes::new(plan),
             counts: BTreeMap::new(),
         }
     }

@@ -9,7 +9,7 @@ use super::focus::{
 use crate::mechanism::database::driver::DriverFlaw;
 use crate::mechanism::database::properties::{
     ADMISSION, AUTHORIZATION, EQUAL_REPLICAS, LEASES, LINEARIZABILITY, LIVENESS, LOG_INTEGRITY,
-    NO_LOST_WRITE, PROGRESS, WATCHES,
+    NO_LOST_WRITE, PROGRESS, VOTES, WATCHES,
 };
 use crate::mechanism::database::run_config::NEVER;
 use crate::mechanism::database::scenario::Scenario;
@@ -296,6 +296,14 @@ pub const BUGS: &[Planted] = &[
         setting: |setting| setting.flaws.silence_counts_as_absence = true,
     },
     Planted {
+        name: "observer-votes-without-log",
+        sentence: "The leader gives a vote to an observer that does not have the log.",
+        breaks: &[VOTES],
+        space: |space| space.nodes = vec![7],
+        plan: |plan| only(plan, Scenario::Takeover),
+        setting: |setting| setting.load.think = ms(60),
+    },
+    Planted {
         name: "restore-keeps-logins",
         sentence: "Tokens of the original cluster are valid in a cluster that is restored from its backup.",
         breaks: &[AUTHORIZATION],
@@ -320,5 +328,6 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("older-copy-admitted", DriverFlaw::AdmitsAnyDirectory),
     ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),
     ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
+    ("observer-votes-without-log", DriverFlaw::VoteIgnoresLog),
     ("damaged-store-opened", DriverFlaw::OpensDamagedStore),
 ];
