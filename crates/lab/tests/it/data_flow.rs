@@ -4,16 +4,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_database::auth::{AuthChange, Caller};
 use synod_database::proposal::{Change, Envelope};
+use synod_database::routing::ROUTER;
+use synod_database::shard_map::ShardChange;
 use synod_database::*;
 use synod_lab::catalogue::figures_of;
-use synod_machine::{Context, Effect, Mono, NodeId, Output, RequestId, Worker, parse};
+use synod_machine::{Context, Effect, Input, Machine, Mono, NodeId, Output, RequestId, Worker, parse};
 use synod_sim::manual::{Cluster, Environment};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
+use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest, RangeResponse};
 
 const GROUP: GroupId = GroupId(0);
-const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const NODES: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
+/// The first key of each shard, and the member that does not hold it.
+const SHARDS: [(&str, NodeId); 2] = [("", NodeId(4)), ("m", NodeId(3))];
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mechanism/database/figure");
 
 /// The stores of the nodes, and the lines of the present command.
 #[derive(Default)]
@@ -37,7 +43,11 @@ impl Environment<Node> for Stores {
     }
 
     fn reply(&mut self, node: NodeId, id: RequestId, reply: &Reply) -> Result<(), String> {
-        self.lines.push(format!("    {node} answers request {}: {reply:?}", id.0));
+        let text = match reply {
+            Reply::Read { answer: Ok(Answer::Range(range)), .. } => format!("{}, {reply:?}", value(range)),
+            _ => format!("{reply:?}"),
+        };
+        self.lines.push(format!("    {node} answers request {}: {text}", id.0));
         Ok(())
     }
 
@@ -57,9 +67,26 @@ fn entry(entry: &raft::Entry) -> String {
     }
 }
 
+fn get(key: &str) -> Query {
+    Query::Range(RangeRequest { range: KeyRange::key(key.to_owned()), ..RangeRequest::default() })
+}
+
+fn value(range: &RangeResponse) -> String {
+    let found = range.kvs.first();
+    found.map_or("empty".into(), |kv| format!("{}={}", kv.key.escape_ascii(), kv.value.escape_ascii()))
+}
+
+/// Whether a message is a member's regular report about its shards, which the figure leaves out.
+fn is_report(message: &Message) -> bool {
+    matches!(message, Message::Forward { group: ROUTER, .. }) && Node::is_routine_message(message)
+}
+
 /// The kind of a message, and the rest of its text.
 fn words(message: &Message) -> (String, String) {
     let text = format!("{message:?}");
+    if matches!(message, Message::Forward { group: ROUTER, .. }) {
+        return (if text.ends_with('?') { "call" } else { "answer" }.to_owned(), text);
+    }
     let (kind, rest) = text.split_once(' ').unwrap_or((&text, ""));
     (kind.to_owned(), rest.to_owned())
 }
@@ -83,6 +110,12 @@ impl Player {
                 self.settle("");
                 self.time_out();
                 self.settle("");
+                self.divide();
+            }
+            ["shards"] => return self.shards(),
+            ["get", name, key] => {
+                let read = Command::Read { query: get(key), consistency: Consistency::Linearizable };
+                self.0.command(node(name), read);
             }
             ["restart", name] => self.boot(node(name)),
             ["crash", name] => self.0.crash(node(name), 0),
@@ -94,9 +127,9 @@ impl Player {
             }
             ["deliver", ref kinds @ ..] => _ = self.deliver(|kind| kinds.is_empty() || kinds.contains(&kind)),
             ["sync", name] => _ = self.0.sync(node(name)),
-            ["apply", name] => while self.0.work(node(name)) {},
+            ["apply" | "work", name] => while self.0.work(node(name)) {},
             ["settle", "except", kind] => self.settle(kind),
-            ["wait", length] => self.pass(time(length), |_| {}),
+            ["wait", length] => self.pass(time(length), Self::report),
             ["run", length] => self.pass(time(length), |player| player.settle("")),
             ["timeout"] => self.time_out(),
             ["status"] => return NODES.map(|node| self.status(node)).into(),
@@ -115,9 +148,50 @@ impl Player {
         self.0.start(me, Node::new(NodeConfig { me, groups }));
     }
 
+    /// Divides the keys as an operator would, and waits until each shard is where it shall be.
+    fn divide(&mut self) {
+        let leader = NODES[0];
+        for peer in &NODES[1..] {
+            self.0.step(leader, Input::Link { peer: *peer, up: true });
+        }
+        self.settle("");
+        let mut plan = self.replica(leader).shard_map().unchanged();
+        let all_but = |other| NODES.into_iter().filter(|node| *node != other).collect();
+        plan.shards = SHARDS.into_iter().map(|(start, other)| (start.into(), all_but(other))).collect();
+        self.0.command(leader, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))));
+        self.pass(Duration::from_secs(5), |player| player.settle(""));
+        assert!(matches!(self.0.replies.pop(), Some((.., Reply::Completed))), "expected an accepted plan");
+    }
+
+    fn replica(&self, node: NodeId) -> &Replica<MemoryKv> {
+        self.0.environment.replicas[&node].get(GROUP).expect("the only group")
+    }
+
+    /// The shard map, as the client's member has it.
+    fn shards(&self) -> Vec<String> {
+        let shards = &self.replica(NodeId(3)).shard_map().shards;
+        let line = |(place, shard): (usize, &shard_map::Shard)| {
+            let keys = match shards.get(place + 1) {
+                Some(next) => format!("before {}", next.start.escape_ascii()),
+                None => format!("from {} on", shard.start.escape_ascii()),
+            };
+            let members: Vec<String> = shard.replicas.iter().map(NodeId::to_string).collect();
+            format!("shard {}: keys {keys}, held by {}", place + 1, members.join(" "))
+        };
+        shards.iter().enumerate().map(line).collect()
+    }
+
+    /// Lets the replicas count the time, and send each other their reports.
+    fn report(&mut self) {
+        while NODES.into_iter().any(|node| self.0.work(node)) || self.deliver(|_| false) {}
+    }
+
     /// Delivers the messages whose kind is wanted, and those that they cause.
     fn deliver(&mut self, is_wanted: impl Fn(&str) -> bool) -> bool {
         let mut has_delivered = false;
+        while let Some(index) = self.0.network.iter().position(|sent| is_report(&sent.message)) {
+            has_delivered |= self.0.deliver(index);
+        }
         while let Some(index) = self.0.network.iter().position(|sent| is_wanted(&words(&sent.message).0)) {
             let sent = &self.0.network[index];
             let (from, to, (kind, rest)) = (sent.from, sent.to, words(&sent.message));
@@ -153,6 +227,7 @@ impl Player {
         while self.0.network.is_empty() {
             let (_, node, timer) = self.0.next_timer().expect("each node has an election timer");
             self.0.fire(node, timer);
+            self.report();
             self.deliver(|kind| kind == "forward");
         }
         let (node, waited) = (self.0.network[0].from, (self.0.now - since).as_millis());
@@ -165,10 +240,10 @@ impl Player {
         let Some(group) = self.0.machine(node).and_then(|machine| machine.group(GROUP)) else {
             return format!("{node} down");
         };
-        let replica = self.0.environment.replicas[&node].get(GROUP).expect("the only group");
-        let query = Query::Range(RangeRequest { range: KeyRange::key("x"), ..RangeRequest::default() });
-        let (_, Ok(Answer::Range(range))) = replica.answer(&query) else { panic!("expected keys") };
-        let value = range.kvs.first().map_or("empty".into(), |kv| format!("x={}", kv.value.escape_ascii()));
+        let (_, Ok(Answer::Range(range))) = self.replica(node).answer(&get("x")) else {
+            panic!("expected keys")
+        };
+        let value = value(&range);
         let raft = group.raft();
         let (last, durable, commit) = (raft.last_index().0, raft.durable_index().0, raft.commit().0);
         let (role, term) = (raft.role(), raft.term().0);
@@ -182,7 +257,10 @@ impl Player {
 fn a_put_passes_through_all_parts_as_the_figure_shows() {
     let (_, figure) = figures_of("database").expect("the database has a figure")[0];
     let (mut player, mut blocks) = (Player::new(), Vec::new());
-    for block in figure.script.trim_end().split("\n\n") {
+    let is_updated = std::env::var_os("UPDATE_GOLDENFILES").is_some();
+    let script =
+        if is_updated { std::fs::read_to_string(PATH).expect("the script") } else { figure.script.into() };
+    for block in script.trim_end().split("\n\n") {
         let head: Vec<&str> = block.lines().take_while(|line| *line != "---").collect();
         let mut lines = vec![head.join("\n"), "---".to_owned()];
         for command in head.into_iter().filter(|line| !line.starts_with('#')) {
@@ -195,13 +273,16 @@ fn a_put_passes_through_all_parts_as_the_figure_shows() {
         blocks.push(lines.join("\n") + "\n");
     }
     let played = blocks.join("\n");
-    if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mechanism/database/figure");
-        std::fs::write(path, &played).expect("the script can be written");
+    if is_updated {
+        std::fs::write(PATH, &played).expect("the script can be written");
     } else {
         assert!(played == figure.script, "the script is out of date; the nodes answer:\n{played}");
     }
-    assert!(matches!(player.0.replies[..], [(_, NodeId(3), _, Reply::Applied { outcome: Ok(_), .. })]));
+    let [(_, NodeId(3), _, put), (_, NodeId(3), _, read)] = &player.0.replies[..] else {
+        panic!("expected two answers of n3, found {:?}", player.0.replies)
+    };
+    assert!(matches!(put, Reply::Applied { outcome: Ok(_), .. }));
+    assert!(matches!(read, Reply::Read { answer: Ok(Answer::Range(range)), .. } if value(range) == "x=5"));
     assert_eq!(player.0.machine(NodeId(3)).and_then(|node| node.group(GROUP)?.leader()), Some(NodeId(2)));
-    assert!(NODES.iter().all(|node| player.status(*node).ends_with("store x=5")));
+    assert_eq!(NODES.map(|node| player.status(node).ends_with("store x=5")), [true, true, false, true]);
 }

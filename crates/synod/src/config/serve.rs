@@ -175,7 +175,7 @@ impl ServeConfig {
                 "experimental-snapshot-catchup-entries",
                 "a number of entries, such as 5000",
             )?,
-            replace_voter_after: read.replace_voter_after()?,
+            replace_voter_after: read.duration_or_default("replace-voter-after")?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.number_or_default("max-txn-ops", "a number, such as 128")?,
@@ -403,19 +403,19 @@ impl Reader<'_> {
     }
 
     fn progress_interval(&self) -> Result<Duration, ConfigError> {
-        let name = "experimental-watch-progress-notify-interval";
+        Ok(self
+            .duration_or_default("experimental-watch-progress-notify-interval")?
+            .max(PROGRESS_INTERVAL_MIN))
+    }
+
+    /// A duration, of which 0 stands for the default.
+    fn duration_or_default(&self, name: &'static str) -> Result<Duration, ConfigError> {
         let setting = self.setting(name);
         match duration::parse(&setting.value) {
             Ok(Duration::ZERO) => Ok(duration::parse(catalogue::default_of(name)).expect("it is a duration")),
-            Ok(interval) => Ok(interval.max(PROGRESS_INTERVAL_MIN)),
+            Ok(time) => Ok(time),
             Err(_) => Err(setting.expected(duration::EXPECTED)),
         }
-    }
-
-    fn replace_voter_after(&self) -> Result<Duration, ConfigError> {
-        let setting = self.setting("replace-voter-after");
-        let time = duration::parse(&setting.value).ok().filter(|time| !time.is_zero());
-        time.ok_or_else(|| setting.expected("a duration above zero, such as 5m"))
     }
 
     /// A list of names; `None` if it is empty or has `*`, which both stand for all.

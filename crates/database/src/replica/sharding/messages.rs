@@ -132,6 +132,7 @@ impl Response {
         match self {
             Response::Lacking => "not held".to_owned(),
             Response::Compacted(revision) => format!("compacted at {revision}"),
+            Response::Page(page) if page.kvs.len() == 1 => "1 key".to_owned(),
             Response::Page(page) => format!("{} keys", page.kvs.len()),
             Response::Result { .. } => "result".to_owned(),
             Response::Copy(page) => format!("{} bytes of a copy", page.len()),
