@@ -157,6 +157,8 @@ enum RevisionEvents {
 struct Batch {
     /// Whether there are watches. Otherwise no events are collected.
     is_watched: bool,
+    /// The revision before the batch.
+    published: Revision,
     /// The version of the list of members before the batch.
     list_version: Option<Index>,
     applied: Applied,
@@ -327,14 +329,18 @@ impl<K: Kv> Replica<K> {
     /// Whether [`Replica::idle`] has something to do now.
     pub fn has_idle_work(&self) -> bool {
         let may_sweep = self.compacting && self.persisting.is_none();
-        may_sweep || self.may_clear() || !self.awaiting_compaction.is_empty() || self.hub.wants_history()
+        may_sweep
+            || self.may_clear()
+            || !self.awaiting_compaction.is_empty()
+            || self.hub.wants_history()
+            || self.has_fetches_to_continue()
     }
 
     /// Does work that can wait: feeds watches that are behind, removes compacted changes and
     /// dropped shards, and checks what has become durable. Returns whether there is more to do.
     pub fn idle(&mut self, out: &mut Output<Node>) -> bool {
         self.note_persisted(out);
-        let mut more = false;
+        let mut more = self.is_divided() && self.continue_watches(out);
         if self.hub.wants_history() {
             let view = self.store.view();
             let mut outputs = HubOutput::new();
@@ -358,7 +364,8 @@ impl<K: Kv> Replica<K> {
             more |= self.may_clear();
         }
         if !self.compacting {
-            for (id, _) in self.awaiting_compaction.drain(..) {
+            let sweepable = self.sweepable();
+            for (id, _) in self.awaiting_compaction.extract_if(.., |(_, revision)| *revision <= sweepable) {
                 out.reply(id, Reply::Completed);
             }
         }
@@ -385,7 +392,8 @@ impl<K: Kv> Replica<K> {
                 self.send_deferred_events(out);
             }
             let list_version = self.list.as_ref().map(|list| list.version);
-            let mut batch = Batch { is_watched: self.hub.watches() > 0, list_version, ..Batch::default() };
+            let (is_watched, published) = (self.hub.watches() > 0, self.store.revision());
+            let mut batch = Batch { is_watched, published, list_version, ..Batch::default() };
             self.apply_entry(first, &mut batch);
             // A batch ends before a compaction that could remove events which watches still need.
             while let Some(entry) =
@@ -455,6 +463,9 @@ impl<K: Kv> Replica<K> {
         // Replies follow the flush: a client must be able to read the revision in its reply.
         for (id, reply) in batch.replies {
             out.reply(id, reply);
+        }
+        if self.is_divided() {
+            self.sort_watches(batch.published);
         }
         let mut outputs = HubOutput::new();
         for (revision, events) in &batch.revisions {

@@ -140,7 +140,7 @@ impl<S: Reader> View<S> {
         Ok((end, tombstone.is_some()))
     }
 
-    fn event(&self, change: LoggedChange, prev_kv: bool) -> Result<Event, StoreError> {
+    pub(super) fn event(&self, change: LoggedChange, prev_kv: bool) -> Result<Event, StoreError> {
         let main = change.position.main;
         let prev_kv = if prev_kv {
             let previous = match change.previous {
@@ -164,7 +164,7 @@ impl<S: Reader> View<S> {
     }
 }
 
-fn event_bytes(event: &Event) -> usize {
+pub(super) fn event_bytes(event: &Event) -> usize {
     let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
     bytes(&event.kv) + event.prev_kv.as_ref().map_or(0, bytes)
 }

@@ -15,6 +15,7 @@ mod compaction;
 mod copy;
 mod copy_import;
 mod encoding;
+mod event_pages;
 mod execute;
 mod hash;
 mod history;
@@ -46,6 +47,7 @@ pub use self::{
     compaction::Sweep,
     copy::CopyCursor,
     encoding::DecodeError,
+    event_pages::{EventCursor, EventPage},
     hash::RevisionHash,
     history::{HistoryLimits, HistoryPage, SpanHistory},
     import::{Importer, InPlace},

@@ -103,6 +103,7 @@ impl<K: Kv> Replica<K> {
         let index =
             index.0.max(self.store.applied_index() + u64::from(self.config.flaws.apply_again_after_restart));
         let applied = expect_engine(self.store.apply_parts(index, operation, decision, spans, events));
+        self.note_changes(operation, decision);
         if let (Operation::LeaseRevoke { id }, Ok(_)) = (operation, &applied.parts) {
             batch.applied.leases.push((*id, None));
         }

@@ -15,6 +15,7 @@ use synod_storage::kv::Kv;
 
 use super::ShardFlaw;
 use super::messages::{CallName, Request, Response, ShardMessage, decode_all};
+use super::watches::LaneKey;
 use crate::codec::Codec;
 use crate::routing::ToNode;
 use crate::{Node, Replica};
@@ -23,6 +24,9 @@ use crate::{Node, Replica};
 const PARKED_MAX: usize = 65_536;
 /// The last member of a call gets this multiple of the timeout, as all of them may be behind.
 const LAST_TIMEOUTS: u32 = 4;
+/// A larger response travels in pieces of this size. A page ends after a whole key or event, and an
+/// event with its previous version can be larger than any frame.
+const PIECE_BYTES: usize = 4 << 20;
 
 /// The work that waits for the response to a call.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +39,8 @@ pub(super) enum Owner {
     Copy(u64),
     /// The size of a copy.
     CopySize(u64),
+    /// A part of a fetch of events.
+    Watches { lane: LaneKey, fetch: u64, part: usize },
 }
 
 #[derive(Default)]
@@ -58,6 +64,10 @@ struct Call {
     /// The member that was asked last, and then the remaining ones.
     members: VecDeque<NodeId>,
     deadline: Duration,
+    /// The response that the owner gets if no further member has a better one.
+    fallback: Option<Response>,
+    /// The pieces that have arrived, after their sender and the number of their response.
+    pieces: ((NodeId, u64), Vec<u8>),
 }
 
 struct Parked {
@@ -65,6 +75,21 @@ struct Parked {
     call: CallName,
     request: Request,
     deadline: Duration,
+}
+
+impl Call {
+    /// The whole response, unless pieces of it are missing. If one is lost, the call times out.
+    fn assemble(&mut self, from: NodeId, response: Response) -> Option<Response> {
+        let Response::Piece { response, offset, bytes, is_last } = response else { return Some(response) };
+        if offset == 0 {
+            self.pieces = ((from, response), Vec::new());
+        }
+        if self.pieces.0 != (from, response) || self.pieces.1.len() as u64 != offset {
+            return None;
+        }
+        self.pieces.1.extend_from_slice(&bytes);
+        is_last.then(|| Response::from_bytes(std::mem::take(&mut self.pieces.1).into()))?
+    }
 }
 
 impl<K: Kv> Replica<K> {
@@ -75,7 +100,15 @@ impl<K: Kv> Replica<K> {
         let number = calls.last;
         calls.open.insert(
             number,
-            Call { owner, index, request, members: members.into(), deadline: Duration::ZERO },
+            Call {
+                owner,
+                index,
+                request,
+                members: members.into(),
+                deadline: Duration::ZERO,
+                fallback: None,
+                pieces: ((NodeId(0), 0), Vec::new()),
+            },
         );
         self.ask(number);
     }
@@ -98,11 +131,13 @@ impl<K: Kv> Replica<K> {
 
     fn end_call(&mut self, number: u64, response: Option<Response>, out: &mut Output<Node>) {
         let Some(call) = self.sharding.calls.open.remove(&number) else { return };
+        let response = response.or(call.fallback);
         match call.owner {
             Owner::Read { read, scan, part } => self.take_page(read, (scan, part), response, out),
             Owner::Result { entry, part } => self.take_result(entry, part, response, out),
             Owner::Copy(copy) => self.take_copy_page(copy, response, out),
             Owner::CopySize(copy) => self.take_copy_size(copy, response),
+            Owner::Watches { lane, fetch, part } => self.take_events(lane, (fetch, part), response, out),
         }
     }
 
@@ -113,6 +148,21 @@ impl<K: Kv> Replica<K> {
             Request::Result { entry, start, offset } => self.serve_result(entry, start, offset),
             Request::Copy { span, cursor, until } => self.serve_copy(&span, &cursor, until),
             Request::CopySize { span } => self.serve_copy_size(&span),
+            Request::Events(request) => self.serve_events(&request),
+        }
+    }
+
+    fn respond(&mut self, to: NodeId, call: CallName, response: Response) {
+        if to == self.config.me || response.value_bytes() <= PIECE_BYTES {
+            return self.send(to, ShardMessage::Response { call, response });
+        }
+        self.sharding.calls.last += 1;
+        let (number, encoded) = (self.sharding.calls.last, response.to_bytes());
+        for offset in (0..encoded.len()).step_by(PIECE_BYTES) {
+            let end = encoded.len().min(offset + PIECE_BYTES);
+            let (bytes, is_last) = (encoded.slice(offset..end), end == encoded.len());
+            let response = Response::Piece { response: number, offset: offset as u64, bytes, is_last };
+            self.send(to, ShardMessage::Response { call, response });
         }
     }
 
@@ -150,13 +200,18 @@ impl<K: Kv> Replica<K> {
                 self.send(from, ShardMessage::Response { call, response: Response::Lacking })
             }
             ShardMessage::Response { call: (boot, _), .. } if boot != self.boot => {}
-            ShardMessage::Response { call: (_, number), response: Response::Lacking } => {
-                if calls.open.get(&number).is_some_and(|call| call.members.front() == Some(&from)) {
+            ShardMessage::Response { call: (_, number), response } => {
+                let Some(call) = calls.open.get_mut(&number) else { return };
+                let Some(response) = call.assemble(from, response) else { return };
+                match (&call.request, &response) {
+                    (_, Response::Lacking) => {}
+                    // Another replica may have more history: a new one has the least.
+                    (Request::Events(_), Response::Compacted(_)) => call.fallback = Some(response),
+                    _ => return self.end_call(number, Some(response), out),
+                }
+                if call.members.front() == Some(&from) {
                     self.ask_next(number, out);
                 }
-            }
-            ShardMessage::Response { call: (_, number), response } => {
-                self.end_call(number, Some(response), out)
             }
             ShardMessage::Report(report) => self.take_report(from, report),
         }
@@ -173,7 +228,7 @@ impl<K: Kv> Replica<K> {
             {
                 let Parked { from, call, request, .. } = first.remove();
                 let response = self.serve(request);
-                self.send(from, ShardMessage::Response { call, response });
+                self.respond(from, call, response);
             } else {
                 break;
             }

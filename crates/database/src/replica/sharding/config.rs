@@ -16,6 +16,9 @@ pub struct ShardingConfig {
     pub call_timeout: Duration,
     /// A client's request fails after this time without any progress.
     pub patience: Duration,
+    /// Compacted history is removed after this time, so that watches at other members can fetch
+    /// the events from just before a compaction.
+    pub sweep_delay: Duration,
     /// The approximate size of an answer to a call, in bytes.
     pub page_bytes: usize,
     /// The most bytes of results that are kept for other members.
@@ -38,6 +41,7 @@ impl Default for ShardingConfig {
             silence: Duration::from_secs(2),
             call_timeout: Duration::from_millis(500),
             patience: Duration::from_secs(3),
+            sweep_delay: Duration::from_secs(3),
             page_bytes: 1 << 20,
             results_bytes_max: 64 << 20,
             copy_bytes_per_second: 100_000_000,
@@ -81,4 +85,6 @@ pub enum ShardFlaw {
     GivenUpUnchecked,
     /// A snapshot of the shared state leaves the receiver with its old sessions.
     SharedStateLacksSessions,
+    /// A watch over several shards gets its events up to the revision of the fastest one.
+    WatchFollowsFastestPart,
 }

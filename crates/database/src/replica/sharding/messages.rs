@@ -3,10 +3,12 @@
 use bytes::Bytes;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{CopyCursor, KeyValue, LeaseId, RangeResponse, Revision};
+use synod_storage::mvcc::{
+    CopyCursor, Event, EventCursor, EventKind, EventPage, KeyValue, LeaseId, RangeResponse, Revision,
+};
 
 use crate::codec::{Codec, record, variants};
-use crate::shard_map::Report;
+use crate::shard_map::{Report, SpanSet};
 
 /// Names a call: the caller's boot number, and a number within that boot.
 pub(super) type CallName = (u64, u64);
@@ -39,6 +41,8 @@ pub(super) enum Request {
     Copy { span: Span, cursor: CopyCursor, until: Revision },
     /// Answered by [`Response::CopySize`].
     CopySize { span: Span },
+    /// Answered by [`Response::Events`] or [`Response::Compacted`].
+    Events(EventsRequest),
 }
 
 /// Asks for the first keys of a span, or for the last ones.
@@ -52,6 +56,17 @@ pub(super) struct PageRequest {
     pub backward: bool,
     /// Whether to count all keys of the span.
     pub counts: bool,
+}
+
+/// Asks for a page of the history of some keys of a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct EventsRequest {
+    pub spans: SpanSet,
+    pub from: EventCursor,
+    /// The last revision.
+    pub to: Revision,
+    pub prev_kv: bool,
+    pub bytes_max: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +83,15 @@ pub(super) enum Response {
     Copy(Bytes),
     /// An estimate of the bytes of a span.
     CopySize(u64),
+    Events(EventPage),
+    /// A piece of an encoded response that is too large for one message.
+    Piece {
+        /// Tells the responses of one member apart.
+        response: u64,
+        offset: u64,
+        bytes: Bytes,
+        is_last: bool,
+    },
 }
 
 variants!(ShardMessage {
@@ -81,6 +105,7 @@ variants!(Request {
     2 => Result { entry, start, offset },
     10 => Copy { span, cursor, until },
     11 => CopySize { span },
+    20 => Events(request),
 });
 variants!(Response {
     0 => Lacking,
@@ -89,7 +114,14 @@ variants!(Response {
     3 => Result { bytes, is_last },
     10 => Copy(page),
     11 => CopySize(bytes),
+    20 => Events(page),
+    21 => Piece { response, offset, bytes, is_last },
 });
+record!(EventPage { events, next });
+record!(EventCursor { revision, within });
+variants!(EventKind { 0 => Put, 1 => Delete });
+record!(Event { kind, kv, prev_kv });
+record!(EventsRequest { spans, from, to, prev_kv, bytes_max });
 record!(PageRequest { span, revision, limit, keys_only, backward, counts });
 record!(RangeResponse { kvs, more, count });
 record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
@@ -123,11 +155,28 @@ impl Request {
             Request::Result { entry, .. } => format!("result of {entry:?}?"),
             Request::Copy { until, .. } => format!("copy up to {until}?"),
             Request::CopySize { .. } => "size of the copy?".to_owned(),
+            Request::Events(EventsRequest { from, .. }) => format!("events from {}?", from.revision),
         }
     }
 }
 
 impl Response {
+    /// The bytes of the stored values in it. The rest is about one page at most.
+    pub fn value_bytes(&self) -> usize {
+        let bytes = |kv: &KeyValue| kv.value.len();
+        match self {
+            Response::Page(page) => page.kvs.iter().map(bytes).sum(),
+            Response::Copy(page) => page.len(),
+            Response::Events(page) => page
+                .events
+                .iter()
+                .flat_map(|(_, event)| event.prev_kv.iter().chain([&event.kv]))
+                .map(bytes)
+                .sum(),
+            _ => 0,
+        }
+    }
+
     fn text(&self) -> String {
         match self {
             Response::Lacking => "not held".to_owned(),
@@ -137,6 +186,8 @@ impl Response {
             Response::Result { .. } => "result".to_owned(),
             Response::Copy(page) => format!("{} bytes of a copy", page.len()),
             Response::CopySize(bytes) => format!("about {bytes} bytes"),
+            Response::Events(page) => format!("{} events", page.events.len()),
+            Response::Piece { bytes, .. } => format!("{} bytes of a response", bytes.len()),
         }
     }
 }

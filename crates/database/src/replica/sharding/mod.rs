@@ -4,6 +4,7 @@
 //! - [`calls`]: requests to other replicas, which keep no state about them;
 //! - [`reads`]: reads, and decisions about operations, from the keys of several members;
 //! - [`results`]: the results of this node's changes, from the members that have applied them;
+//! - [`watches`], [`history`]: the events of watches, from the members that hold their keys;
 //! - [`reports`]: which members are in touch, and what they hold;
 //! - [`holdings`]: the keys that this member holds;
 //! - [`copies`] and [`copy_source`]: shards on their way from one member to another.
@@ -15,12 +16,14 @@ mod calls;
 mod config;
 mod copies;
 mod copy_source;
+mod history;
 mod holdings;
 mod messages;
 mod reads;
 mod reports;
 mod results;
 mod scan;
+mod watches;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -59,6 +62,8 @@ pub(super) struct Sharding {
     reads: reads::Reads,
     results: results::Results,
     reports: reports::Reports,
+    watches: watches::Watches,
+    sweep_delay: history::SweepDelay,
 }
 
 impl Sharding {
@@ -142,6 +147,7 @@ impl<K: Kv> Replica<K> {
                 self.tick_calls(out);
                 self.tick_reads(out);
                 self.tick_results(out);
+                self.tick_watches();
             }
             ToReplica::Receive { from, messages } => self.receive(from, messages, out),
             ToReplica::Link { peer, up } => self.link(peer, up, out),
@@ -154,6 +160,8 @@ impl<K: Kv> Replica<K> {
         if self.is_divided() {
             self.report_status(out);
             self.begin_reads(out);
+            self.delay_sweep();
+            self.fetch_events(out);
             self.deliver(out);
         }
     }

@@ -1,15 +1,19 @@
 //! All watches of one replica.
 
+mod remote;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use synod_machine::RequestId;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Event, EventKind, HistoryLimits, KeyRange, Revision, StoreError, View};
 
-use super::range_index::{Range, RangeIndex};
+use self::remote::Remote;
+use super::index::WatchIndex;
 use super::{STREAM_OUTPUTS_MAX, WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput};
+
+pub(crate) use self::remote::{Fetched, Serial};
 
 /// The history from which watches that are behind are fed.
 pub trait History {
@@ -54,21 +58,24 @@ pub type HubOutput = Vec<(RequestId, WatchOutput)>;
 #[derive(Clone, Debug, Default)]
 pub struct Hub {
     streams: BTreeMap<RequestId, Stream>,
-    /// Synced watches of one key.
-    keys: BTreeMap<Bytes, BTreeSet<WatchKey>>,
-    /// Synced watches of a range, by its begin and end.
-    ranges: BTreeMap<Range, BTreeSet<WatchKey>>,
-    /// The index of `ranges`. It is `None` after they have changed.
-    range_index: Option<RangeIndex>,
-    /// Watches that have to read history.
+    /// The synced local watches.
+    synced: WatchIndex<WatchKey>,
+    /// The local watches that have to read history.
     behind: BTreeSet<WatchKey>,
+    remote: Remote,
 }
 
 type WatchKey = (RequestId, WatchId);
 
 #[derive(Clone, Debug, Default)]
 struct Stream {
+    /// The local watches.
     watches: BTreeMap<WatchId, Watch>,
+    remote: BTreeMap<WatchId, Serial>,
+    /// The remote watches that have events, and wait until the client has room.
+    blocked: BTreeSet<Serial>,
+    /// Progress must not be below this revision: the client knows it, or has asked at it.
+    progress_min: Revision,
     /// The number of outputs that the client has not taken.
     untaken: u32,
     /// Unanswered progress requests, of a watch or of the stream: a repeated request gets one
@@ -111,6 +118,10 @@ impl Hub {
             WatchControl::Progress(id) => {
                 if let Some(stream) = self.streams.get_mut(&stream) {
                     stream.progress_asked.insert(id);
+                    stream.progress_min = history.revision();
+                    if let Some(serial) = id.and_then(|id| stream.remote.get(&id)) {
+                        self.remote.note_progress_request(*serial, history.revision());
+                    }
                 }
                 self.answer_progress(stream, history.revision(), out);
             }
@@ -121,12 +132,17 @@ impl Hub {
     pub fn taken(&mut self, stream: RequestId, outputs: u32) {
         if let Some(stream) = self.streams.get_mut(&stream) {
             stream.untaken = stream.untaken.saturating_sub(outputs);
+            self.remote.unblock(stream);
         }
     }
 
     /// Removes a stream and its watches.
     pub fn close(&mut self, stream: RequestId) {
-        let watches = self.streams.get(&stream).into_iter().flat_map(|stream| stream.watches.keys());
+        let watches = self
+            .streams
+            .get(&stream)
+            .into_iter()
+            .flat_map(|stream| stream.watches.keys().chain(stream.remote.keys()));
         let ids: Vec<WatchId> = watches.copied().collect();
         for id in ids {
             self.remove((stream, id));
@@ -136,12 +152,11 @@ impl Hub {
 
     /// Sends the events of a new revision to its watches, in the order of their changes.
     pub fn publish(&mut self, revision: Revision, events: &[Event], out: &mut HubOutput) {
-        if self.keys.is_empty() && self.ranges.is_empty() {
+        if self.synced.is_empty() {
             return;
         }
-        self.range_index.get_or_insert_with(|| RangeIndex::new(self.ranges.keys()));
         let mut slow = Vec::new();
-        for (members, matched) in self.matches(events) {
+        for (members, matched) in self.synced.matches(events) {
             // Watches with the same filters share one copy of the events: 100 watches cost 100
             // references.
             let mut shared: [Option<Arc<[Event]>>; 4] = [const { None }; 4];
@@ -165,7 +180,7 @@ impl Hub {
                     continue;
                 }
                 state.untaken += 1;
-                watch.next = revision + 1;
+                (watch.next, state.progress_min) = (revision + 1, revision);
                 out.push((stream, WatchOutput::Events { id, revision, events: Arc::clone(events) }));
             }
         }
@@ -178,10 +193,7 @@ impl Hub {
     /// Defers the events of a new revision that deleted the keys of a range: they will be in the
     /// history later, and watches that want them wait for it.
     pub fn publish_later(&mut self, revision: Revision, deleted: &KeyRange) {
-        let keys = self.keys.iter().filter(|(key, _)| deleted.contains(key)).map(|(_, members)| members);
-        let meets = |(key, end): &Range| KeyRange { key: key.clone(), end: end.clone() }.meets(deleted);
-        let ranges = self.ranges.iter().filter(|(range, _)| meets(range)).map(|(_, members)| members);
-        for key in keys.chain(ranges).flatten().copied().collect::<Vec<_>>() {
+        for key in self.synced.meeting(deleted) {
             let Some(watch) = self.watch_mut(key) else { continue };
             if revision >= watch.next && !watch.no_delete {
                 (watch.next, watch.is_deferred) = (revision, true);
@@ -225,9 +237,7 @@ impl Hub {
     /// Continues after the store was replaced by a snapshot. The watches have the events up to
     /// revision `seen`, and read those that follow from the new store's history.
     pub fn replaced(&mut self, seen: Revision) {
-        let synced: Vec<WatchKey> =
-            self.keys.values().chain(self.ranges.values()).flatten().copied().collect();
-        for key in synced {
+        for key in self.synced.all() {
             self.unindex(key);
             self.behind.insert(key);
             if let Some(watch) = self.watch_mut(key) {
@@ -238,12 +248,12 @@ impl Hub {
 
     /// Number of watches.
     pub fn watches(&self) -> usize {
-        self.streams.values().map(|stream| stream.watches.len()).sum()
+        self.streams.values().map(|stream| stream.watches.len()).sum::<usize>() + self.remote.len()
     }
 
     /// The number of watches that are behind.
     pub fn behind(&self) -> usize {
-        self.behind.len()
+        self.behind.len() + self.remote.behind()
     }
 
     /// Whether some watch is behind and its client has room.
@@ -271,11 +281,27 @@ impl Hub {
         }
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
         let watch = Watch { range, next, no_put, no_delete, prev_kv, is_deferred: false };
-        self.streams.entry(stream).or_default().watches.insert(id, watch);
-        if next > revision {
-            self.index((stream, id));
+        self.streams.entry(stream).or_default().progress_min = revision;
+        if self.remote.holds(&watch.range) {
+            self.add_local((stream, id), watch, revision);
+        } else if next < compacted {
+            // Replicas keep compacted history for a moment, but only for the existing watches.
+            out.push((
+                stream,
+                WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) },
+            ));
         } else {
-            self.behind.insert((stream, id));
+            self.add_remote((stream, id), watch, revision);
+        }
+    }
+
+    fn add_local(&mut self, key: WatchKey, watch: Watch, revision: Revision) {
+        let is_synced = watch.next > revision;
+        self.streams.entry(key.0).or_default().watches.insert(key.1, watch);
+        if is_synced {
+            self.index(key);
+        } else {
+            self.behind.insert(key);
         }
     }
 
@@ -318,6 +344,7 @@ impl Hub {
         watch.next = next;
         if !events.is_empty() {
             state.untaken += 1;
+            state.progress_min = revision;
             out.push((stream, WatchOutput::Events { id, revision, events: events.into() }));
         }
         advances
@@ -331,28 +358,11 @@ impl Hub {
             return;
         }
         for id in std::mem::take(&mut state.progress_asked) {
-            out.push((stream, WatchOutput::Progress { id, revision }));
-        }
-    }
-
-    /// The synced watches and their events, grouped by watched range.
-    fn matches<'e>(&self, events: &'e [Event]) -> Vec<(Vec<WatchKey>, Vec<&'e Event>)> {
-        let mut by_key: BTreeMap<&Bytes, Vec<&Event>> = BTreeMap::new();
-        let mut by_range: BTreeMap<&Range, Vec<&Event>> = BTreeMap::new();
-        for event in events {
-            let key = &event.kv.key;
-            if let Some((key, _)) = self.keys.get_key_value(key) {
-                by_key.entry(key).or_default().push(event);
-            }
-            if let Some(index) = &self.range_index {
-                index.containing(key, &mut |range| by_range.entry(range).or_default().push(event));
+            match self.remote.progress(state, id, revision) {
+                Some(revision) => out.push((stream, WatchOutput::Progress { id, revision })),
+                None => drop(state.progress_asked.insert(id)),
             }
         }
-        let keys = by_key.into_iter().map(|(key, events)| (self.keys[key].iter().copied().collect(), events));
-        let ranges = by_range
-            .into_iter()
-            .map(|(range, events)| (self.ranges[range].iter().copied().collect(), events));
-        keys.chain(ranges).collect()
     }
 
     fn has_room(&self, stream: RequestId) -> bool {
@@ -368,37 +378,14 @@ impl Hub {
     }
 
     fn index(&mut self, key: WatchKey) {
-        let Some(KeyRange { key: begin, end }) = self.watch(key).map(|watch| watch.range.clone()) else {
-            return;
-        };
-        if end.is_empty() {
-            self.keys.entry(begin).or_default().insert(key);
-        } else {
-            let members = self.ranges.entry((begin, end)).or_default();
-            if members.is_empty() {
-                self.range_index = None;
-            }
-            members.insert(key);
+        if let Some(watch) = self.streams.get(&key.0).and_then(|state| state.watches.get(&key.1)) {
+            self.synced.insert(&watch.range, key);
         }
     }
 
     fn unindex(&mut self, key: WatchKey) {
-        let Some(KeyRange { key: begin, end }) = self.watch(key).map(|watch| watch.range.clone()) else {
-            return;
-        };
-        if end.is_empty() {
-            if let Some(members) = self.keys.get_mut(&begin) {
-                members.remove(&key);
-                if members.is_empty() {
-                    self.keys.remove(&begin);
-                }
-            }
-        } else if let Some(members) = self.ranges.get_mut(&(begin.clone(), end.clone())) {
-            members.remove(&key);
-            if members.is_empty() {
-                self.ranges.remove(&(begin, end));
-                self.range_index = None;
-            }
+        if let Some(watch) = self.streams.get(&key.0).and_then(|state| state.watches.get(&key.1)) {
+            self.synced.remove(&watch.range, key);
         }
     }
 
@@ -406,6 +393,7 @@ impl Hub {
         self.unindex(key);
         self.behind.remove(&key);
         self.streams.get_mut(&key.0).is_some_and(|state| state.watches.remove(&key.1).is_some())
+            || self.remove_if_remote(key)
     }
 }
 

@@ -1,0 +1,326 @@
+//! Fetches the events of watches whose keys other members hold.
+//!
+//! The hub says which watches are due (`watch/hub/remote.rs`). They wait in *lanes*: one for each
+//! run of shards, so that a shard which is away stalls no other watch. A lane has one *fetch* at a
+//! time, for all its watches that are at about the same revision. The fetch reads pages of history
+//! from each shard that may have changed, and lets the events out up to the revision that all of
+//! these shards have reached. It holds one page for each shard, or one revision if that is larger.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use synod_machine::Output;
+use synod_protocols::consensus::raft::Index;
+use synod_storage::kv::{Kv, Span};
+use synod_storage::mvcc::{Decision, Event, EventCursor, EventPage, KeyRange, Operation, Revision, Step};
+
+use super::ShardFlaw;
+use super::calls::Owner;
+use super::messages::{EventsRequest, Request, Response};
+use crate::replica::reply_to_watches;
+use crate::shard_map::SpanSet;
+use crate::watch::{Fetched, HubOutput, Serial};
+use crate::{Node, Replica};
+
+/// Watches share a fetch if they are at most this number of revisions apart.
+const SHARED_REVISIONS: Revision = 1_000;
+/// A request names the watched keys of a shard in at most this number of bytes. Beyond that it asks
+/// for all keys from the first to the last.
+const SPANS_BYTES_MAX: usize = 16 << 10;
+/// The parts of a fetch share the size of one page, but each gets at least this fraction of it.
+const PAGE_SHARES_MAX: usize = 16;
+
+#[derive(Default)]
+pub(super) struct Watches {
+    /// The plan to which all ranks refer.
+    planned: Index,
+    /// The last revision whose changes are noted.
+    noted: Revision,
+    /// By rank, the last revision that may have changed a shard.
+    changed: BTreeMap<usize, Revision>,
+    /// The last revision that may have changed all shards.
+    all_changed: Revision,
+    lanes: BTreeMap<LaneKey, Lane>,
+    last_fetch: u64,
+    /// Whether a lane can go on without waiting for a response or a tick.
+    has_work: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LaneKey {
+    /// The first rank, and the one after the last.
+    ranks: (usize, usize),
+    /// Watches that read old history have lanes of their own, so that they delay no new events.
+    is_old: bool,
+}
+
+#[derive(Default)]
+struct Lane {
+    waiting: Vec<Serial>,
+    fetch: Option<Fetch>,
+}
+
+struct Fetch {
+    number: u64,
+    watches: BTreeSet<Serial>,
+    /// The first revision that has not been let out.
+    from: Revision,
+    /// The last revision to fetch, and the entry that a replica has to apply for it.
+    to: (Revision, Index),
+    parts: Vec<Part>,
+    /// A part has failed. It is asked for again after the next tick.
+    is_stalled: bool,
+}
+
+/// The share of one shard in a fetch.
+struct Part {
+    rank: usize,
+    /// The request for the next page.
+    request: EventsRequest,
+    is_asked: bool,
+    /// The events that have not been let out, with their sub-revisions.
+    events: Vec<(u32, Event)>,
+}
+
+impl<K: Kv> Replica<K> {
+    /// Notes the keys that the operation which was just applied may have changed.
+    pub(super) fn note_changes(&mut self, operation: &Operation, decision: Option<&Decision>) {
+        let revision = self.store.revision();
+        self.note_unknown_changes(revision - 1);
+        if matches!(operation, Operation::LeaseRevoke { .. }) {
+            return self.note_unknown_changes(revision);
+        }
+        self.sharding.watches.noted = revision;
+        if !self.hub.has_remote() {
+            self.sharding.watches.all_changed = revision;
+            return;
+        }
+        for step in operation.steps(decision.map(|decision| &decision.path[..])) {
+            let range = match step {
+                Step::Put(put) => KeyRange::key(put.key.clone()),
+                Step::Delete(delete) => delete.range.clone(),
+                Step::Range(_) => continue,
+            };
+            let ranks = self.sharding.map.ranks(&range.span());
+            self.sharding.watches.changed.extend(ranks.map(|rank| (rank, revision)));
+            self.hub.touch(revision, &range);
+        }
+    }
+
+    /// Notes that the revisions up to this one may have changed any key, unless they are noted. The
+    /// end of a lease makes such a revision, and a snapshot makes many.
+    fn note_unknown_changes(&mut self, revision: Revision) {
+        let watches = &mut self.sharding.watches;
+        if watches.noted < revision {
+            self.hub.touch_all(watches.noted + 1, revision);
+            (watches.noted, watches.all_changed) = (revision, revision);
+        }
+    }
+
+    /// Makes watches local or remote, as the held keys require. The local ones have been given the
+    /// events up to `published`.
+    pub(in crate::replica) fn sort_watches(&mut self, published: Revision) {
+        let revision = self.store.revision();
+        self.note_unknown_changes(revision);
+        self.hub.hold(&self.sharding.holdings.held, published, revision);
+    }
+
+    /// Begins fetches for the watches that are due, and asks for the next pages of open fetches.
+    pub(super) fn fetch_events(&mut self, out: &mut Output<Node>) {
+        let revision = self.store.revision();
+        self.sort_watches(revision);
+        let (watches, mut due) = (&mut self.sharding.watches, self.hub.take_due());
+        if watches.planned != self.sharding.map.planned {
+            (watches.planned, watches.all_changed) = (self.sharding.map.planned, revision);
+            watches.changed.clear();
+            for lane in std::mem::take(&mut watches.lanes).into_values() {
+                due.extend(lane.fetch.into_iter().flat_map(|fetch| fetch.watches).chain(lane.waiting));
+            }
+        }
+        self.enqueue(due);
+        if !std::mem::take(&mut self.sharding.watches.has_work) {
+            return;
+        }
+        for key in self.sharding.watches.lanes.keys().copied().collect::<Vec<_>>() {
+            self.begin_fetch(key);
+            self.let_out(key, out);
+            self.ask_parts(key);
+        }
+        self.sharding.watches.lanes.retain(|_, lane| lane.fetch.is_some() || !lane.waiting.is_empty());
+    }
+
+    /// Whether pages from this member's own store have left fetches that can go on.
+    pub(in crate::replica) fn has_fetches_to_continue(&self) -> bool {
+        self.sharding.watches.has_work
+    }
+
+    /// Continues such fetches by one page, between other jobs. Returns whether there is more.
+    pub(in crate::replica) fn continue_watches(&mut self, out: &mut Output<Node>) -> bool {
+        self.delay_sweep();
+        if self.has_fetches_to_continue() {
+            self.fetch_events(out);
+            self.deliver(out);
+        }
+        self.has_fetches_to_continue()
+    }
+
+    fn enqueue(&mut self, due: impl IntoIterator<Item = Serial>) {
+        for serial in due {
+            let Some(wanted) = self.hub.wanted(serial) else { continue };
+            let Range { start, end } = self.sharding.map.ranks(&wanted.range.span());
+            let is_old = wanted.from < self.store.revision() - SHARED_REVISIONS;
+            let watches = &mut self.sharding.watches;
+            watches.lanes.entry(LaneKey { ranks: (start, end), is_old }).or_default().waiting.push(serial);
+            watches.has_work = true;
+        }
+    }
+
+    /// Begins a fetch for the watch that has waited longest in an idle lane, and for those near it.
+    fn begin_fetch(&mut self, key: LaneKey) {
+        let Watches { lanes, changed, all_changed, last_fetch, .. } = &mut self.sharding.watches;
+        let Some(lane) = lanes.get_mut(&key).filter(|lane| lane.fetch.is_none()) else { return };
+        let (mut near, mut watches, mut spans) = (None, BTreeSet::new(), Vec::new());
+        let (mut from, mut prev_kv) = (Revision::MAX, false);
+        lane.waiting.retain(|serial| {
+            let Some(wanted) = self.hub.wanted(*serial) else { return false };
+            let is_near = (wanted.from - *near.get_or_insert(wanted.from)).abs() <= SHARED_REVISIONS;
+            if is_near {
+                watches.insert(*serial);
+                spans.push(wanted.range.span());
+                (from, prev_kv) = (from.min(wanted.from), prev_kv || wanted.prev_kv);
+            }
+            !is_near
+        });
+        if watches.is_empty() {
+            return;
+        }
+        let (keys, to) = (SpanSet::from_iter(spans), self.store.revision());
+        let has_changed = |rank: &usize| *changed.get(rank).unwrap_or(&0).max(all_changed) >= from;
+        let ranks: Vec<usize> = (key.ranks.0..key.ranks.1).filter(has_changed).collect();
+        let bytes_max = (self.sharding.config.page_bytes / ranks.len().clamp(1, PAGE_SHARES_MAX)) as u64;
+        let part = |rank| {
+            let spans = spans_within(&keys, &self.sharding.map.span(rank));
+            let request = EventsRequest { spans, from: EventCursor::at(from), to, prev_kv, bytes_max };
+            Part { rank, request, is_asked: false, events: Vec::new() }
+        };
+        *last_fetch += 1;
+        let (parts, to) = (ranks.into_iter().map(part).collect(), (to, self.point.index));
+        lane.fetch = Some(Fetch { number: *last_fetch, watches, from, to, parts, is_stalled: false });
+    }
+
+    /// Asks for the next page of each part that holds the fetch back.
+    fn ask_parts(&mut self, key: LaneKey) {
+        let Some(fetch) = self.sharding.watches.fetch(key).filter(|fetch| !fetch.is_stalled) else { return };
+        let (number, index, mut requests) = (fetch.number, fetch.to.1, Vec::new());
+        for (place, part) in fetch.parts.iter_mut().enumerate() {
+            if part.request.from.revision <= fetch.from && !std::mem::replace(&mut part.is_asked, true) {
+                requests.push((place, part.rank, Request::Events(part.request.clone())));
+            }
+        }
+        for (part, rank, request) in requests {
+            self.call(Owner::Watches { lane: key, fetch: number, part }, self.sources(rank), index, request);
+        }
+    }
+
+    pub(super) fn take_events(
+        &mut self,
+        key: LaneKey,
+        (number, part): (u64, usize),
+        response: Option<Response>,
+        out: &mut Output<Node>,
+    ) {
+        let Some(fetch) = self.sharding.watches.fetch(key).filter(|it| it.number == number) else { return };
+        let part = &mut fetch.parts[part];
+        part.is_asked = false;
+        match response {
+            Some(Response::Events(EventPage { events, next })) if next > part.request.from => {
+                part.request.from = next;
+                part.events.extend(events);
+                self.let_out(key, out);
+            }
+            Some(Response::Compacted(compacted)) => {
+                // A replica keeps compacted history for a moment, so the later watches may go on.
+                let (from, mut outputs) = (part.request.from.revision, HubOutput::new());
+                for serial in fetch.watches.clone() {
+                    if self.hub.wanted(serial).is_some_and(|wanted| wanted.from <= from) {
+                        self.hub.cancel_remote(serial, compacted, self.store.revision(), &mut outputs);
+                    }
+                }
+                reply_to_watches(outputs, out);
+                self.end_fetch(key);
+            }
+            // No replica has answered, or a range tombstone is not expanded yet.
+            _ => return fetch.is_stalled = true,
+        }
+        self.sharding.watches.has_work = true;
+    }
+
+    /// Feeds the watches of a fetch the revisions that all its parts have passed.
+    fn let_out(&mut self, key: LaneKey, out: &mut Output<Node>) {
+        let follows_fastest = self.sharding.has(ShardFlaw::WatchFollowsFastestPart);
+        let Some(lane) = self.sharding.watches.lanes.get_mut(&key) else { return };
+        let Some(fetch) = &mut lane.fetch else { return };
+        let (reached, last) = (fetch.parts.iter().map(|part| part.request.from.revision), fetch.to.0);
+        let end = if follows_fastest { reached.max() } else { reached.min() };
+        let end = end.map_or(last + 1, |end| end.min(last + 1));
+        if end <= fetch.from {
+            return;
+        }
+        let mut events = Vec::new();
+        for part in &mut fetch.parts {
+            let whole = part.events.partition_point(|(_, event)| event.kv.mod_revision < end);
+            events.extend(part.events.drain(..whole));
+        }
+        // The parts are in the order of their keys, and the sort is stable.
+        events.sort_by_key(|(sub, event)| (event.kv.mod_revision, *sub));
+        let events: Vec<Event> = events.into_iter().map(|(_, event)| event).collect();
+        let (fetched, mut outputs) = (Fetched { events: &events, end, revision: last }, HubOutput::new());
+        self.hub.feed(&mut fetch.watches, &fetched, self.store.revision(), &mut outputs);
+        reply_to_watches(outputs, out);
+        fetch.from = end;
+        let needs_next = |serial: &Serial| self.hub.wanted(*serial).is_some_and(|wanted| wanted.from == end);
+        if end > last || !lane.waiting.is_empty() || !fetch.watches.iter().any(needs_next) {
+            self.end_fetch(key);
+        }
+    }
+
+    /// Ends a fetch. Its watches that are still due wait for another one.
+    fn end_fetch(&mut self, key: LaneKey) {
+        let fetch = self.sharding.watches.lanes.get_mut(&key).and_then(|lane| lane.fetch.take());
+        self.sharding.watches.has_work = true;
+        self.enqueue(fetch.into_iter().flat_map(|fetch| fetch.watches));
+    }
+
+    /// Lets the stalled fetches try again, and forgets their watches that have ended.
+    pub(super) fn tick_watches(&mut self) {
+        let is_open = |serial: &Serial| self.hub.wanted(*serial).is_some();
+        for lane in self.sharding.watches.lanes.values_mut() {
+            let Some(fetch) = lane.fetch.as_mut().filter(|fetch| fetch.is_stalled) else { continue };
+            fetch.is_stalled = false;
+            fetch.watches.retain(is_open);
+            lane.waiting.retain(is_open);
+            lane.fetch.take_if(|fetch| fetch.watches.is_empty());
+            self.sharding.watches.has_work = true;
+        }
+    }
+}
+
+impl Watches {
+    fn fetch(&mut self, key: LaneKey) -> Option<&mut Fetch> {
+        self.lanes.get_mut(&key)?.fetch.as_mut()
+    }
+}
+
+/// The keys of a set in a shard, or a span around them if their list would be too long.
+fn spans_within(keys: &SpanSet, shard: &Span) -> SpanSet {
+    let within = keys.spans().iter().map(|span| span.intersection(shard));
+    let spans: Vec<Span> = within.filter(|span| !span.is_empty()).collect();
+    let bytes =
+        |span: &Span| size_of::<u64>() + span.start.len() + span.end.as_ref().map_or(0, |it| it.len());
+    match &spans[..] {
+        [first, .., last] if spans.iter().map(bytes).sum::<usize>() > SPANS_BYTES_MAX => {
+            SpanSet::from_iter([Span { start: first.start.clone(), end: last.end.clone() }])
+        }
+        _ => SpanSet::from_iter(spans),
+    }
+}

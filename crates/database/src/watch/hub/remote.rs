@@ -1,0 +1,271 @@
+//! The watches of keys that this member does not all hold.
+//!
+//! The member applies every entry, so it knows which revisions may have changed a watch's keys:
+//! they *touch* it. A remote watch is synced until it is touched. Then it is *due*, and the replica
+//! fetches its events from other members and feeds it, until it has passed its last touch. So a
+//! watch that nothing touches costs no message, and no compaction can cancel it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use synod_machine::RequestId;
+use synod_storage::mvcc::{Event, KeyRange, Revision};
+
+use super::{Hub, HubOutput, Stream, Watch, WatchKey};
+use crate::shard_map::SpanSet;
+use crate::watch::index::WatchIndex;
+use crate::watch::{STREAM_OUTPUTS_MAX, WatchEnd, WatchId, WatchOutput};
+
+/// Names a remote watch. A client may use an id again while a fetch is open, but this never repeats.
+pub(crate) type Serial = u64;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Remote {
+    /// The keys that this member holds; `None` while the keyspace is whole.
+    held: Option<SpanSet>,
+    last: Serial,
+    watches: BTreeMap<Serial, RemoteWatch>,
+    /// All remote watches, synced or not.
+    index: WatchIndex<Serial>,
+    /// The watches that have all events so far.
+    synced: BTreeSet<Serial>,
+    /// The watches that have become due since [`Hub::take_due`].
+    due: Vec<Serial>,
+    /// The last revision that has touched all watches.
+    all_touched: Revision,
+}
+
+#[derive(Clone, Debug)]
+struct RemoteWatch {
+    key: WatchKey,
+    watch: Watch,
+    /// The last revision that has touched it.
+    touched: Revision,
+    /// As [`Stream::progress_min`].
+    progress_min: Revision,
+}
+
+/// The needs of a watch that is due.
+pub(crate) struct Wanted<'h> {
+    pub range: &'h KeyRange,
+    /// The first revision that it lacks.
+    pub from: Revision,
+    pub prev_kv: bool,
+}
+
+/// All events of some watches in a run of whole revisions, in order.
+pub(crate) struct Fetched<'e> {
+    pub events: &'e [Event],
+    /// The first revision after the run.
+    pub end: Revision,
+    /// This member's revision when the fetch began.
+    pub revision: Revision,
+}
+
+impl Remote {
+    pub fn len(&self) -> usize {
+        self.watches.len()
+    }
+
+    pub fn behind(&self) -> usize {
+        self.watches.len() - self.synced.len()
+    }
+
+    pub fn holds(&self, range: &KeyRange) -> bool {
+        self.held.as_ref().is_none_or(|held| held.covers(&range.span()))
+    }
+
+    /// Makes the watches that have waited for a stream's client due again.
+    pub fn unblock(&mut self, stream: &mut Stream) {
+        self.due.extend(std::mem::take(&mut stream.blocked));
+    }
+
+    pub fn note_progress_request(&mut self, serial: Serial, revision: Revision) {
+        self.watches.entry(serial).and_modify(|remote| remote.progress_min = revision);
+    }
+
+    /// The revision for the progress of a watch or a stream, if the remote watches have reached one.
+    pub fn progress(&self, stream: &Stream, id: Option<WatchId>, revision: Revision) -> Option<Revision> {
+        let behind = |serial: &Serial| self.watches.get(serial).filter(|_| !self.synced.contains(serial));
+        let (reached, min) = match id.map(|id| stream.remote.get(&id).and_then(behind)) {
+            Some(Some(remote)) => (remote.watch.next - 1, remote.progress_min),
+            Some(None) => return Some(revision),
+            None => {
+                let reached = stream.remote.values().filter_map(behind).map(|remote| remote.watch.next - 1);
+                (reached.fold(revision, Ord::min), stream.progress_min)
+            }
+        };
+        (reached >= min).then_some(reached)
+    }
+
+    /// Notes that the revisions from `first` to `last` may have changed the keys of a watch.
+    fn touch(&mut self, serial: Serial, first: Revision, last: Revision) {
+        let Some(remote) = self.watches.get_mut(&serial) else { return };
+        remote.touched = last;
+        if last >= remote.watch.next.max(first) && self.synced.remove(&serial) {
+            remote.watch.next = remote.watch.next.max(first);
+            self.due.push(serial);
+        }
+    }
+}
+
+impl Hub {
+    /// Follows the keys that this member holds at `revision`. The synced local watches have been
+    /// given the events up to `published`.
+    pub(crate) fn hold(&mut self, held: &SpanSet, published: Revision, revision: Revision) {
+        if self.remote.held.as_ref() == Some(held) {
+            return;
+        }
+        self.remote.held = Some(held.clone());
+        let local = self
+            .streams
+            .iter()
+            .flat_map(|(stream, state)| state.watches.iter().map(|(id, watch)| ((*stream, *id), watch)));
+        let lost = local.filter(|(_, watch)| !self.remote.holds(&watch.range));
+        for (key, mut watch) in lost.map(|(key, watch)| (key, watch.clone())).collect::<Vec<_>>() {
+            if !self.behind.contains(&key) {
+                watch.next = watch.next.max(published + 1);
+            }
+            self.remove(key);
+            self.add_remote(key, watch, revision);
+        }
+        for serial in self.remote.synced.clone() {
+            self.make_local_if_held(serial, revision);
+        }
+    }
+
+    /// Whether some watch needs keys of other members.
+    pub(crate) fn has_remote(&self) -> bool {
+        !self.remote.watches.is_empty()
+    }
+
+    /// Notes that a new revision may have changed keys of a range.
+    pub(crate) fn touch(&mut self, revision: Revision, range: &KeyRange) {
+        for serial in self.remote.index.meeting(range) {
+            self.remote.touch(serial, revision, revision);
+        }
+    }
+
+    /// Notes that the new revisions from `first` to `last` may have changed any key.
+    pub(crate) fn touch_all(&mut self, first: Revision, last: Revision) {
+        self.remote.all_touched = last;
+        for serial in self.remote.synced.iter().copied().collect::<Vec<_>>() {
+            self.remote.touch(serial, first, last);
+        }
+    }
+
+    /// The watches that have become due. The caller has to feed them until they are dropped from
+    /// its set by [`Hub::feed`].
+    pub(crate) fn take_due(&mut self) -> Vec<Serial> {
+        std::mem::take(&mut self.remote.due)
+    }
+
+    /// The needs of a watch that is due; `None` if it has ended.
+    pub(crate) fn wanted(&self, serial: Serial) -> Option<Wanted<'_>> {
+        let Watch { range, next, prev_kv, .. } = &self.remote.watches.get(&serial)?.watch;
+        Some(Wanted { range, from: *next, prev_kv: *prev_kv })
+    }
+
+    /// Sends fetched events to the watches of a set, and drops those from it that are not due any
+    /// more. The run must not begin after the first revision that one of them lacks.
+    pub(crate) fn feed(
+        &mut self,
+        watches: &mut BTreeSet<Serial>,
+        fetched: &Fetched<'_>,
+        revision: Revision,
+        out: &mut HubOutput,
+    ) {
+        for (members, matched) in self.remote.index.matches(fetched.events) {
+            // Watches that want the same events share one copy of them.
+            let mut shared: BTreeMap<_, Arc<[Event]>> = BTreeMap::new();
+            for serial in members {
+                let remote = self.remote.watches.get_mut(&serial).filter(|_| watches.contains(&serial));
+                let Some(RemoteWatch { key: (stream, id), watch, progress_min, .. }) = remote else {
+                    continue;
+                };
+                let Some(state) = self.streams.get_mut(stream) else { continue };
+                let first = matched.partition_point(|event| event.kv.mod_revision < watch.next);
+                let events = shared.entry((first, watch.no_put, watch.no_delete)).or_insert_with(|| {
+                    matched[first..].iter().copied().filter(|event| watch.wants(event)).cloned().collect()
+                });
+                let Some(event) = events.first() else { continue };
+                if state.untaken >= STREAM_OUTPUTS_MAX {
+                    watch.next = event.kv.mod_revision;
+                    state.blocked.insert(serial);
+                    watches.remove(&serial);
+                    continue;
+                }
+                state.untaken += 1;
+                state.progress_min = state.progress_min.max(fetched.revision);
+                *progress_min = fetched.revision.max(*progress_min);
+                let events = Arc::clone(events);
+                out.push((*stream, WatchOutput::Events { id: *id, revision: fetched.revision, events }));
+            }
+        }
+        let mut streams: BTreeSet<RequestId> = BTreeSet::new();
+        watches.retain(|serial| {
+            let Some(remote) = self.remote.watches.get_mut(serial) else { return false };
+            streams.insert(remote.key.0);
+            remote.watch.next = remote.watch.next.max(fetched.end);
+            let is_due = remote.watch.next <= remote.touched.max(self.remote.all_touched);
+            if !is_due {
+                self.remote.synced.insert(*serial);
+                self.make_local_if_held(*serial, revision);
+            }
+            is_due
+        });
+        streams.into_iter().for_each(|stream| self.answer_progress(stream, revision, out));
+    }
+
+    /// Cancels a watch whose next events are compacted.
+    pub(crate) fn cancel_remote(
+        &mut self,
+        serial: Serial,
+        compacted: Revision,
+        revision: Revision,
+        out: &mut HubOutput,
+    ) {
+        let Some(RemoteWatch { key: (stream, id), .. }) = self.remove_remote(serial) else { return };
+        out.push((stream, WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) }));
+        self.answer_progress(stream, revision, out);
+    }
+
+    /// Adds a watch that lacks the events from its next revision on.
+    pub(super) fn add_remote(&mut self, key: WatchKey, watch: Watch, revision: Revision) {
+        let remote = &mut self.remote;
+        remote.last += 1;
+        let (serial, next) = (remote.last, watch.next);
+        self.streams.entry(key.0).or_default().remote.insert(key.1, serial);
+        remote.index.insert(&watch.range, serial);
+        remote.synced.insert(serial);
+        remote.watches.insert(serial, RemoteWatch { key, watch, touched: 0, progress_min: revision });
+        remote.touch(serial, next, revision);
+    }
+
+    /// Removes a watch if it is a remote one, and returns whether it was.
+    pub(super) fn remove_if_remote(&mut self, (stream, id): WatchKey) -> bool {
+        let serial = self.streams.get(&stream).and_then(|state| state.remote.get(&id).copied());
+        serial.is_some_and(|serial| self.remove_remote(serial).is_some())
+    }
+
+    fn remove_remote(&mut self, serial: Serial) -> Option<RemoteWatch> {
+        let remote = self.remote.watches.remove(&serial)?;
+        self.remote.index.remove(&remote.watch.range, serial);
+        self.remote.synced.remove(&serial);
+        if let Some(state) = self.streams.get_mut(&remote.key.0) {
+            state.remote.remove(&remote.key.1);
+            state.blocked.remove(&serial);
+        }
+        Some(remote)
+    }
+
+    /// Lets a synced watch have its events from this member's store again.
+    fn make_local_if_held(&mut self, serial: Serial, revision: Revision) {
+        if self.wanted(serial).is_some_and(|wanted| self.remote.holds(wanted.range))
+            && let Some(RemoteWatch { key, mut watch, .. }) = self.remove_remote(serial)
+        {
+            (watch.next, watch.is_deferred) = (watch.next.max(revision + 1), false);
+            self.add_local(key, watch, revision);
+        }
+    }
+}

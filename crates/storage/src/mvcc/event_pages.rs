@@ -1,0 +1,94 @@
+//! The history of some spans in pages of bounded size, for watches at other members.
+//!
+//! Unlike [`View::history`], a page may end within a revision, since one revision can be larger than
+//! any message. It reaches back to [`View::oldest_revision`].
+
+use bytes::Bytes;
+
+use super::{
+    Event, Revision, StoreError, View,
+    history::event_bytes,
+    record::{LoggedChange, Position, damaged},
+};
+use crate::kv::{Direction, Reader, Space, Span};
+
+/// The most log entries that are read for a page, whether or not they are in its spans.
+const CHANGES_MAX: usize = 10_000;
+/// The size of an event without its keys and values, in bytes.
+const EVENT_OVERHEAD: usize = 96;
+
+/// A place in the history. It means the same in all stores that hold the same keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EventCursor {
+    /// All earlier revisions are before the place.
+    pub revision: Revision,
+    /// The place within the revision; empty at its beginning.
+    pub within: Bytes,
+}
+
+/// A page of [`View::event_page`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EventPage {
+    /// The sub-revision and the event of each change, by revision, sub-revision and key.
+    pub events: Vec<(u32, Event)>,
+    /// Where the next page begins. If the page has not advanced, it has reached its last revision
+    /// or a range tombstone that is not expanded yet.
+    pub next: EventCursor,
+}
+
+impl EventCursor {
+    /// The beginning of a revision.
+    pub fn at(revision: Revision) -> EventCursor {
+        EventCursor { revision, within: Bytes::new() }
+    }
+}
+
+impl<S: Reader> View<S> {
+    /// The changes to the keys of `spans`, which ascend, from a place up to and including revision
+    /// `until`. The page ends with the event that reaches `bytes_max`.
+    ///
+    /// # Errors
+    /// [`StoreError::Compacted`] if the history from that place on is not whole any more.
+    pub fn event_page(
+        &self,
+        spans: &[Span],
+        from: &EventCursor,
+        until: Revision,
+        prev_kv: bool,
+        bytes_max: usize,
+    ) -> Result<EventPage, StoreError> {
+        // The log has the deletions of a range tombstone once all of it is expanded.
+        let tombstones = spans.iter().filter_map(|it| self.tombstones.first_overlapping(it, from.revision));
+        let end = tombstones.fold(until.min(self.state.revision) + 1, Revision::min);
+        let mut page = EventPage { events: Vec::new(), next: EventCursor::at(end).max(from.clone()) };
+        let (Some(first), Some(last), true) = (spans.first(), spans.last(), from.revision < end) else {
+            return Ok(page);
+        };
+        let hull = Span { start: first.start.clone(), end: last.end.clone() };
+        self.read_retained(&hull, from.revision, |oldest| {
+            let mut logged = LoggedChange::span(Position { main: from.revision, sub: 0 }, end);
+            logged.start = logged.start.max(from.within.clone());
+            if logged.is_empty() {
+                return Ok(page);
+            }
+            let (mut bytes, mut previous) = (0, from.revision);
+            for (read, entry) in self.snapshot.scan(Space::Log, logged, Direction::Forward).enumerate() {
+                let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
+                let Position { main, sub } = change.position;
+                if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
+                    let within = if main > previous { Bytes::new() } else { change.log_key };
+                    page.next = EventCursor { revision: main, within };
+                    break;
+                }
+                previous = main;
+                let begun = spans.partition_point(|span| span.start <= change.key);
+                if spans[..begun].last().is_some_and(|span| span.contains(&change.key)) {
+                    let event = self.event(change, prev_kv && main > oldest)?;
+                    bytes += event_bytes(&event) + EVENT_OVERHEAD;
+                    page.events.push((sub, event));
+                }
+            }
+            Ok(page)
+        })
+    }
+}
