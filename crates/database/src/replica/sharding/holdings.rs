@@ -15,7 +15,7 @@ use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, StoreError, Sweep, 
 
 use super::ShardFlaw;
 use crate::codec::{Codec, decode_stored};
-use crate::replica::{EXPANSION_STEPS, SWEEP_STEPS_MAX, expect_engine};
+use crate::replica::{SWEEP_STEPS_MAX, expect_engine};
 use crate::shard_map::SpanSet;
 use crate::{Node, Replica};
 
@@ -60,13 +60,14 @@ impl Holdings {
 
     /// Whether some keys of a span have yet to be cleared.
     pub fn is_dropped(&self, span: &Span) -> bool {
-        self.dropped.spans().iter().any(|dropped| dropped.overlaps(span))
+        self.dropped.overlaps(span)
     }
 
     /// Takes keys out of the partial spans, and returns those that were there.
     fn take_partial(&mut self, keys: &SpanSet) -> SpanSet {
         let mut taken = Vec::new();
-        for (span, cursor) in std::mem::take(&mut self.partial) {
+        for (span, cursor) in self.partial.extract_if(.., |(span, _)| keys.overlaps(span)).collect::<Vec<_>>()
+        {
             let all = SpanSet::from_iter([span]);
             let left = all.without(keys);
             taken.extend_from_slice(all.without(&left).spans());
@@ -183,7 +184,7 @@ impl<K: Kv> Replica<K> {
             expect_engine(self.store.flush());
             self.review_copies();
         }
-        self.sweep_steps += EXPANSION_STEPS;
+        self.sweep_steps += 1;
         if self.sweep_steps >= SWEEP_STEPS_MAX {
             self.begin_persist(out);
         }

@@ -87,6 +87,7 @@ fn a_shard_moves_with_its_history() {
 /// Moves the first shard while a change is applied at every moment, and history is compacted.
 fn move_under_load(flaw: Option<ShardFlaw>) {
     let mut world = World::divided(2, SPREAD, |config| (config.page_bytes, config.flaw) = (1_000, flaw));
+    world.elect(4);
     world.fill("a", 400);
     world.cluster.delay = synod_sim::Delay::Constant(Duration::from_millis(3));
     assert_eq!(world.plan(MOVED), Reply::Completed);
@@ -109,6 +110,28 @@ fn move_under_load(flaw: Option<ShardFlaw>) {
 #[test]
 fn a_copy_finishes_under_writes_and_compactions() {
     move_under_load(None);
+    assert!(std::panic::catch_unwind(|| move_under_load(Some(ShardFlaw::CopyTooNew))).is_err());
+}
+
+// Guarantee (shards): A member that waits for the end of a copy goes on when its source fails.
+#[test]
+fn a_pause_ends_when_the_source_fails() {
+    let mut world = World::divided(11, &[("", &[1]), ("c", &[2, 3, 4])], |_| ());
+    world.elect(2);
+    world.cluster.delays.insert((NodeId(1), NodeId(5)), synod_sim::Delay::Constant(Duration::from_millis(5)));
+    assert_eq!(world.plan(&[("", &[5]), ("c", &[2, 3, 4])]), Reply::Completed);
+    let is_paused = |world: &World| world.replica(5).point().index < world.group(5).raft().commit();
+    while !is_paused(&world) {
+        assert_eq!(*world.replica(5).held_keys(), SpanSet::default(), "expected a pause before the end");
+        world.send(2, Command::Propose(put("d", 0)));
+        world.run(1);
+    }
+    world.crash(1);
+    world.cluster.network.retain(|sent| sent.from != NodeId(1));
+    world.run(700);
+    assert!(!is_paused(&world));
+    world.start(1);
+    world.assert_replicas_agree();
 }
 
 #[test]

@@ -14,19 +14,39 @@ impl World {
         self.cluster.notes.get("raft.snapshot_installed").copied().unwrap_or(0)
     }
 
-    /// Writes to the second shard until no running member has the entries of today.
+    /// Writes to the second shard until the members that hear the leader have compacted their logs.
     fn outrun(&mut self) {
         let leader = self.leader();
         let last = self.replica(leader).point().index;
-        while self.up().iter().any(|id| self.base(id.0) <= last) {
+        while self
+            .up()
+            .iter()
+            .any(|id| self.base(id.0) <= last && !self.cluster.cut.contains(&(NodeId(leader), *id)))
+        {
             assert!(self.replica(leader).point().index.0 < last.0 + 500, "expected the logs to go on");
             self.fill("d", 10);
             self.run(300);
         }
     }
 
+    /// Goes on event by event until a chunk of a snapshot is on its way, and returns it.
+    fn await_chunk(&mut self) -> (raft::SnapshotMeta, Message) {
+        let chunk = |message: &Message| match message {
+            Message::Raft { message: raft::Message::Snapshot { point, .. }, .. } => {
+                Some((point.clone(), message.clone()))
+            }
+            _ => None,
+        };
+        let next = |_| {
+            self.cluster
+                .advance()
+                .then(|| self.cluster.network.iter().find_map(|sent| chunk(&sent.message)))?
+        };
+        (0..10_000).find_map(next).expect("a snapshot")
+    }
+
     /// Hands the leadership to a member.
-    fn elect(&mut self, id: u64) {
+    pub(super) fn elect(&mut self, id: u64) {
         while self.leader() != id {
             let leader = self.leader();
             self.ask(leader, Command::Transfer(NodeId(id)));
@@ -141,27 +161,61 @@ fn a_member_that_was_away_at_the_division_keeps_only_its_shards() {
     assert_eq!((world.snapshots(), world.stored_keys(1)), (1, 14));
 }
 
-// Guarantee (shards): A member that has got a snapshot can give every replica the entries that it needs.
+// Guarantee (shards): A member that has got a snapshot still gets the entries that replicas need.
+/// It crashes while its store is ahead of its log, before or after the log's new base is durable.
 #[test]
 fn a_leader_that_got_a_snapshot_has_the_entries_for_an_only_replica() {
-    let mut world = World::divided(6, &[("", &[1]), ("c", &[3, 4])], |_| ());
-    world.crash(5);
-    world.outrun();
+    for is_base_durable in [false, true] {
+        let mut world = World::divided(6, &[("", &[1]), ("c", &[3, 4])], |_| ());
+        world.elect(3);
+        world.crash(5);
+        world.outrun();
+        world.crash(1);
+        // Member 1 counts as in touch for a moment, so this change is taken.
+        world.change(3, put("a", 0));
+        world.fill("d", 30);
+        world.start(5);
+        let (_, message) = world.await_chunk();
+        world.cluster.sync_at_once = is_base_durable;
+        world.cluster.step(NodeId(5), Input::Receive { from: NodeId(3), message });
+        assert!(world.replica(5).point().index > world.group(5).raft().last_index());
+        world.crash(5);
+        world.cluster.sync_at_once = true;
+        world.cluster.network.clear();
+        world.start(5);
+        world.run(2_000);
+        world.elect(5);
+        world.start(1);
+        world.assert_replicas_agree();
+        assert_eq!(world.stored_keys(1), 1);
+    }
+}
+
+/// The versions of a key whose put was applied while its origin was cut off, and then sent again.
+fn versions_after_snapshot(flaw: Option<ShardFlaw>) -> Vec<i64> {
+    let mut world = World::divided(8, THREE_COPIES, |config| config.flaw = flaw);
     world.elect(3);
-    world.crash(1);
-    // Member 1 counts as in touch for a moment, so this change is taken.
-    world.change(3, put("a", 0));
-    world.fill("d", 30);
-    world.start(5);
+    world.cluster.cut.extend((2..=5).map(|other| (NodeId(other), NodeId(1))));
+    let change = world.send(1, Command::Propose(put("a", 0)));
+    let read = world.send(1, Command::Read { query: get("e"), consistency: Consistency::Serializable });
+    world.outrun();
+    world.cluster.cut.clear();
     world.run_until("a snapshot", |world| world.snapshots() == 1);
-    // Its store is ahead of its log now.
-    world.crash(5);
-    world.start(5);
-    world.run(1_000);
-    world.elect(5);
-    world.start(1);
+    assert!(matches!(world.wait(read), Reply::Read { answer: Ok(_), .. }), "an open read survives");
+    world.wait(change);
     world.assert_replicas_agree();
-    assert_eq!(world.stored_keys(1), 1);
+    let version = |id| match world.replica(id).answer(&get("a")).1 {
+        Ok(Answer::Range(response)) => response.kvs[0].version,
+        answer => panic!("expected a key, found {answer:?}"),
+    };
+    (1..=3).map(version).collect()
+}
+
+#[test]
+fn a_snapshot_of_the_shared_state_has_the_sessions() {
+    assert_eq!(versions_after_snapshot(None), [1, 1, 1]);
+    let flawed = || versions_after_snapshot(Some(ShardFlaw::SharedStateLacksSessions));
+    assert!(std::panic::catch_unwind(flawed).is_err(), "member 1 applies the second copy");
 }
 
 // Guarantee (shards): A snapshot that comes late does not make a replica skip entries.
@@ -172,19 +226,10 @@ fn a_late_snapshot_is_ignored() {
     world.crash(1);
     world.outrun();
     world.start(1);
-    let is_chunk =
-        |message: &Message| matches!(message, Message::Raft { message: raft::Message::Snapshot { .. }, .. });
-    let mut late = None;
-    while late.is_none() {
-        world.cluster.advance();
-        late = world.cluster.network.iter().map(|sent| sent.message.clone()).find(is_chunk);
-    }
-    let Some(Message::Raft { message: raft::Message::Snapshot { point, .. }, .. }) = &late else {
-        unreachable!()
-    };
+    let (point, late) = world.await_chunk();
     assert!(point.index <= world.replica(3).shard_map().truncation, "no replica that counts lacks it");
     world.assert_replicas_agree();
-    world.cluster.step(NodeId(1), Input::Receive { from: NodeId(3), message: late.unwrap() });
+    world.cluster.step(NodeId(1), Input::Receive { from: NodeId(3), message: late });
     world.run(100);
     assert_eq!(world.snapshots(), 1);
 }

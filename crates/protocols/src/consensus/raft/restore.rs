@@ -66,7 +66,7 @@ impl Raft {
     /// leader sends the missing entries. The state machine must skip the entries and snapshots
     /// that it includes already. Call this before the start.
     pub fn keep_log_behind_state(&mut self) {
-        self.keeps_log = true;
+        (self.keeps_log, self.commit) = (true, Index(0));
     }
 
     pub(super) fn start(&mut self, cx: &Context<'_>, writes: Vec<Write>, fx: &mut Fx) {
