@@ -40,7 +40,8 @@ impl Query {
     }
 }
 
-fn is_within(txn: &TxnRequest, held: &SpanSet) -> bool {
+/// Whether a store that holds these keys can answer a transaction that only reads.
+pub fn is_within(txn: &TxnRequest, held: &SpanSet) -> bool {
     txn.compare.iter().all(|compare| held.covers(&compare.range.span()))
         && txn.success.iter().chain(&txn.failure).all(|op| match op {
             RequestOp::Range(request) => held.covers(&request.range.span()),

@@ -8,18 +8,26 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use synod_machine::NodeId;
+use synod_machine::{NodeId, RequestId};
 use synod_protocols::consensus::raft::{self, Index, SnapshotMeta};
 use synod_storage::kv::Span;
+use synod_storage::mvcc::{RangeRequest, Revision};
 
 use crate::auth::Caller;
 use crate::codec::{Codec, record, variants};
 use crate::decided::Decided;
+use crate::replica::are_quick;
 use crate::shard_map::Settlement;
-use crate::{Done, GroupId, Job, Message};
+use crate::{Consistency, Done, GroupId, Job, Message, Query};
 
 /// The group id of this traffic. In a [`Job::Read`] it marks a serializable read.
 pub const ROUTER: GroupId = GroupId(u32::MAX);
+/// The most bytes of a job that [`is_quick`].
+const QUICK_BYTES_MAX: usize = 16 << 10;
+/// The first byte of an encoded [`ToNode::Decided`].
+const DECIDED_TAG: u8 = 3;
+/// A span without keys.
+pub(crate) const NO_KEYS: Span = Span { start: Bytes::new(), end: Some(Bytes::new()) };
 
 impl GroupId {
     /// The group that handles the traffic of this id.
@@ -43,6 +51,15 @@ pub(crate) enum ToReplica {
     Link {
         peer: NodeId,
         up: bool,
+    },
+    /// From the driver: see [`page_job`].
+    Page {
+        id: RequestId,
+        span: Span,
+        revision: Revision,
+        limit: i64,
+        keys_only: bool,
+        is_serializable: bool,
     },
 }
 
@@ -90,7 +107,12 @@ pub(crate) struct Status {
     pub skips_validation: bool,
 }
 
-variants!(ToReplica { 0 => Tick { leader }, 1 => Receive { from, messages }, 2 => Link { peer, up } });
+variants!(ToReplica {
+    0 => Tick { leader },
+    1 => Receive { from, messages },
+    2 => Link { peer, up },
+    9 => Page { id, span, revision, limit, keys_only, is_serializable },
+});
 variants!(ToNode {
     0 => Status(status),
     1 => Send { to, messages },
@@ -138,4 +160,61 @@ impl ToNode {
 /// The message that carries encoded messages of a replica.
 pub(crate) fn carrier(messages: Bytes) -> Message {
     Message::Forward { group: ROUTER, envelopes: vec![messages] }
+}
+
+/// The job with which a driver has the replica answer a query that its own view cannot. The driver
+/// has waited for the consistency, and `id` is above the ids of commands.
+pub fn read_job(id: RequestId, query: Query, consistency: Consistency) -> Job {
+    let group = if consistency == Consistency::Serializable { ROUTER } else { GroupId::default() };
+    Job::Read { group, id, query }
+}
+
+/// The same for the first keys of a range in ascending order, as many as fit into about one page.
+/// The answer says whether there may be more, and has no count.
+pub fn page_job(id: RequestId, request: &RangeRequest, consistency: Consistency) -> Job {
+    let RangeRequest { revision, limit, keys_only, .. } = *request;
+    let span = if request.count_only { NO_KEYS } else { request.range.span() };
+    let is_serializable = consistency == Consistency::Serializable;
+    ToReplica::Page { id, span, revision, limit, keys_only, is_serializable }.into_job()
+}
+
+/// Whether a job carries only a few messages of other replicas, which are about single keys.
+pub fn is_quick(job: &Job) -> bool {
+    let Job::Snapshot { job: raft::Job::Read { cursor, .. }, .. } = job else { return false };
+    cursor.len() <= QUICK_BYTES_MAX
+        && matches!(ToReplica::of(job), Some(ToReplica::Receive { messages, .. }) if are_quick(messages.clone()))
+}
+
+/// The sequence number of the proposal about which the replica has made this decision.
+pub fn decided_sequence(done: &Done) -> Option<u64> {
+    let Done::Snapshot { group: ROUTER, done: raft::Done::Installed { next: Some(bytes), .. } } = done else {
+        return None;
+    };
+    // Most outputs are messages, which are not worth a copy.
+    let (tag, sequence) = <(u8, u64)>::decode(&mut bytes.clone())?;
+    (tag == DECIDED_TAG).then_some(sequence)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::mvcc::{Decision, Operation};
+
+    use super::*;
+
+    #[test]
+    fn only_decisions_have_a_sequence_number() {
+        let decided = Box::new(Decided {
+            read_at: Index(1),
+            keys: Vec::new(),
+            leases: Default::default(),
+            may_use_leases: None,
+            is_outdated: false,
+            decision: Decision::default(),
+            operation: Operation::LeaseRevoke { id: 1 },
+        });
+        let decided = ToNode::Decided { sequence: 7, caller: Caller::Nobody, decided };
+        assert_eq!(decided_sequence(&decided.into_done()), Some(7));
+        let message = ToNode::Send { to: NodeId(7), messages: Bytes::new() };
+        assert_eq!(decided_sequence(&message.into_done()), None);
+    }
 }

@@ -7,7 +7,8 @@
 //!
 //! # Reads
 //! A [`Consistency::Linearizable`] read sees every write that any member acknowledged before the
-//! read began. A serializable one sees some prefix of the history, and needs no other members.
+//! read began. A serializable one sees some prefix of the history, and needs no leader. In a
+//! divided keyspace both need a member that holds the keys.
 //!
 //! # Watches
 //! [`Backend::watch_stream`] opens the stream of one client: controls go in, outputs come out. The
@@ -37,6 +38,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use synod_database::auth::{AuthChange, AuthError, AuthState};
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{
@@ -341,6 +343,9 @@ pub trait Backend: Send + Sync + 'static {
 }
 
 /// A view of the store, which keeps what it shows on disk and in memory.
+///
+/// In a divided keyspace it may stand for keys of other members. Then only the methods that fetch
+/// succeed.
 pub trait Frozen: Send + Sync {
     /// The newest revision.
     fn revision(&self) -> Revision;
@@ -361,6 +366,24 @@ pub trait Frozen: Send + Sync {
         cursor: &RangeCursor,
         bytes_max: usize,
     ) -> Result<RangePage, StoreError>;
+
+    /// As [`Frozen::range_total`], also for keys that other members hold.
+    fn fetch_total<'f>(
+        &'f self,
+        request: &'f RangeRequest,
+    ) -> BoxFuture<'f, Result<RangeTotal, BackendError>> {
+        Box::pin(async move { Ok(self.range_total(request)?) })
+    }
+
+    /// As [`Frozen::range_piece`], also for keys that other members hold.
+    fn fetch_piece<'f>(
+        &'f self,
+        request: &'f RangeRequest,
+        cursor: &'f RangeCursor,
+        bytes_max: usize,
+    ) -> BoxFuture<'f, Result<RangePage, BackendError>> {
+        Box::pin(async move { Ok(self.range_piece(request, cursor, bytes_max)?) })
+    }
 }
 
 impl<S: Reader + Send + Sync> Frozen for Arc<View<S>> {

@@ -153,6 +153,20 @@ metrics! {
     /// Log entries that were released: they are durable in the store, and further back than
     /// followers may need.
     log_released: Counter = "synod_raft_log_released_entries";
+    /// Entries in the log. It grows while most replicas of a shard are away.
+    log_kept: Gauge = "synod_raft_log_kept_entries";
+    /// Seconds that this member has spent as the leader on ordering and sending entries.
+    leader_log_seconds: Counter<f64, AtomicU64> = "synod_leader_log_seconds";
+    /// Shards that this member holds, or is copying.
+    shard_replicas: Family<[(&'static str, &'static str); 1], Gauge> = "synod_shard_replicas";
+    /// Shards that take no changes, because most of their replicas are out of touch.
+    shards_unavailable: Gauge = "synod_shards_unavailable";
+    /// Bytes of shards that this member has copied from others.
+    shard_copied_bytes: Counter = "synod_shard_copied_bytes";
+    /// Seconds from the first decision about a change over several shards until it was applied.
+    decision_seconds: Histogram = "synod_shard_decision_wait_seconds", doubling(0.0001, 16);
+    /// Requests of this member's clients that needed the keys or results of other members.
+    passed_on: Counter = "synod_requests_passed_on";
     /// Bytes written to the log.
     wal_write_bytes: Gauge = "etcd_disk_wal_write_bytes_total";
     /// Seconds of each write to the log, without its fsync.

@@ -46,8 +46,8 @@ use crate::codec::{decode_stored, unknown_version};
 pub use self::metadata::{member_list_of, members_of};
 pub use self::recovery::Replayed;
 pub use self::restore::{Founding, Importing, Restored, Restoring};
-pub(crate) use self::sharding::describe;
 pub use self::sharding::{ShardFlaw, ShardingConfig, held_keys_of};
+pub(crate) use self::sharding::{are_quick, describe};
 pub use self::tally::Tally;
 
 /// The most watch outputs that are read from history before other jobs have their turn.

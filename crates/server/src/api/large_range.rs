@@ -16,6 +16,7 @@
 //! At most [`KEPT_BYTES_MAX`] and three pieces, besides what waits in the connection
 //! ([`Limits::send_buffer_bytes_max`](super::Limits::send_buffer_bytes_max)) and the view: until
 //! the client has read the response, the view's data stays on disk and in memory, compacted or not.
+//! Keys of other members are fetched for both readings, at one revision.
 //!
 //! # Left out
 //! Responses that are sorted or filtered by anything but the key, and transactions. They are built
@@ -104,10 +105,10 @@ pub async fn range(
     let mut out = BytesMut::new();
     encode::range_begin(header.as_ref(), &mut out);
     let range = RangeReader { view, request };
-    let RangePage { kvs, mut next } = range.piece(&RangeCursor::default())?;
+    let RangePage { kvs, mut next } = range.piece(&RangeCursor::default()).await?;
     encode::range_keys(&kvs, &mut out);
     if next.is_none() {
-        out.extend_from_slice(&range.end(kvs.len())?);
+        out.extend_from_slice(&range.end(kvs.len()).await?);
         return Ok(RangeMessage::Whole(out.freeze()));
     }
     let (mut keys, mut bytes) = (kvs.len(), out.len());
@@ -116,7 +117,7 @@ pub async fn range(
     let (mut from, mut keeps) = (next.clone(), true);
     while let Some(cursor) = next {
         tokio::task::yield_now().await;
-        let piece = range.piece(&cursor)?;
+        let piece = range.piece(&cursor).await?;
         let piece_bytes = encode::range_keys_bytes(&piece.kvs);
         (keys, bytes) = (keys + piece.kvs.len(), bytes + piece_bytes);
         keeps = keeps && kept.keep(piece_bytes, || encoded(&piece, piece_bytes));
@@ -125,7 +126,7 @@ pub async fn range(
         }
         next = piece.next;
     }
-    let end = range.end(keys)?;
+    let end = range.end(keys).await?;
     bytes += end.len();
     let bytes = u32::try_from(bytes).map_err(|_| {
         let text = format!("grpc: trying to send message larger than max ({bytes} vs. {})", u32::MAX);
@@ -148,17 +149,17 @@ struct RangeReader {
 }
 
 impl RangeReader {
-    fn piece(&self, cursor: &RangeCursor) -> Result<RangePage, BackendError> {
-        Ok(self.view.range_piece(&self.request, cursor, PIECE_BYTES)?)
+    async fn piece(&self, cursor: &RangeCursor) -> Result<RangePage, BackendError> {
+        self.view.fetch_piece(&self.request, cursor, PIECE_BYTES).await
     }
 
     /// The fields after the keys, of which there are `keys`.
-    fn end(&self, keys: usize) -> Result<Bytes, BackendError> {
+    async fn end(&self, keys: usize) -> Result<Bytes, BackendError> {
         let is_all = self.request.limit <= 0 && !self.request.count_only;
         let RangeTotal { count, more } = if is_all {
             RangeTotal { count: keys as i64, more: false }
         } else {
-            self.view.range_total(&self.request)?
+            self.view.fetch_total(&self.request).await?
         };
         let mut out = BytesMut::new();
         encode::range_end(more, count, &mut out);
@@ -182,7 +183,7 @@ impl RangeReader {
         while let Some(cursor) = from {
             // The next piece is read only once there is room for it.
             let Ok(room) = pieces.reserve().await else { return };
-            match self.piece(&cursor) {
+            match self.piece(&cursor).await {
                 Ok(piece) => {
                     room.send(Ok(encoded(&piece, encode::range_keys_bytes(&piece.kvs))));
                     from = piece.next;

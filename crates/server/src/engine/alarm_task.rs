@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use synod_database::{Alarm, AlarmKind, ClusterState, Command, Comparison, Level, MemberChange};
 use synod_machine::NodeId;
-use synod_storage::mvcc::Revision;
+use synod_storage::mvcc::{Operation, Revision};
 use tokio::time::{Instant, sleep_until};
 
 use super::background;
@@ -147,6 +147,16 @@ impl MemberBackend {
         self.config.quota_bytes > 0 && self.shared.size_bytes() + cost_bytes >= self.config.quota_bytes
     }
 
+    /// Whether an operation may make the store of a member with the alarm NOSPACE grow. An alarm
+    /// that names no member counts for all.
+    pub(super) fn fills_full_member(&self, operation: &Operation) -> bool {
+        let members = self.shared.members.state();
+        let is_member = |id| members.configuration.members().any(|member| member == id);
+        let fills = |member| !is_member(member) || self.shared.shards.may_grow(member, operation);
+        let alarms = &self.shared.alarms.state().alarms;
+        alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace && fills(alarm.member))
+    }
+
     /// Measures the store again for a change that seems not to fit.
     ///
     /// # Errors
@@ -202,7 +212,7 @@ impl MemberBackend {
     /// The hash of this member's keys as of the comparison; `None` if history was compacted since,
     /// or the store cannot be read.
     async fn hash_for(&self, comparison: &Comparison) -> Option<u64> {
-        let view = self.shared.view().ok()?;
+        let view = self.shared.held_view().ok().filter(|view| view.held.is_none())?.view;
         let (revision, compacted) = (comparison.revision, comparison.compacted);
         if view.compacted() != compacted {
             return None;
@@ -216,6 +226,10 @@ fn log_changes(backend: &MemberBackend, before: &ClusterState, now: &ClusterStat
     let describe = |member: NodeId| backend.shared.members.state().describe(&backend.config, member.0);
     for Alarm { member, kind } in now.alarms.difference(&before.alarms) {
         match kind {
+            AlarmKind::NoSpace if backend.shared.shards.state().map.is_divided() => tracing::warn!(
+                "alarm NOSPACE: the store of {} has reached its quota, and its shards accept no puts. Move shards to other members, or delete keys and compact history",
+                describe(*member)
+            ),
             AlarmKind::NoSpace => tracing::warn!(
                 "alarm NOSPACE: the store of {} has reached its quota, and no member accepts puts. Delete keys and compact history",
                 describe(*member)

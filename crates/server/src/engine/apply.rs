@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::proposal::{Envelope, command_of};
-use synod_database::{Done, GroupId, Job, Replicas, raft};
+use synod_database::routing::{self, ROUTER};
+use synod_database::{Done, GroupId, Job, Level, Query, Replicas, raft};
 use synod_machine::{Mono, Output, Worker as _};
 use synod_storage::mvcc::{Operation, RequestOp, TxnRequest};
 
@@ -16,6 +17,7 @@ use self::meter::Meter;
 use super::clients::ClientResponse;
 use super::combiner::QueueWorker;
 use super::inputs::CoreInput;
+use super::shards::Reporter;
 use super::shared::Shared;
 use super::timed_kv::Engine;
 use crate::metrics::signed;
@@ -39,6 +41,9 @@ pub struct Applier {
     shared: Arc<Shared>,
     out: Output<synod_database::Node>,
     meter: Meter,
+    reporter: Reporter,
+    /// The last entry whose effects are published.
+    published: raft::Index,
     began: Instant,
     /// The replicas have work for when no jobs wait.
     has_idle_work: bool,
@@ -51,14 +56,26 @@ pub struct Applier {
 }
 
 /// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
-pub fn is_quick(jobs: &[Job]) -> bool {
+/// With `has_large_reads` a small answer of another member may let such a read go on.
+pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
     let (mut count, mut bytes) = (0, 0);
     jobs.iter().all(|job| {
-        let Job::Apply { entries, .. } = job else { return false };
+        let Job::Apply { entries, .. } = job else {
+            count += 1;
+            return count <= QUICK_ENTRIES_MAX && is_quick_routing(job, has_large_reads);
+        };
         count += entries.len();
         bytes += entries.iter().filter_map(command_of).map(Bytes::len).sum::<usize>();
         count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX && entries.iter().all(is_quick_entry)
     })
+}
+
+fn is_quick_routing(job: &Job, has_large_reads: bool) -> bool {
+    match job {
+        Job::Read { query: Query::Range(request), .. } => request.range.is_single(),
+        Job::Read { query: Query::Txn(txn), .. } => has_single_keys(txn),
+        job => !has_large_reads && routing::is_quick(job),
+    }
 }
 
 fn is_quick_entry(entry: &raft::Entry) -> bool {
@@ -83,9 +100,11 @@ fn has_single_keys(txn: &TxnRequest) -> bool {
 }
 
 impl Applier {
-    pub fn new(replicas: Replicas<Engine>, shared: Arc<Shared>) -> Applier {
+    pub fn new(replicas: Replicas<Engine>, reporter: Reporter, shared: Arc<Shared>) -> Applier {
         Applier {
             replicas,
+            reporter,
+            published: raft::Index(0),
             meter: Meter::new(Arc::clone(&shared.metrics)),
             shared,
             out: Output::default(),
@@ -99,6 +118,70 @@ impl Applier {
 
     fn now(&self) -> Mono {
         Mono::from_start(self.began.elapsed())
+    }
+
+    fn work(&mut self, job: Job) {
+        let changes = matches!(job, Job::Apply { .. } | Job::Snapshot { .. }) && job.group() != ROUTER;
+        let began = Instant::now();
+        self.meter.begin(&job, began);
+        self.expect(&job);
+        self.replicas.work(self.now(), job, &mut self.out);
+        self.publish(changes, began);
+    }
+
+    /// Prepares readers for a job: a view can show its effects before they are published.
+    fn expect(&self, job: &Job) {
+        let Shared { auth, shards, .. } = &*self.shared;
+        match job {
+            Job::Apply { entries, .. } => {
+                for entry in entries {
+                    match command_of(entry).map_or(Level::FIRST, |bytes| Envelope::peek_level(bytes)) {
+                        level if level < Level::AUTH => {}
+                        Level::SHARDS => shards.set_may_be_divided(true),
+                        _ => auth.expect(entry.index),
+                    }
+                }
+            }
+            Job::Snapshot { job: raft::Job::Install { .. }, .. } => {
+                auth.expect(raft::Index(0));
+                shards.set_may_be_divided(true);
+            }
+            _ => {}
+        }
+    }
+
+    /// Publishes and counts the effects of the work since `began`. `changes` says that the work was
+    /// to change the store; in a divided keyspace other work may apply entries as well.
+    fn publish(&mut self, changes: bool, began: Instant) {
+        let Some(replica) = self.replicas.get_mut(GroupId::default()) else { return };
+        if !changes && !replica.is_divided() {
+            return;
+        }
+        let (shared, applied) = (&self.shared, replica.point().index);
+        let changes = std::mem::replace(&mut self.published, applied) != applied || changes;
+        if changes {
+            shared.publish(replica.revision(), replica.compacted());
+            shared.alarms.publish(replica.node(), replica.cluster());
+            let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
+            if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {
+                // They may have been permitted by users that were out of date at that time.
+                shared.clients.end_watches();
+            }
+            shared.members.publish(replica);
+        }
+        self.reporter.follow(replica, shared, began);
+        let (tally, took) = (replica.take_tally(), began.elapsed());
+        if changes {
+            self.meter.applied(&tally, took);
+        }
+        self.meter.routed(&tally);
+        if took > SLOW_BATCH {
+            self.slow_at = Some(began);
+        }
+        self.out.done.iter().for_each(|done| self.meter.done(done, took));
+        if tally.promotions > 0 && shared.raft_status().role == raft::Role::Leader {
+            shared.metrics.promotions.inc_by(signed(tally.promotions));
+        }
     }
 
     fn set_persisting(&mut self, is_persisting: bool) {
@@ -119,31 +202,7 @@ impl QueueWorker for Applier {
     fn process(&mut self, jobs: &mut VecDeque<Job>) {
         let worked = !jobs.is_empty();
         while let Some(job) = jobs.pop_front() {
-            let job = merge(job, jobs);
-            let changes = matches!(job, Job::Apply { .. } | Job::Snapshot { .. });
-            let before = Instant::now();
-            self.meter.begin(&job, before);
-            self.shared.auth.expect(&job);
-            self.replicas.work(self.now(), job, &mut self.out);
-            if changes && let Some(replica) = self.replicas.get_mut(GroupId::default()) {
-                self.shared.publish(replica.revision(), replica.compacted());
-                self.shared.alarms.publish(replica.node(), replica.cluster());
-                let has_changed = self.shared.auth.is_guarded() && self.shared.auth.publish(replica.auth());
-                if has_changed && self.shared.auth.is_guarded() && !self.shared.freshness.is_current() {
-                    // They may have been permitted by users that were out of date at that time.
-                    self.shared.clients.end_watches();
-                }
-                self.shared.members.publish(replica);
-                let (tally, took) = (replica.take_tally(), before.elapsed());
-                self.meter.applied(&tally, took);
-                if took > SLOW_BATCH {
-                    self.slow_at = Some(before);
-                }
-                self.out.done.iter().for_each(|done| self.meter.done(done, took));
-                if tally.promotions > 0 && self.shared.raft_status().role == raft::Role::Leader {
-                    self.shared.metrics.promotions.inc_by(signed(tally.promotions));
-                }
-            }
+            self.work(merge(job, jobs));
             deliver(&mut self.out, &self.shared);
             self.shared.apply.progress().step();
         }
@@ -158,8 +217,10 @@ impl QueueWorker for Applier {
     }
 
     fn run_timers(&mut self) {
-        let step_began = (self.meter.is_compacting() && self.has_idle_work).then(Instant::now);
+        let began = Instant::now();
+        let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
         self.has_idle_work = self.replicas.idle(self.now(), &mut self.out);
+        self.publish(false, began);
         let Some(replica) = self.replicas.get_mut(GroupId::default()) else { return };
         self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
         if self.meter.is_compacting() {
@@ -243,11 +304,21 @@ mod tests {
             Operation::Txn(TxnRequest { failure: vec![read], ..TxnRequest::default() })
         };
         for quick in [put(), delete(KeyRange::key("k")), read(KeyRange::key("k"))] {
-            assert!(is_quick(&job(quick, QUICK_ENTRIES_MAX)));
+            assert!(is_quick(&job(quick, QUICK_ENTRIES_MAX), false));
         }
-        assert!(!is_quick(&job(put(), QUICK_ENTRIES_MAX + 1)));
+        assert!(!is_quick(&job(put(), QUICK_ENTRIES_MAX + 1), false));
         for slow in [delete(KeyRange::all()), read(KeyRange::all()), Operation::LeaseRevoke { id: 1 }] {
-            assert!(!is_quick(&job(slow, 1)));
+            assert!(!is_quick(&job(slow, 1), false));
         }
+    }
+
+    #[test]
+    fn only_reads_of_single_keys_are_gathered_on_the_thread_of_the_core() {
+        let (id, consistency) = (synod_machine::RequestId(1), synod_database::Consistency::Linearizable);
+        let request = |range| RangeRequest { range, ..RangeRequest::default() };
+        let read = |range| [routing::read_job(id, Query::Range(request(range)), consistency)];
+        assert!(is_quick(&read(KeyRange::key("k")), false));
+        assert!(!is_quick(&read(KeyRange::prefix("k")), false));
+        assert!(!is_quick(&[routing::page_job(id, &request(KeyRange::all()), consistency)], false));
     }
 }

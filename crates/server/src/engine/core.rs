@@ -42,6 +42,9 @@ pub struct Core {
     first_write: Option<Ticket>,
     outbox: Outbox,
     is_only_voter: bool,
+    leads: bool,
+    /// When the round's first step began, if this member leads.
+    leading_since: Option<Instant>,
     /// Empty between calls; kept for its allocation.
     batch: Vec<ClientCommand>,
     effects: Vec<Effect<Node>>,
@@ -68,6 +71,8 @@ impl Core {
             first_write: None,
             outbox: Outbox::default(),
             is_only_voter: false,
+            leads: false,
+            leading_since: None,
             batch: Vec::new(),
             effects: Vec::new(),
             jobs: Vec::new(),
@@ -98,6 +103,7 @@ impl Core {
                 self.step(Input::Durable(ticket));
             }
             CoreInput::Done(done) => self.step(Input::Done(done)),
+            CoreInput::Work(job) => self.jobs.push(job),
             CoreInput::Inspect => {
                 if let Some(group) = self.group() {
                     self.shared.inspection.log.answer(LogView::of(group, self.now()));
@@ -147,6 +153,9 @@ impl Core {
 
     fn step_node(&mut self, input: Input<Node>, effects: &mut Vec<Effect<Node>>) {
         self.stepped = self.now();
+        if self.leading_since.is_none() && self.leads {
+            self.leading_since = Some(self.began + self.stepped.since_start());
+        }
         let credit = TransportCredit(&self.network.transport);
         let context = Context { me: self.me, now: self.stepped, wall: wall(), credit: &credit };
         self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
@@ -220,6 +229,7 @@ impl Core {
     fn handle_event(&mut self, event: Event) {
         match event {
             Event::Role { role, term, leader, .. } => {
+                self.leads = leader == Some(self.me);
                 let previous = self.shared.raft_status().leader;
                 self.shared.update_raft_status(|raft| {
                     (raft.role, raft.term, raft.leader) = (role, term.0, leader);
@@ -255,12 +265,15 @@ impl Core {
             self.flush_writes(Combiner::enqueue);
         }
         self.outbox.flush(&self.network);
+        if let Some(since) = self.leading_since.take() {
+            self.shared.metrics.leader_log_seconds.inc_by(since.elapsed().as_secs_f64());
+        }
         if !self.responses.is_empty() {
             self.shared.clients.respond(self.responses.drain(..));
         }
         if !self.jobs.is_empty() {
             let applies_here = !self.shared.is_heavily_loaded() && self.shared.applies_quickly();
-            if applies_here && apply::is_quick(&self.jobs) {
+            if applies_here && apply::is_quick(&self.jobs, self.shared.shards.has_large_reads()) {
                 self.shared.apply.run_or_enqueue(self.jobs.drain(..));
             } else {
                 self.shared.apply.enqueue(self.jobs.drain(..));
@@ -291,6 +304,9 @@ impl Core {
                 );
                 (raft.committed, raft.applied) = (index.0, group.applied().0);
                 (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
+                let log = group.raft().log();
+                raft.kept_entries = (group.raft().last_index().0 + 1).saturating_sub(log.first().0);
+                raft.kept_bytes = log.bytes() as u64;
             });
         }
     }

@@ -1,7 +1,7 @@
 //! The items in the queues of the core and of the disk.
 
 use bytes::Bytes;
-use synod_database::{Command, Done, Message};
+use synod_database::{Command, Done, Job, Message};
 use synod_machine::{NodeId, Ticket};
 use synod_transport::Permit;
 
@@ -26,6 +26,8 @@ pub enum CoreInput {
     Durable(Ticket),
     /// The replicas have finished a job.
     Done(Done),
+    /// A job for the replicas, which causes no step.
+    Work(Job),
     /// A question about the log, which causes no step.
     Inspect,
     /// A recording has begun, and needs the present state.

@@ -29,6 +29,7 @@ use super::inputs::CoreInput;
 use super::lives::LivesFile;
 use super::members::Members;
 use super::requests::MemberBackend;
+use super::shards::{Reporter, Shards};
 use super::shared::{Shared, panic_text};
 use super::timed_kv::Engine;
 use super::watchdog::Watchdog;
@@ -146,7 +147,7 @@ impl Member {
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
-        let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, .. } = options;
+        let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
@@ -156,12 +157,13 @@ impl Member {
         let members = Members::new(&config, opened.membership, &saved);
         let records = log.next_number().0.saturating_sub(1);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
-        let shared =
-            Arc::new(Shared::new(views, metrics, members, lives, Freshness::new(opened.may_be_behind)));
+        let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind));
+        let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
+        let reporter = Reporter::new(&replica, &shared);
         shared.update_raft_status(|raft| raft.durable_records = records);
         shared.publish(replica.revision(), replica.compacted());
         shared.alarms.publish(replica.node(), replica.cluster());
-        shared.auth.publish(replica.auth());
+        shared.auth.publish(replica.auth(), replica.point().index);
         shared.members.publish(&replica);
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
@@ -170,7 +172,7 @@ impl Member {
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), watchdog: None };
         let mut member = Member { config, shared, transport, threads };
         let segment_progress = Arc::clone(log.preparation());
-        member.start_threads(node, saved, log, replica)?;
+        member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
         member.start_tasks(directory_id, tls, runtime);
         if opened.may_be_behind {
@@ -185,6 +187,7 @@ impl Member {
         saved: Vec<Write>,
         log: Log,
         replica: Replica<Engine>,
+        reporter: Reporter,
     ) -> Result<(), StartError> {
         // A ticket is the number of its record in the log.
         let next_ticket = Ticket(log.next_number().0);
@@ -203,7 +206,7 @@ impl Member {
         })?;
         let replicas = Replicas::new([(GroupId::default(), replica)]);
         self.spawn("synod-apply", move |shared| {
-            drop(shared.apply.run(Applier::new(replicas, Arc::clone(shared))));
+            drop(shared.apply.run(Applier::new(replicas, reporter, Arc::clone(shared))));
             Ok(())
         })
     }
@@ -398,6 +401,7 @@ async fn confirm_state(backend: MemberBackend) {
     let (freshness, mut leaders) = (&backend.shared.freshness, backend.shared.leader.subscribe());
     loop {
         freshness.tick(Instant::now(), freshness::TICK + backend.config.election);
+        backend.shared.shards.past_revisions.note(Instant::now(), backend.shared.revision());
         let has_leader = leaders.borrow_and_update().is_some();
         if has_leader && !freshness.is_current() {
             // It is tried again with the next tick.

@@ -16,7 +16,8 @@
 //! - **apply** applies committed entries and responds to clients. After each batch it publishes a
 //!   view of the store.
 //! - Reads are done by the client's own task, on the published view. For a linearizable read core
-//!   first says that the view is fresh enough.
+//!   first says that the view is fresh enough. Keys that the view lacks are gathered by the replica
+//!   ([`shards`]).
 //!
 //! A thread takes all that is in its queue at once. So batches form under load, and nothing waits
 //! for a batch to fill. Unless the load is heavy, waking a thread costs as much as its work. Then
@@ -70,6 +71,7 @@ mod placeholder;
 mod recorder;
 mod requests;
 mod restore_error;
+mod shards;
 mod shared;
 mod timed_kv;
 mod votes;

@@ -1,7 +1,8 @@
 //! A member's side of the API: [`Backend`] on top of the core and the store.
 //!
 //! Changes go to the core. Reads wait for the core only if they must be linearizable, and are done
-//! by the caller, on the view of the store that was published last.
+//! by the caller, on the view of the store that was published last. If that view lacks some of
+//! their keys, the replica gathers the answer.
 
 mod leases;
 
@@ -11,8 +12,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::{AuthChange, AuthError, AuthState, Caller, Rights};
+use synod_database::query;
+use synod_database::shard_map::Plan;
 use synod_database::{Command, LeaseTime, MemberChange, MembershipAction, Query, Refusal, Reply, Tally};
 use synod_machine::{NodeId, RequestId};
+use synod_storage::kv::Span;
 use synod_storage::mvcc::{
     KeyRange, LeaseId, Operation, PutRequest, RangeRequest, RangeResponse, RequestOp, Revision, StoreError,
     TxnRequest, TxnResponse,
@@ -28,6 +32,7 @@ use super::config::MemberConfig;
 use super::etcd_files::export;
 use super::inputs::{ClientCommand, CoreInput};
 use super::inspect::{Call, MeasuredRange};
+use super::shards::{GatheredRange, HeldView};
 use super::shared::Shared;
 use super::timed_kv::StoreView;
 use super::watches;
@@ -37,6 +42,7 @@ use crate::backend::{
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
+use crate::proto::shards::{ListRequest, ListResponse};
 
 /// The bytes that the quota charges for a put beside its key and value, as in etcd.
 const PUT_COST_BYTES: u64 = 256;
@@ -95,7 +101,7 @@ impl MemberBackend {
         self.reply_of(self.ask(command).await)
     }
 
-    fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, BackendError> {
+    pub(super) fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, BackendError> {
         match response {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
                 Err(BackendError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
@@ -180,11 +186,11 @@ impl MemberBackend {
         call: &mut Call<S>,
         consistency: Consistency,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
-    ) -> Result<Arc<StoreView>, BackendError> {
+    ) -> Result<HeldView, BackendError> {
         let view = self.wait_for(consistency).await.and_then(|()| {
             call.has_view();
-            let view = self.shared.view()?;
-            self.permit(&view, check).map(|()| view)
+            let held = self.shared.held_view()?;
+            self.permit(&held.view, check).map(|()| held)
         });
         view.inspect_err(|error| call.end_read(Err(error)))
     }
@@ -264,8 +270,12 @@ impl Backend for MemberBackend {
 
     async fn propose(&self, operation: Operation) -> Result<Applied, BackendError> {
         let cost = cost_bytes(&operation);
-        self.shared.alarms.check_change(cost > 0)?;
-        if cost > 0 && self.lacks_space(cost) {
+        match self.shared.alarms.check_change(cost > 0) {
+            Err(BackendError::NoSpace) if !self.fills_full_member(&operation) => {}
+            checked => checked?,
+        }
+        let me = NodeId(self.config.member_id);
+        if cost > 0 && self.lacks_space(cost) && self.shared.shards.may_grow(me, &operation) {
             // Boxed, so that the rare case does not enlarge the future of every put.
             Box::pin(self.claim_space(cost)).await?;
         }
@@ -297,10 +307,16 @@ impl Backend for MemberBackend {
     ) -> Result<Read<RangeResponse>, BackendError> {
         self.shared.alarms.check_read()?;
         let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
-        let view = self.view_for(&mut call, consistency, |rights| rights.read(&request.range)).await?;
+        let held = self.view_for(&mut call, consistency, |rights| rights.read(&request.range)).await?;
         self.shared.metrics.ranges.inc();
         let visits_all = !request.is_pageable();
-        let read = read_view(view, is_slow_range(&request), move |view| view.range(&request)).await;
+        let read = if held.holds(&request.range) {
+            read_view(held.view, is_slow_range(&request), move |view| view.range(&request)).await
+        } else {
+            drop(held);
+            // Boxed, so that it does not enlarge the future of every read.
+            Box::pin(self.gather_range(request, consistency)).await
+        };
         call.end_read(read.as_ref().map(|Read { revision, response }| {
             (*revision, Some(if visits_all { response.count as u64 } else { response.kvs.len() as u64 }))
         }));
@@ -319,9 +335,13 @@ impl Backend for MemberBackend {
         self.shared.alarms.check_read()?;
         let mut call =
             self.follow(Arc::clone(&self.shared), |shared| Call::range(shared, range, consistency));
-        let view = self.view_for(&mut call, consistency, |rights| rights.read(range)).await?;
+        let held = self.view_for(&mut call, consistency, |rights| rights.read(range)).await?;
         self.shared.metrics.ranges.inc();
-        Ok(Box::new(MeasuredRange::new(view, call)))
+        if held.holds(range) {
+            return Ok(Box::new(MeasuredRange::new(held.view, call)));
+        }
+        self.shared.metrics.passed_on.inc();
+        Ok(Box::new(GatheredRange::new(self.clone(), held.view.revision(), consistency, call).await?))
     }
 
     async fn read_txn(
@@ -332,13 +352,18 @@ impl Backend for MemberBackend {
         self.shared.alarms.check_read()?;
         let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
         // It attaches nothing to leases.
-        let view =
+        let HeldView { view, held } =
             self.view_for(&mut call, consistency, |rights| rights.txn(&request, &|_| Vec::new())).await?;
-        let is_slow = is_slow_txn(&request);
-        let read = move |view: &StoreView| {
-            view.txn(&request).map(|response| (Tally::of_read(&request, &response), response))
+        let read = if held.is_none_or(|held| query::is_within(&request, &held)) {
+            let is_slow = is_slow_txn(&request);
+            let read = move |view: &StoreView| {
+                view.txn(&request).map(|response| (Tally::of_read(&request, &response), response))
+            };
+            read_view(view, is_slow, read).await
+        } else {
+            drop(view);
+            Box::pin(self.gather_txn(request, consistency)).await
         };
-        let read = read_view(view, is_slow, read).await;
         call.end_read(read.as_ref().map(|read| (read.revision, None)));
         let Read { revision, response: (tally, response) } = read?;
         self.shared.metrics.count_accesses(&tally);
@@ -370,12 +395,8 @@ impl Backend for MemberBackend {
         let Some(time) = self.lease(Command::LeaseTime(id)).await? else { return Ok(None) };
         let keys = if keys {
             self.shared.alarms.check_read()?;
-            let view = self.view(Consistency::Linearizable).await?;
-            match read_view(Arc::clone(&view), true, move |view| view.lease_keys(id)).await {
-                Ok(keys) => {
-                    self.permit(&view, |rights| rights.read_keys(&keys.response))?;
-                    keys.response
-                }
+            match self.lease_keys(id).await {
+                Ok(keys) => keys,
                 Err(BackendError::Store(StoreError::LeaseNotFound(_))) => return Ok(None),
                 Err(error) => return Err(error),
             }
@@ -501,6 +522,7 @@ impl Backend for MemberBackend {
         let compacted = self.shared.compacted();
         metrics.compact_revision.set(if compacted == 0 { -1 } else { compacted });
         metrics.auth_revision.set(signed(self.shared.auth.state().version().revision));
+        metrics.log_kept.set(signed(self.shared.raft_status().kept_entries));
         metrics.pending_events.set(signed(self.shared.watch_backlogs.total()));
         if let Some(transport) = self.transport.upgrade() {
             metrics.observe_peers(self.config.member_id, &transport.counts());
@@ -598,20 +620,34 @@ impl Backend for MemberBackend {
 
     async fn probe(&self, consistency: Consistency) -> Result<(), BackendError> {
         self.shared.metrics.ranges.inc();
-        let request =
-            RangeRequest { range: KeyRange::all(), limit: 1, keys_only: true, ..Default::default() };
-        self.read(consistency, false, move |view| view.range(&request)).await.map(drop)
+        self.wait_for(consistency).await?;
+        // The health of a member does not depend on the shards of others.
+        let held = self.shared.held_view()?;
+        if let Some(range) = held.ranges().into_iter().next() {
+            held.view.range(&RangeRequest { range, limit: 1, keys_only: true, ..Default::default() })?;
+        }
+        Ok(())
     }
 
     async fn count_keys(&self) -> Result<i64, BackendError> {
-        let request = RangeRequest { range: KeyRange::all(), count_only: true, ..Default::default() };
-        let read = self.read(Consistency::Serializable, false, move |view| view.range(&request)).await?;
-        Ok(read.response.count)
+        Ok(self.shared.held_view()?.count_keys()?)
+    }
+
+    async fn list_shards(&self, request: ListRequest) -> Result<ListResponse, BackendError> {
+        self.describe_shards(request).await
+    }
+
+    async fn cut_keys(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, BackendError> {
+        self.find_cuts(span, pieces).await
+    }
+
+    async fn plan_shards(&self, plan: Plan) -> Result<(), BackendError> {
+        self.propose_plan(plan).await
     }
 }
 
 /// Reads a view. With `is_slow` another thread does it: this one serves connections.
-async fn read_view<T: Send + 'static>(
+pub(super) async fn read_view<T: Send + 'static>(
     view: Arc<StoreView>,
     is_slow: bool,
     read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,

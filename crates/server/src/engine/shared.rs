@@ -26,6 +26,7 @@ use super::inspect::Inspection;
 use super::lives::LivesFile;
 use super::members::Members;
 use super::recorder::Recorder;
+use super::shards::{HeldView, Shards};
 use super::timed_kv::StoreView;
 use crate::metrics::Metrics;
 
@@ -56,6 +57,7 @@ pub struct Shared {
     pub alarms: Alarms,
     pub auth: Auth,
     pub members: Members,
+    pub shards: Shards,
     pub lives: LivesFile,
     pub freshness: Freshness,
     pub watch_backlogs: Backlogs,
@@ -71,13 +73,13 @@ pub struct Shared {
     revision: AtomicI64,
     compacted: AtomicI64,
     /// The newest view, with the value of `published` before it was taken.
-    view: RwLock<Option<(u64, Arc<StoreView>)>>,
+    view: RwLock<Option<(u64, HeldView)>>,
     /// Counts at old revisions, which all views share.
     count_cache: Arc<CountCache>,
     raft_status: RwLock<RaftStatus>,
     /// The leader, for tasks that wait for changes.
     pub leader: watch::Sender<Option<u64>>,
-    watch_streams: AtomicU64,
+    own_ids: AtomicU64,
     view_dropped_at: Mutex<Option<Instant>>,
     failure: watch::Sender<Option<String>>,
 }
@@ -107,6 +109,9 @@ pub struct RaftStatus {
     pub last_committed: raft::EntryId,
     /// The number of the log's last durable record.
     pub durable_records: u64,
+    /// The entries in the log, and their size.
+    pub kept_entries: u64,
+    pub kept_bytes: u64,
 }
 
 impl Shared {
@@ -114,6 +119,7 @@ impl Shared {
         views: FjallViews,
         metrics: Arc<Metrics>,
         members: Members,
+        shards: Shards,
         lives: LivesFile,
         freshness: Freshness,
     ) -> Shared {
@@ -130,6 +136,7 @@ impl Shared {
             alarms: Alarms::default(),
             auth: Auth::default(),
             members,
+            shards,
             lives,
             freshness,
             watch_backlogs: Backlogs::default(),
@@ -145,7 +152,7 @@ impl Shared {
             count_cache: Arc::default(),
             raft_status: RwLock::default(),
             leader: watch::Sender::default(),
-            watch_streams: AtomicU64::new(0),
+            own_ids: AtomicU64::new(0),
             view_dropped_at: Mutex::default(),
             failure: watch::Sender::new(None),
         }
@@ -209,6 +216,11 @@ impl Shared {
         !self.engine_lags.load(Ordering::Relaxed)
     }
 
+    /// The view of [`Shared::held_view`], for the state that all members have.
+    pub fn view(&self) -> Result<Arc<StoreView>, StoreError> {
+        Ok(self.held_view()?.view)
+    }
+
     /// A view that shows all that was published.
     ///
     /// It is taken on demand, and shared until more is published. A view itself is cheap, but the
@@ -216,20 +228,21 @@ impl Shared {
     ///
     /// # Errors
     /// When the engine cannot be read.
-    pub fn view(&self) -> Result<Arc<StoreView>, StoreError> {
+    pub fn held_view(&self) -> Result<HeldView, StoreError> {
         let published = self.published.load(Ordering::Acquire);
-        let is_new = |newest: &&(u64, Arc<StoreView>)| newest.0 >= published;
+        let is_new = |newest: &&(u64, HeldView)| newest.0 >= published;
         if let Some((_, view)) =
             self.view.read().unwrap_or_else(PoisonError::into_inner).as_ref().filter(is_new)
         {
-            return Ok(Arc::clone(view));
+            return Ok(view.clone());
         }
         let mut newest = self.view.write().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, view)) = newest.as_ref().filter(is_new) {
-            return Ok(Arc::clone(view));
+            return Ok(view.clone());
         }
-        let view = Arc::new(View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&self.count_cache)));
-        *newest = Some((published, Arc::clone(&view)));
+        let view = View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&self.count_cache));
+        let view = self.shards.with_held_keys(view)?;
+        *newest = Some((published, view.clone()));
         Ok(view)
     }
 
@@ -258,10 +271,10 @@ impl Shared {
         update(&mut self.raft_status.write().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// An id for a new watch stream. These count down from the top and those of requests up from 1,
-    /// so they never meet.
-    pub fn next_watch_stream(&self) -> RequestId {
-        RequestId(u64::MAX - self.watch_streams.fetch_add(1, Ordering::Relaxed))
+    /// An id for a watch stream, or for a job that no command causes. These count down from the top
+    /// and those of commands up from 1, so they never meet.
+    pub fn next_own_id(&self) -> RequestId {
+        RequestId(u64::MAX - self.own_ids.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Bytes that the store takes, on disk and in memory.

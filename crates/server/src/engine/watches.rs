@@ -23,7 +23,7 @@ const TAKEN_STEP: u32 = STREAM_OUTPUTS_MAX / 4;
 
 pub fn open(shared: &Arc<Shared>) -> WatchStream {
     let (sender, outputs) = mpsc::unbounded_channel();
-    let stream = shared.next_watch_stream();
+    let stream = shared.next_own_id();
     shared.clients.register([(stream, Waiter::Watches(sender))]);
     let backlog = Arc::clone(shared.watch_backlogs.lock().entry(stream).or_default());
     let controls = Controls { shared: Arc::clone(shared), stream, backlog, taken: 0 };

@@ -14,7 +14,7 @@
 use bytes::Bytes;
 
 use super::{
-    KeyValue, RangeRequest, Revision, SortOrder, SortTarget, StoreError, View,
+    KeyValue, RangeRequest, RangeResponse, Revision, SortOrder, SortTarget, StoreError, View,
     range::has_filters,
     record::{Version, damaged},
     versions::versions_at,
@@ -37,6 +37,26 @@ pub struct RangeCursor {
     after: Option<Bytes>,
     /// The number of keys in the pages before.
     skipped: u64,
+}
+
+impl RangeCursor {
+    /// The request for the keys from here on; `None` if the range has no more.
+    pub fn rest_of(&self, request: &RangeRequest) -> Option<RangeRequest> {
+        let Some(after) = &self.after else { return Some(request.clone()) };
+        let span = Span { start: successor(after), ..request.range.span() };
+        let limit = if request.limit > 0 { request.limit - self.skipped as i64 } else { 0 };
+        (!span.is_empty()).then(|| RangeRequest { range: span.into(), limit, ..request.clone() })
+    }
+
+    /// The page that begins here, from the first keys that [`Self::rest_of`] has found.
+    pub fn page(&self, request: &RangeRequest, found: RangeResponse) -> RangePage {
+        let RangeResponse { mut kvs, more, .. } = found;
+        let left = request.limit_keys().saturating_sub(self.skipped);
+        kvs.truncate(usize::try_from(left).unwrap_or(usize::MAX));
+        let skipped = self.skipped + kvs.len() as u64;
+        let last = kvs.last().filter(|_| more && skipped < request.limit_keys());
+        RangePage { next: last.map(|last| RangeCursor { after: Some(last.key.clone()), skipped }), kvs }
+    }
 }
 
 /// Some keys of an answer.

@@ -11,11 +11,9 @@ use crate::auth::{AuthChange, AuthError, Caller};
 use crate::decided::leases_of;
 use crate::proposal::{Change, Envelope};
 use crate::replica::{Batch, RevisionEvents, expect_engine};
+use crate::routing::NO_KEYS;
 use crate::session::INTERNAL;
 use crate::{Replica, Reply};
-
-/// A span without keys. Its part is the course of an operation, without any results.
-const NO_KEYS: Span = Span { start: bytes::Bytes::new(), end: Some(bytes::Bytes::new()) };
 
 impl<K: Kv> Replica<K> {
     /// Whether an envelope takes a revision in a divided keyspace, unless it is refused.
@@ -78,6 +76,7 @@ impl<K: Kv> Replica<K> {
         if is_revocation {
             spans = self.held_keys().spans().to_vec();
         } else if own.is_some() && spans.is_empty() && lacked.is_empty() {
+            // This part is the course of the operation, without any results.
             spans.push(NO_KEYS);
         }
         let parts = self.apply_parts(index, operation, decision, &spans, batch);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
-    CopyCursor, Event, EventCursor, EventKind, EventPage, KeyValue, LeaseId, RangeResponse, Revision,
+    CopyCursor, Event, EventCursor, EventKind, EventPage, KeyRange, KeyValue, LeaseId, RangeResponse, Revision,
 };
 
 use crate::codec::{Codec, record, variants};
@@ -129,6 +129,18 @@ record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
 /// The messages that follow each other in `bytes`, up to the first invalid one.
 pub(super) fn decode_all(mut bytes: Bytes) -> impl Iterator<Item = ShardMessage> {
     std::iter::from_fn(move || ShardMessage::decode(&mut bytes))
+}
+
+/// Whether each of these encoded messages takes little time to handle.
+pub(crate) fn are_quick(bytes: Bytes) -> bool {
+    decode_all(bytes).all(|message| match message {
+        ShardMessage::Request { request: Request::Page(page), .. } => KeyRange::from(page.span).is_single(),
+        ShardMessage::Request { request, .. } => matches!(request, Request::Result { .. }),
+        ShardMessage::Response { response, .. } => {
+            matches!(response, Response::Page(_) | Response::Result { .. })
+        }
+        message => matches!(message, ShardMessage::Report(_)),
+    })
 }
 
 /// A short text for encoded messages, and whether they are routine.

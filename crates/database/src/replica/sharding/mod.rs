@@ -31,7 +31,7 @@ use std::time::Duration;
 use synod_machine::{NodeId, Output};
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::StoreError;
+use synod_storage::mvcc::{RangeRequest, StoreError};
 
 use super::{Replica, expect_engine};
 use crate::auth::AuthError;
@@ -43,7 +43,7 @@ use crate::{MembershipAction, MembershipChange, Node, Reply};
 pub use config::{ShardFlaw, ShardingConfig};
 pub use holdings::held_keys_of;
 pub(super) use holdings::is_local;
-pub(crate) use messages::describe;
+pub(crate) use messages::{are_quick, describe};
 
 /// The state of a replica about shards.
 #[derive(Default)]
@@ -151,6 +151,10 @@ impl<K: Kv> Replica<K> {
             }
             ToReplica::Receive { from, messages } => self.receive(from, messages, out),
             ToReplica::Link { peer, up } => self.link(peer, up, out),
+            ToReplica::Page { id, span, revision, limit, keys_only, is_serializable } => {
+                let request = RangeRequest { revision, limit, keys_only, ..RangeRequest::default() };
+                self.gather_page(id, span, request, is_serializable, out);
+            }
         }
         self.advance_copies(out);
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use synod_machine::{Output, RequestId};
 use synod_protocols::consensus::raft::Index;
-use synod_storage::kv::Kv;
+use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{
     Decision, KeyRange, KeyValue, LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, Step,
     StoreError,
@@ -52,6 +52,8 @@ struct Read {
 
 enum Purpose {
     Range(RangeRequest),
+    /// The first keys of a span, as the request wants them.
+    Page(Span, RangeRequest),
     LeaseKeys(LeaseId),
     /// A transaction that only reads: first its conditions, then the ranges on its path.
     Txn(Operation, Option<Decision>),
@@ -89,6 +91,21 @@ impl<K: Kv> Replica<K> {
         self.add_read(id, purpose, is_serializable);
     }
 
+    /// Begins to read about one page of a span's first keys.
+    pub(super) fn gather_page(
+        &mut self,
+        id: RequestId,
+        span: Span,
+        request: RangeRequest,
+        is_serializable: bool,
+        out: &mut Output<Node>,
+    ) {
+        if self.sharding.reads.open.len() >= READS_MAX {
+            return out.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
+        self.add_read(id, Purpose::Page(span, request), is_serializable);
+    }
+
     /// Begins to decide about a proposal of this node, in place of an earlier attempt.
     pub(super) fn begin_decision(&mut self, sequence: u64, caller: Caller, operation: Operation) {
         let reads = &self.sharding.reads;
@@ -124,7 +141,7 @@ impl<K: Kv> Replica<K> {
             (read.index, read.revision) = self.read_point(read.is_serializable);
             read.outrun = None;
             let (ranges, leases) = match &mut read.purpose {
-                Purpose::Range(request) => (vec![request.clone()], Vec::new()),
+                Purpose::Range(request) | Purpose::Page(_, request) => (vec![request.clone()], Vec::new()),
                 Purpose::LeaseKeys(lease) => (Vec::new(), vec![*lease]),
                 Purpose::Txn(operation, decision) => {
                     *decision = None;
@@ -174,7 +191,11 @@ impl<K: Kv> Replica<K> {
         }
         let map = &self.sharding.map;
         let all = || RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
-        read.scans = ranges.into_iter().map(|request| Scan::new(request, None, map)).collect();
+        let scan = |request| match &read.purpose {
+            Purpose::Page(span, _) => Scan::page(span, request, self.sharding.config.page_bytes, map),
+            _ => Scan::new(request, None, map),
+        };
+        read.scans = ranges.into_iter().map(scan).collect();
         read.scans.extend(leases.into_iter().map(|lease| Scan::new(all(), Some(lease), map)));
         let reads = &mut self.sharding.reads;
         reads.last += 1;
@@ -249,6 +270,7 @@ impl<K: Kv> Replica<K> {
                 let RangeResponse { kvs, count, .. } = found.swap_remove(0).2;
                 Ok(Answer::Range(request.answer_from(kvs, count)))
             }
+            Purpose::Page(..) => Ok(Answer::Range(found.swap_remove(0).2)),
             Purpose::LeaseKeys(_) => {
                 Ok(Answer::LeaseKeys(found.swap_remove(0).2.kvs.into_iter().map(|kv| kv.key).collect()))
             }

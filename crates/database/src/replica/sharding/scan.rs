@@ -30,6 +30,8 @@ pub(super) struct Scan {
     parts: Vec<ScanPart>,
     kvs: Vec<KeyValue>,
     count: i64,
+    /// The bytes after which the scan ends, if it reads one page only.
+    bytes_left: Option<usize>,
 }
 
 struct ScanPart {
@@ -49,21 +51,36 @@ enum PartState {
 
 impl Scan {
     pub fn new(request: RangeRequest, lease: Option<LeaseId>, map: &ShardMap) -> Scan {
-        let span = request.range.span();
+        Scan::of(&request.range.span(), request, lease, map)
+    }
+
+    /// Reads the first keys of a span until it has `bytes`, and counts nothing.
+    pub fn page(span: &Span, request: RangeRequest, bytes: usize, map: &ShardMap) -> Scan {
+        let mut scan = Scan { bytes_left: Some(bytes), ..Scan::of(span, request, None, map) };
+        scan.parts.iter_mut().for_each(|part| part.is_counted = true);
+        scan
+    }
+
+    fn of(span: &Span, request: RangeRequest, lease: Option<LeaseId>, map: &ShardMap) -> Scan {
         let part = |rank| ScanPart {
             span: span.intersection(&map.span(rank)),
             is_counted: false,
             state: PartState::Ready,
         };
-        let mut parts: Vec<ScanPart> = map.ranks(&span).map(part).collect();
+        let mut parts: Vec<ScanPart> = map.ranks(span).map(part).collect();
         if request.is_backward() {
             parts.reverse();
         }
-        Scan { request, lease, parts, kvs: Vec::new(), count: 0 }
+        Scan { request, lease, parts, kvs: Vec::new(), count: 0, bytes_left: None }
     }
 
     pub fn is_done(&self) -> bool {
-        self.parts.iter().all(|part| part.state == PartState::Done)
+        self.is_full() || self.parts.iter().all(|part| part.state == PartState::Done)
+    }
+
+    /// Whether it reads one page only, and has it.
+    fn is_full(&self) -> bool {
+        self.bytes_left.is_some_and(|left| left == 0 || self.needed() == Some(0))
     }
 
     /// The keys that are still needed; `None` for all.
@@ -80,7 +97,8 @@ impl Scan {
     /// The requests to send now, each with its part and the rank of its shard.
     pub fn requests(&mut self, revision: Revision, map: &ShardMap) -> Vec<(usize, usize, Request)> {
         let needed = self.needed();
-        let mut room = if needed.is_some_and(|needed| needed > 0) { 1 } else { PAGES_AT_ONCE_MAX };
+        let is_in_order = self.bytes_left.is_some() || needed.is_some_and(|needed| needed > 0);
+        let mut room = if is_in_order { usize::from(!self.is_full()) } else { PAGES_AT_ONCE_MAX };
         let mut requests = Vec::new();
         for (number, part) in
             self.parts.iter_mut().enumerate().filter(|(_, part)| part.state != PartState::Done)
@@ -118,6 +136,9 @@ impl Scan {
             self.count = self.count.saturating_add(page.count);
         }
         let last = page.kvs.last().filter(|_| page.more).map(|kv| kv.key.clone());
+        if let Some(left) = &mut self.bytes_left {
+            *left = if page.more { 0 } else { left.saturating_sub(page.kvs.iter().map(bytes_of).sum()) };
+        }
         self.kvs.append(&mut page.kvs);
         if self.request.limit > 0 && !self.request.stops_at_limit() {
             self.kvs = self.request.for_part().answer_from(std::mem::take(&mut self.kvs), 0).kvs;
@@ -144,7 +165,7 @@ impl Scan {
     /// The keys that were read, as the result of a step.
     pub fn into_result(mut self) -> RangeResponse {
         self.kvs.sort_by(|a, b| a.key.cmp(&b.key));
-        RangeResponse { kvs: self.kvs, more: false, count: self.count }
+        RangeResponse { more: self.is_full(), kvs: self.kvs, count: self.count }
     }
 }
 
@@ -200,9 +221,13 @@ impl<K: Kv> Replica<K> {
 fn cut(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
     let mut bytes = 0;
     let is_full = |kv: &KeyValue| {
-        bytes += kv.key.len() + kv.value.len() + size_of::<KeyValue>();
+        bytes += bytes_of(kv);
         bytes >= bytes_max
     };
     let kept = kvs.iter().position(is_full).map_or(kvs.len(), |last| last + 1);
     kvs.drain(kept..).len() > 0
+}
+
+fn bytes_of(kv: &KeyValue) -> usize {
+    kv.key.len() + kv.value.len() + size_of::<KeyValue>()
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use synod_database::routing::{ROUTER, decided_sequence};
 use synod_database::{Done, Job, Tally, raft};
 use synod_machine::NodeId;
 
@@ -14,6 +15,8 @@ use crate::metrics::{Metrics, SnapshotMetrics, signed};
 
 /// A slower apply is counted as slow, as in etcd.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
+/// The most decisions that are timed. One whose proposal times out is never applied.
+const DECIDING_MAX: usize = 5_000;
 
 pub struct Meter {
     metrics: Arc<Metrics>,
@@ -23,16 +26,25 @@ pub struct Meter {
     sending: BTreeMap<NodeId, (Instant, bool)>,
     /// The sender of the snapshot that is arriving, and when it began.
     receiving: Option<(NodeId, Instant)>,
+    /// When the first decision about each proposal was made, by sequence number.
+    deciding: BTreeMap<u64, Instant>,
 }
 
 impl Meter {
     pub fn new(metrics: Arc<Metrics>) -> Meter {
-        Meter { metrics, compacting_since: None, sending: BTreeMap::new(), receiving: None }
+        Meter {
+            metrics,
+            compacting_since: None,
+            sending: BTreeMap::new(),
+            receiving: None,
+            deciding: BTreeMap::new(),
+        }
     }
 
     /// Notes a job that begins at `now`.
     pub fn begin(&mut self, job: &Job, now: Instant) {
         match job {
+            Job::Snapshot { group: ROUTER, .. } => {}
             Job::Snapshot { job: raft::Job::Read { peer, .. }, .. } => {
                 self.sending.entry(*peer).or_insert((now, false));
                 self.metrics.snapshots_sent.set_running(peer.0, true);
@@ -62,7 +74,22 @@ impl Meter {
     /// Notes the result of a job that took this long.
     pub fn done(&mut self, done: &Done, took: Duration) {
         match done {
+            Done::Snapshot { group: ROUTER, .. } => {
+                if let Some(sequence) = decided_sequence(done) {
+                    self.deciding.entry(sequence).or_insert_with(Instant::now);
+                }
+                if self.deciding.len() > DECIDING_MAX {
+                    self.deciding.pop_first();
+                }
+            }
             Done::Applied { applied, .. } => {
+                if !self.deciding.is_empty() {
+                    for since in
+                        applied.sequences.iter().filter_map(|sequence| self.deciding.remove(sequence))
+                    {
+                        self.metrics.decision_seconds.observe(since.elapsed().as_secs_f64());
+                    }
+                }
                 for (_, ttl) in &applied.leases {
                     if let Some(ttl) = ttl {
                         self.metrics.leases_granted.inc();
@@ -96,6 +123,13 @@ impl Meter {
         }
         if tally.compactions > 0 {
             self.compacting_since.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Counts the work for a divided keyspace.
+    pub fn routed(&self, tally: &Tally) {
+        if tally.passed_on > 0 {
+            self.metrics.passed_on.inc_by(tally.passed_on);
         }
     }
 

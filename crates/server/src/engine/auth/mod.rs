@@ -20,13 +20,13 @@ mod jwt;
 mod passwords;
 mod tokens;
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use synod_database::Applied;
 use synod_database::auth::{AuthState, auth_of, auth_version_of};
-use synod_database::proposal::{Envelope, command_of};
-use synod_database::{Applied, Job, Level};
+use synod_database::raft::Index;
 
 use super::timed_kv::StoreView;
 use crate::backend::BackendError;
@@ -67,6 +67,8 @@ impl Default for AuthOptions {
 #[derive(Default)]
 pub struct Auth {
     is_guarded: AtomicBool,
+    /// The last entry that may change the users, among those that the replica was given.
+    expected: AtomicU64,
     state: RwLock<Arc<AuthState>>,
     tokens: Tokens,
     passwords: Passwords,
@@ -78,28 +80,21 @@ impl Auth {
         self.is_guarded.load(Ordering::Acquire)
     }
 
-    /// Prepares for a job that may change the users: from now on, a read must check the users in
-    /// its view.
-    pub fn expect(&self, job: &Job) {
-        let changes_users = match job {
-            Job::Apply { entries, .. } => {
-                entries.iter().filter_map(command_of).any(|bytes| Envelope::peek_level(bytes) >= Level::AUTH)
-            }
-            Job::Snapshot { .. } => true,
-            _ => false,
-        };
-        if changes_users {
-            self.is_guarded.store(true, Ordering::Release);
-        }
+    /// Prepares for a snapshot or an entry that may change the users: from now on, a read must
+    /// check the users in its view. The replica may put off the entry, which is at `index`.
+    pub fn expect(&self, index: Index) {
+        self.expected.fetch_max(index.0, Ordering::Relaxed);
+        self.is_guarded.store(true, Ordering::Release);
     }
 
-    /// Publishes the state that the replica has applied. Returns whether it has changed.
-    pub fn publish(&self, state: &AuthState) -> bool {
+    /// Publishes the state after the entry at `applied`. Returns whether it has changed.
+    pub fn publish(&self, state: &AuthState, applied: Index) -> bool {
         let has_changed = self.state().version() != state.version();
         if has_changed {
             *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state.clone());
         }
-        self.is_guarded.store(state.version().enabled, Ordering::Release);
+        let expects_more = self.expected.load(Ordering::Relaxed) > applied.0;
+        self.is_guarded.store(state.version().enabled || expects_more, Ordering::Release);
         has_changed
     }
 

@@ -129,6 +129,20 @@ impl<S: Deref<Target = Shared>> Call<S> {
         }
     }
 
+    /// Adds a page of a range to `keys`. The last page ends the request.
+    pub fn count_page(
+        &mut self,
+        keys: &mut u64,
+        revision: Revision,
+        request: &RangeRequest,
+        page: Result<&RangePage, &BackendError>,
+    ) {
+        *keys += page.map_or(0, |page| page.kvs.len() as u64);
+        if !page.is_ok_and(|page| page.next.is_some()) {
+            self.end_read(page.map(|_| (revision, Some(*keys).filter(|_| !request.count_only))));
+        }
+    }
+
     fn end(&mut self, outcome: &'static str, keys: Option<u64>, text: &dyn Fn() -> String) {
         if let Some(id) = self.recorded.take() {
             self.shared.recorder.answer(id, outcome, text());
@@ -210,15 +224,8 @@ impl Frozen for MeasuredRange {
     ) -> Result<RangePage, StoreError> {
         let page = Frozen::range_piece(&self.view, request, cursor, bytes_max);
         let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
-        match &page {
-            Ok(page) => {
-                *keys += page.kvs.len() as u64;
-                if page.next.is_none() {
-                    call.end_read(Ok((self.revision(), Some(*keys).filter(|_| !request.count_only))));
-                }
-            }
-            Err(error) => call.end_read(Err(&error.clone().into())),
-        }
+        let error = |error: &StoreError| BackendError::from(error.clone());
+        call.count_page(keys, self.revision(), request, page.as_ref().map_err(error).as_ref().copied());
         page
     }
 }

@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use synod_database::raft::Role;
-use synod_storage::mvcc::{KeyRange, RangeRequest};
 use tokio::sync::watch;
 
 pub use self::calls::{Call, MeasuredRange};
@@ -165,18 +164,19 @@ impl MemberBackend {
         links.collect()
     }
 
-    /// Counting may read the disk, so another thread does it, and only after a change.
+    /// Counting may read the disk, so another thread does it, and only after a change. Shards
+    /// come and go without one.
     async fn keys_or_last_count(&self) -> Option<i64> {
         let question = &self.shared.inspection.keys;
         if let Some((keys, revision)) = question.last().flatten()
             && revision == self.shared.revision()
+            && !self.shared.shards.state().map.is_divided()
         {
             return Some(keys);
         }
         let shared = Arc::clone(&self.shared);
         let count = move || {
-            let request = RangeRequest { range: KeyRange::all(), count_only: true, ..Default::default() };
-            let counted = shared.view().and_then(|view| Ok((view.range(&request)?.count, view.revision())));
+            let counted = shared.held_view().and_then(|held| Ok((held.count_keys()?, held.view.revision())));
             shared.inspection.keys.answer(counted.ok());
         };
         let counted = question.ask(|| drop(tokio::task::spawn_blocking(count))).await;

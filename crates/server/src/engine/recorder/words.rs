@@ -6,11 +6,12 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use synod_database::auth::Caller;
+use synod_database::auth::{AuthChange, Caller};
 use synod_database::proposal::{Change, Envelope};
 use synod_database::raft::{self, Entry, Payload};
+use synod_database::routing::ROUTER;
 use synod_database::{Command, Done, Group, Job, Message, Node, Write};
-use synod_machine::{Effect, Input, NodeId, SendId, Ticket};
+use synod_machine::{Effect, Input, Machine as _, NodeId, SendId, Ticket};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RequestOp, TxnRequest};
 use synod_transport::FrameId;
 
@@ -41,7 +42,11 @@ impl Words {
             Input::Fire(timer) => item("fire", self.named(timer), true),
             Input::Command { command, .. } => item("command", self.command(command), is_routine(command)),
             Input::Durable(ticket) => Item { number: ticket.0, ..item("durable", String::new(), true) },
-            Input::Done(done) => item("done", self.named(done), matches!(done, Done::Persisted { .. })),
+            Input::Done(done) => {
+                // The message that follows from it shows the traffic of shards.
+                let is_routine = matches!(done, Done::Persisted { .. }) || done.group() == ROUTER;
+                item("done", self.named(done), is_routine)
+            }
             Input::Link { peer, up } => {
                 Item { peer: peer.0, number: u64::from(*up), ..item("link", String::new(), true) }
             }
@@ -70,7 +75,10 @@ impl Words {
                 Some(item("work", format!("apply {}", self.entries(entries)), false))
             }
             Effect::Work(Job::Read { .. }) => Some(item("work", "allow a read".to_owned(), true)),
-            Effect::Work(job) => Some(item("work", self.named(job), !matches!(job, Job::Snapshot { .. }))),
+            Effect::Work(job) => {
+                let is_snapshot = matches!(job, Job::Snapshot { .. }) && job.group() != ROUTER;
+                Some(item("work", self.named(job), !is_snapshot))
+            }
             Effect::Emit(event) => Some(item("event", self.named(event), false)),
             Effect::Note { name, value } => {
                 Some(Item { number: *value, ..item("note", (*name).to_owned(), true) })
@@ -105,6 +113,7 @@ impl Words {
                 message.name(),
                 matches!(message, raft::Message::Heartbeat { .. } | raft::Message::Alive { .. }),
             ),
+            Message::Forward { group: ROUTER, .. } => ("shards", Node::is_routine_message(message)),
             Message::Forward { .. } => ("forward", false),
             Message::Lease { .. } | Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => {
                 ("lease", true)
@@ -117,7 +126,7 @@ impl Words {
             {
                 format!("append {}, {term}", self.entries(entries))
             }
-            Message::Forward { envelopes, .. } if !envelopes.is_empty() => {
+            Message::Forward { group, envelopes } if *group != ROUTER && !envelopes.is_empty() => {
                 format!("forward {}", and_more(self.envelope(&envelopes[0]), envelopes.len()))
             }
             message => self.named(message),
@@ -140,6 +149,10 @@ impl Words {
     fn envelope(&self, bytes: &Bytes) -> String {
         match Envelope::decode(bytes.clone()).map(|envelope| envelope.change) {
             Some(Change::Store(operation) | Change::Guarded(_, operation)) => self.operation(&operation),
+            Some(Change::Auth(_, AuthChange::Decided(decided))) => {
+                let kind = if decided.is_outdated { "outdated" } else { "decided" };
+                format!("{kind} {}", self.operation(&decided.operation))
+            }
             Some(Change::Publish(attributes)) => self.command(&Command::Publish(attributes)),
             Some(Change::Member(change)) => self.command(&Command::Member(change)),
             Some(Change::Auth(_, change)) => self.command(&Command::Auth(Caller::Nobody, change)),

@@ -1,24 +1,40 @@
-//! Lists the leases in etcd's order: the lease that expires first comes first.
+//! Lists the leases, and the keys of one.
 //!
-//! Only the leader knows the deadlines. Other members, where etcd has no order at all, list the
-//! leases by their time to live. So does the leader if there are very many.
+//! In etcd's order the lease that expires first comes first. Only the leader knows the deadlines.
+//! Other members, where etcd has no order at all, list the leases by their time to live. So does
+//! the leader if there are very many.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_database::{Command, Reply};
+use synod_storage::kv::Span;
 use synod_storage::mvcc::LeaseId;
 use tokio::sync::oneshot;
 
 use super::super::clients::{ClientResponse, Waiter};
 use super::super::inputs::{ClientCommand, CoreInput};
 use super::super::timed_kv::StoreView;
-use super::MemberBackend;
+use super::{MemberBackend, read_view};
 use crate::backend::{BackendError, Consistency};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;
 
 impl MemberBackend {
+    /// The keys of a lease, if the caller may read all of them.
+    pub(super) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+        self.wait_for(Consistency::Linearizable).await?;
+        let held = self.shared.held_view()?;
+        if !held.holds_span(&Span::ALL) {
+            return self.gather_lease_keys(id).await;
+        }
+        let keys = read_view(Arc::clone(&held.view), true, move |view| view.lease_keys(id)).await?.response;
+        self.permit(&held.view, |rights| rights.read_keys(&keys))?;
+        Ok(keys)
+    }
+
     pub(super) async fn list_leases(&self) -> Result<Vec<LeaseId>, BackendError> {
         let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
         leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
