@@ -12,7 +12,8 @@
 //! comparison from time to time. This is an entry of the log: each member hashes its keys as of
 //! that entry, and proposes the hash as an entry, too. All members then reach the same conclusion
 //! from the hashes: a member that differs from the majority gets the alarm. Without a majority the
-//! alarm is for member 0, as in etcd, because the wrong member cannot be identified.
+//! alarm is for member 0, as in etcd, because the wrong member cannot be identified. In a divided
+//! keyspace this is done for each shard ([`ShardComparison`](crate::shard_map::ShardComparison)).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,7 +89,7 @@ pub struct Comparison {
     /// The compacted revision at that entry. A member that has compacted further since cannot take
     /// part.
     pub compacted: Revision,
-    /// The hashes that are known.
+    /// The hashes that are known. In a divided keyspace they only show which members have answered.
     pub hashes: BTreeMap<NodeId, u64>,
 }
 
@@ -119,24 +120,26 @@ impl ClusterState {
                     return;
                 };
                 comparison.hashes.insert(origin, hash);
-                let kind = AlarmKind::Corrupt;
-                self.alarms.extend(comparison.different(voters).map(|member| Alarm { member, kind }));
+                let wrong = different(&comparison.hashes, voters);
+                self.raise_corrupt(wrong);
             }
         }
     }
+
+    pub(crate) fn raise_corrupt(&mut self, members: impl IntoIterator<Item = NodeId>) {
+        self.alarms.extend(members.into_iter().map(|member| Alarm { member, kind: AlarmKind::Corrupt }));
+    }
 }
 
-impl Comparison {
-    /// The members that differ from the majority; 0 if all voters have answered and there is none.
-    fn different(&self, voters: &BTreeSet<NodeId>) -> impl Iterator<Item = NodeId> {
-        let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
-        for hash in voters.iter().filter_map(|voter| self.hashes.get(voter)) {
-            *votes.entry(*hash).or_default() += 1;
-        }
-        let right = votes.iter().find(|(_, votes)| **votes * 2 > voters.len()).map(|(hash, _)| *hash);
-        let undecided = right.is_none() && votes.values().sum::<usize>() == voters.len();
-        let wrong = self.hashes.iter().filter(move |(_, hash)| right.is_some_and(|right| right != **hash));
-        let wrong: Vec<NodeId> = wrong.map(|(member, _)| *member).collect();
-        wrong.into_iter().chain(undecided.then_some(NodeId(0)))
+/// The members whose hashes differ from those of most `voters`; 0 if all voters have answered and
+/// there is no majority.
+pub(crate) fn different(hashes: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
+    for hash in voters.iter().filter_map(|voter| hashes.get(voter)) {
+        *votes.entry(*hash).or_default() += 1;
     }
+    let right = votes.iter().find(|(_, votes)| **votes * 2 > voters.len()).map(|(hash, _)| *hash);
+    let undecided = right.is_none() && votes.values().sum::<usize>() == voters.len();
+    let wrong = hashes.iter().filter(move |(_, hash)| right.is_some_and(|right| right != **hash));
+    wrong.map(|(member, _)| *member).chain(undecided.then_some(NodeId(0))).collect()
 }

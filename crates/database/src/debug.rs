@@ -181,6 +181,7 @@ fn auth_change(change: &AuthChange) -> impl Display + '_ {
             to.iter().try_for_each(|to| write!(f, " to {to}"))
         }
         AuthChange::Shards(ShardChange::Plan(plan)) => write!(f, "plan {} shards", plan.shards.len()),
+        AuthChange::Compared { at, sums } => write!(f, "{} shards compared at {at:?}", sums.len()),
         AuthChange::Shards(ShardChange::Settle(_)) => f.write_str("settle shards"),
         AuthChange::Decided(decided) if decided.is_outdated => {
             write!(f, "outdated {}", operation(&decided.operation))

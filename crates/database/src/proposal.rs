@@ -70,7 +70,9 @@ impl Change {
             Change::Member(_) => Level::ALARMS,
             Change::Auth(_, AuthChange::Membership(_) | AuthChange::Alarm(_)) => Level::CALLERS,
             Change::Auth(_, AuthChange::Votes(_)) => Level::OBSERVERS,
-            Change::Auth(_, AuthChange::Shards(_) | AuthChange::Decided(_)) => Level::SHARDS,
+            Change::Auth(_, AuthChange::Shards(_) | AuthChange::Decided(_) | AuthChange::Compared { .. }) => {
+                Level::SHARDS
+            }
             Change::Guarded(..) | Change::Auth(..) => Level::AUTH,
             Change::Membership(_) => Level::MEMBERS,
             Change::LeaseCheckpoint(_) => Level::LEASE_CHECKPOINTS,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
+use synod_protocols::consensus::raft::Index;
 use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};
@@ -99,13 +100,23 @@ pub enum AuthChange {
     Decided(Box<Decided>),
     /// Change which members vote.
     Votes(VoteChange),
+    /// This member's part in a [`ShardComparison`](crate::shard_map::ShardComparison).
+    Compared {
+        /// The entry that requested the comparison.
+        at: Index,
+        /// The ranks of shards, each with [`View::span_sum`](synod_storage::mvcc::View::span_sum).
+        sums: Vec<(u32, u64)>,
+    },
 }
 
 impl AuthChange {
     /// Whether it may change what some caller is permitted.
     pub(crate) fn may_change_rights(&self) -> bool {
-        use AuthChange::{Alarm, Decided, Login, Membership, Shards, Votes};
-        !matches!(self, Login { .. } | Membership(_) | Alarm(_) | Shards(_) | Decided(_) | Votes(_))
+        use AuthChange::{Alarm, Compared, Decided, Login, Membership, Shards, Votes};
+        !matches!(
+            self,
+            Login { .. } | Membership(_) | Alarm(_) | Shards(_) | Decided(_) | Votes(_) | Compared { .. }
+        )
     }
 }
 
@@ -128,6 +139,7 @@ variants!(AuthChange {
     15 => Shards(change),
     16 => Decided(decided),
     17 => Votes(change),
+    20 => Compared { at, sums },
 });
 
 impl AuthState {
@@ -146,6 +158,7 @@ impl AuthState {
             | AuthChange::Membership(_)
             | AuthChange::Alarm(_)
             | AuthChange::Votes(_)
+            | AuthChange::Compared { .. }
             | AuthChange::Shards(_)
             | AuthChange::Decided(_) => return Ok(None),
             AuthChange::Enable => return self.enable().map(|()| None),

@@ -6,11 +6,12 @@ use synod_machine::{NodeId, Output};
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Kv;
 
-use super::Replica;
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};
+use super::{Replica, expect_engine};
 use crate::auth::Caller;
 use crate::codec::Codec;
 use crate::routing::ToNode;
+use crate::shard_map::{META_COMPARISON, ShardComparison};
 use crate::{
     Attributes, Comparison, Done, Level, MemberChange, MemberList, MembershipAction, MembershipChange,
     MembershipRefusal, Node, Reply, VoteChange,
@@ -91,7 +92,32 @@ impl<K: Kv> Replica<K> {
     pub(super) fn change_cluster(&mut self, index: Index, origin: NodeId, change: MemberChange) {
         let (revision, compacted) = (self.store.revision(), self.store.compacted());
         let now = || Comparison { at: index, revision, compacted, hashes: BTreeMap::new() };
-        self.cluster.change(change, origin, &self.point.configuration.voters, now);
+        if self.is_divided() && change == MemberChange::Compare {
+            let shards = ShardComparison::new(index, self.shard_map());
+            self.store.set_meta(META_COMPARISON, Some(shards.to_bytes()));
+        }
+        // A member of a divided keyspace may have hashed a part of it.
+        if !(self.is_divided() && matches!(change, MemberChange::Compared { .. })) {
+            self.cluster.change(change, origin, &self.point.configuration.voters, now);
+        }
+        self.store_cluster();
+    }
+
+    /// Continues a comparison of a divided keyspace.
+    pub(super) fn compare_shards(&mut self, origin: NodeId, at: Index, sums: &[(u32, u64)]) -> Reply {
+        let stored = expect_engine(self.store.meta(META_COMPARISON));
+        if let Some(mut shards) = expect_engine(ShardComparison::decode_for(stored, at))
+            && let Some(comparison) = self.cluster.comparison.as_mut().filter(|it| it.at == at)
+        {
+            comparison.hashes.insert(origin, 0);
+            self.cluster.raise_corrupt(shards.add(origin, sums));
+            self.store.set_meta(META_COMPARISON, Some(shards.to_bytes()));
+            self.store_cluster();
+        }
+        Reply::Completed
+    }
+
+    fn store_cluster(&mut self) {
         // A removed member may raise its alarm again before it ends. Older programs keep that
         // alarm, and all replicas must have the same.
         if let Some(list) = self.list.as_ref().filter(|_| self.cluster.level >= Level::CALLERS) {

@@ -535,6 +535,7 @@ impl<K: Kv> Replica<K> {
                     Err(error) => Reply::Denied(error),
                 }
             }
+            Change::Auth(_, AuthChange::Compared { at, sums }) => self.compare_shards(origin, at, &sums),
             Change::Auth(caller, AuthChange::Votes(change)) => self.change_votes(index, &caller, change),
             Change::Auth(caller, change) => self.change_auth(&caller, change, &mut batch.applied),
             Change::LeaseCheckpoint(leases) => {

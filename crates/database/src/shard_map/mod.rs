@@ -9,6 +9,7 @@
 //! every key, and the shards name no members. From then on it is *divided*, for good.
 
 mod members;
+mod comparison;
 pub mod placement;
 mod plan;
 mod settlement;
@@ -25,6 +26,8 @@ use synod_storage::mvcc::{StoreError, View};
 
 use crate::codec::{decode_stored, record, variants};
 
+pub(crate) use comparison::META_COMPARISON;
+pub use comparison::ShardComparison;
 pub use plan::Plan;
 pub use settlement::{CopyProgress, Report, Settlement};
 pub use spans::SpanSet;

@@ -9,6 +9,8 @@
 //! Beside the regular comparisons there is one after each start of a member that finds keys, and
 //! after each change of the members: restores, forced starts and copies make replicas differ.
 //!
+//! In a divided keyspace each member counts and hashes the shards that it holds.
+//!
 //! A member with corrupt keys serves neither reads nor writes, and hands over leadership, since
 //! followers that lag get the leader's store. Its votes and its log are sound, so it stays in
 //! consensus.
@@ -16,6 +18,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_database::auth::{AuthChange, Caller};
 use synod_database::{Alarm, AlarmKind, ClusterState, Command, Comparison, Level, MemberChange};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{Operation, Revision};
@@ -92,8 +95,8 @@ pub async fn run(backend: MemberBackend) {
         {
             hashed = Some(comparison.at);
             let began = Instant::now();
-            if let Some(hash) = backend.hash_for(comparison).await {
-                backend.change(MemberChange::Compared { at: comparison.at, hash }).await;
+            if let Some(hashes) = backend.hash_for(comparison).await {
+                backend.propose_for_state(hashes).await;
             }
             hashing_time = began.elapsed();
         }
@@ -199,9 +202,13 @@ impl MemberBackend {
         }
     }
 
-    /// Proposes a change of the cluster's state. If it fails, the task will try again.
     async fn change(&self, change: MemberChange) {
-        match self.command(Command::Member(change)).await {
+        self.propose_for_state(Command::Member(change)).await;
+    }
+
+    /// Proposes a change of the cluster's state. If it fails, the task will try again.
+    async fn propose_for_state(&self, change: Command) {
+        match self.command(change.clone()).await {
             Ok(_) | Err(BackendError::Stopped) => {}
             Err(error) => {
                 tracing::debug!(?change, %error, "the change of the cluster's state was not accepted")
@@ -209,16 +216,22 @@ impl MemberBackend {
         }
     }
 
-    /// The hash of this member's keys as of the comparison; `None` if history was compacted since,
-    /// or the store cannot be read.
-    async fn hash_for(&self, comparison: &Comparison) -> Option<u64> {
-        let view = self.shared.held_view().ok().filter(|view| view.held.is_none())?.view;
-        let (revision, compacted) = (comparison.revision, comparison.compacted);
-        if view.compacted() != compacted {
+    /// The command with the hashes of this member's keys as of the comparison; `None` if history
+    /// was compacted since, or the store cannot be read.
+    async fn hash_for(&self, comparison: &Comparison) -> Option<Command> {
+        let held = self.shared.held_view().ok()?;
+        let (at, revision, compacted) = (comparison.at, comparison.revision, comparison.compacted);
+        if held.view.compacted() != compacted {
             return None;
         }
-        let hash = background::run("synod-compare", move || view.hash_kv(revision)).await;
-        hash.ok()??.ok().map(|hash| hash.hash)
+        let hash = move || {
+            if held.held.is_some() {
+                let sums = held.sums_for(at, compacted, revision)?;
+                return Some(Command::Auth(Caller::Member, AuthChange::Compared { at, sums }));
+            }
+            Some(Command::Member(MemberChange::Compared { at, hash: held.view.hash_kv(revision).ok()?.hash }))
+        };
+        background::run("synod-compare", hash).await.ok()??
     }
 }
 

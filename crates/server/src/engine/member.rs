@@ -29,7 +29,7 @@ use super::inputs::CoreInput;
 use super::lives::LivesFile;
 use super::members::Members;
 use super::requests::MemberBackend;
-use super::shards::{Reporter, Shards};
+use super::shards::{Reporter, Shards, answer_questions};
 use super::shared::{Shared, panic_text};
 use super::timed_kv::Engine;
 use super::watchdog::Watchdog;
@@ -248,6 +248,7 @@ impl Member {
         self.spawn_task("handling alarms", alarm_task::run(self.backend()), runtime);
         self.spawn_task("following the members", member_task::run(self.backend()), runtime);
         self.spawn_task("limiting the votes", votes::limit(self.backend()), runtime);
+        self.spawn_task("hashing shards", answer_questions(self.backend()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
         self.spawn_task("confirming the state", confirm_state(self.backend()), runtime);
         self.spawn_task("following the leader", leader_log::run(self.backend()), runtime);
@@ -368,6 +369,7 @@ fn start_transport(
     let deliver = move |delivery| {
         let input = match delivery {
             Delivery::Frame { from, bytes, .. } if admission.receive_progress(from, &bytes) => return,
+            Delivery::Frame { from, bytes, .. } if shared.shards.questions.receive(from, &bytes) => return,
             Delivery::Frame { from, bytes, permit } => match wire::decode_message(bytes) {
                 Some(message) => CoreInput::Frame { from: NodeId(from), message, permit },
                 None => {

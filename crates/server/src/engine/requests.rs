@@ -449,7 +449,12 @@ impl Backend for MemberBackend {
             return Ok(HashKv { revision: self.shared.revision(), ..hash });
         }
         let began = Instant::now();
-        let read = self.read(Consistency::Serializable, true, move |view| view.hash_kv(revision)).await?;
+        let read = match self.shared.held_view()? {
+            HeldView { view, held: None } => {
+                read_view(view, true, move |view| view.hash_kv(revision)).await?
+            }
+            _ => self.hash_all_shards(revision).await?,
+        };
         self.shared.metrics.hash_kv_seconds.observe(began.elapsed().as_secs_f64());
         let found = read.response;
         let hash = HashKv {

@@ -5,11 +5,13 @@
 //!
 //! - [`gather`]: reads of keys that this member's view lacks;
 //! - [`service`]: the list of shards, and plans;
+//! - [`sums`]: hashes over several members;
 //! - [`reporter`]: the published state, log lines and metrics.
 
 mod gather;
 mod reporter;
 mod service;
+mod sums;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +27,8 @@ use tokio::sync::watch;
 pub use self::gather::GatheredRange;
 pub use self::reporter::Reporter;
 use self::service::PastRevisions;
+use self::sums::Questions;
+pub use self::sums::answer_questions;
 use super::timed_kv::StoreView;
 
 /// The published state of the shards.
@@ -37,6 +41,7 @@ pub struct Shards {
     /// The reads of more than single keys that the replica gathers now.
     large_reads: AtomicUsize,
     pub past_revisions: PastRevisions,
+    pub questions: Questions,
 }
 
 /// A replica's state of the shards. Only the map is always up to date.

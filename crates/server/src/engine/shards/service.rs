@@ -14,7 +14,7 @@ use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision, StoreError};
 
 use super::HeldView;
 use crate::api::convert;
-use crate::backend::{BackendError, Consistency};
+use crate::backend::BackendError;
 use crate::engine::clients::ClientResponse;
 use crate::engine::requests::{MemberBackend, read_view};
 use crate::proto::shards as pb;
@@ -110,9 +110,6 @@ impl MemberBackend {
     }
 
     pub(in crate::engine) async fn propose_plan(&self, plan: Plan) -> Result<(), BackendError> {
-        // The first plan closes the way back to older programs even if it is refused later.
-        self.wait_for(Consistency::Linearizable).await?;
-        self.shared.auth.state().rights(&self.caller)?.all()?;
         let change = AuthChange::Shards(ShardChange::Plan(plan));
         match self.ask(Command::Auth(self.caller.clone(), change)).await {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
