@@ -304,6 +304,7 @@ impl Debug for Job {
             Job::AwaitCompaction { revision, .. } => write!(f, "await compaction {revision}"),
             Job::Snapshot { job, .. } => match ToReplica::of(self) {
                 Some(ToReplica::Tick { .. }) => f.write_str("shard tick"),
+                Some(ToReplica::Page { revision, .. }) => write!(f, "read a page at {revision}"),
                 Some(ToReplica::Receive { messages, .. }) => f.write_str(&describe(messages).0),
                 Some(ToReplica::Link { peer, up }) => {
                     write!(f, "{peer} is {}", if up { "up" } else { "down" })

@@ -8,8 +8,8 @@
 //! Until a plan leaves some member without some shard, the keyspace is *whole*: every member holds
 //! every key, and the shards name no members. From then on it is *divided*, for good.
 
-mod members;
 mod comparison;
+mod members;
 pub mod placement;
 mod plan;
 mod settlement;

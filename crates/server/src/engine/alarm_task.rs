@@ -86,6 +86,10 @@ pub async fn run(backend: MemberBackend) {
             // No client waits for the refusal.
             let _ = backend.claim_space(0).await;
         }
+        if backend.shared.shards.state().lacks_room {
+            // The copied keys may fit once they are written.
+            backend.measure_store().await;
+        }
         if has_no_space && backend.has_room(full_store).await {
             backend.change(MemberChange::Lower(own(AlarmKind::NoSpace))).await;
         }

@@ -304,9 +304,8 @@ impl Core {
                 );
                 (raft.committed, raft.applied) = (index.0, group.applied().0);
                 (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
-                let log = group.raft().log();
-                raft.kept_entries = (group.raft().last_index().0 + 1).saturating_sub(log.first().0);
-                raft.kept_bytes = log.bytes() as u64;
+                (raft.kept_entries, raft.kept_bytes) =
+                    (group.kept_entries(), group.raft().log().bytes() as u64);
             });
         }
     }

@@ -143,6 +143,7 @@ impl<K: Kv> Replica<K> {
 
     fn serve(&mut self, request: Request) -> Response {
         match request {
+            _ if self.is_corrupt(self.config.me) => Response::Lacking,
             Request::Page(request) => self.serve_page(request),
             Request::LeaseKeys { lease, span } => self.serve_lease_keys(lease, &span),
             Request::Result { entry, start, offset } => self.serve_result(entry, start, offset),

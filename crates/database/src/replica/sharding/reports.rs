@@ -64,7 +64,7 @@ impl<K: Kv> Replica<K> {
         members.rotate_left(spread);
         let lacks = |member| self.report_of(member).is_some_and(|report| !report.held.covers(&span));
         members.retain(|member| self.is_in_touch(*member));
-        members.sort_by_key(|member| lacks(*member));
+        members.sort_by_key(|member| (self.is_corrupt(*member), lacks(*member)));
         members
     }
 

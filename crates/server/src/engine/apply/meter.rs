@@ -131,6 +131,9 @@ impl Meter {
         if tally.passed_on > 0 {
             self.metrics.passed_on.inc_by(tally.passed_on);
         }
+        if tally.copied_bytes > 0 {
+            self.metrics.shard_copied_bytes.inc_by(tally.copied_bytes);
+        }
     }
 
     /// Whether the history of a compaction is being removed.

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use synod_database::held_keys_of;
-use synod_database::shard_map::{ShardMap, SpanSet};
+use synod_database::shard_map::{CopyProgress, ShardMap, SpanSet};
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{KeyRange, Operation, RangeRequest, Step, StoreError};
@@ -50,6 +50,10 @@ pub struct ShardsState {
     pub map: Arc<ShardMap>,
     /// The members from which this one has heard lately; empty while the keyspace is whole.
     pub in_touch: BTreeSet<NodeId>,
+    /// The copies that this member has begun.
+    pub copies: Vec<CopyProgress>,
+    /// Whether they wait, because the store is nearly full.
+    pub lacks_room: bool,
 }
 
 impl Shards {

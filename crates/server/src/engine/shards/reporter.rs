@@ -1,5 +1,5 @@
 //! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
-//! updates their metrics.
+//! updates their metrics. It suspends copies while the store is nearly full.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,9 +19,17 @@ use crate::metrics::signed;
 const EXAMINE_EVERY: Duration = Duration::from_millis(90);
 /// The characters of a key that a log line shows.
 const KEY_CHARACTERS_MAX: usize = 64;
+/// Copies stop at this share of the quota. At the quota itself, the alarm would stop the changes of
+/// the shards that the member holds already.
+const COPIES_STOP_AT_PERCENT: u64 = 95;
+/// Why copies are suspended.
+pub(super) const LACKS_ROOM: &str = "the store is too close to its quota; move the shard to another member, \
+    or make room: raise --quota-backend-bytes, or compact history and defragment";
 
 /// The state that was reported last.
 pub struct Reporter {
+    quota_bytes: u64,
+    lacks_room: bool,
     map: Arc<ShardMap>,
     examined_at: Instant,
     held: SpanSet,
@@ -33,8 +41,10 @@ pub struct Reporter {
 
 impl Reporter {
     /// Publishes the state of a replica that was just opened.
-    pub fn new(replica: &Replica<Engine>, shared: &Shared) -> Reporter {
+    pub fn new(replica: &Replica<Engine>, shared: &Shared, quota_bytes: u64) -> Reporter {
         let mut reporter = Reporter {
+            quota_bytes,
+            lacks_room: false,
             map: Arc::new(replica.shard_map().clone()),
             examined_at: Instant::now(),
             held: replica.held_keys().clone(),
@@ -47,10 +57,11 @@ impl Reporter {
     }
 
     /// Call this after each job, which began at `now`.
-    pub fn follow(&mut self, replica: &Replica<Engine>, shared: &Shared, now: Instant) {
+    pub fn follow(&mut self, replica: &mut Replica<Engine>, shared: &Shared, now: Instant) {
         let map = replica.shard_map();
         shared.shards.set_may_be_divided(map.is_divided());
-        if map.version != self.map.version {
+        let has_changed = map.version != self.map.version;
+        if has_changed {
             let was_moving = is_moving(&self.map);
             self.map = Arc::new(map.clone());
             if was_moving && !is_moving(map) && shared.raft_status().leader == Some(replica.node()) {
@@ -58,11 +69,27 @@ impl Reporter {
                 // A wrong copy would otherwise serve until the next regular comparison.
                 shared.alarms.compare_soon();
             }
-        } else if !map.is_divided() || now < self.examined_at + EXAMINE_EVERY {
-            return;
         }
-        self.examined_at = now;
-        self.examine(replica, shared);
+        if has_changed || (map.is_divided() && now >= self.examined_at + EXAMINE_EVERY) {
+            self.examined_at = now;
+            self.examine(replica, shared);
+        }
+        self.check_room(replica, shared);
+    }
+
+    fn check_room(&mut self, replica: &mut Replica<Engine>, shared: &Shared) {
+        let is_copying = !self.lacked.spans().is_empty();
+        let lacks_room = is_copying
+            && self.quota_bytes > 0
+            && shared.size_bytes() >= self.quota_bytes / 100 * COPIES_STOP_AT_PERCENT;
+        if std::mem::replace(&mut self.lacks_room, lacks_room) != lacks_room {
+            replica.suspend_copies(lacks_room);
+            if lacks_room {
+                tracing::warn!("this member stops copying shards: {LACKS_ROOM}");
+            } else if is_copying {
+                tracing::info!("this member has room again, and goes on copying shards");
+            }
+        }
     }
 
     fn examine(&mut self, replica: &Replica<Engine>, shared: &Shared) {
@@ -108,7 +135,8 @@ impl Reporter {
             self.held.clone_from(held);
             shared.publish(replica.revision(), replica.compacted());
         }
-        shared.shards.state.send_replace(Arc::new(ShardsState { map, in_touch }));
+        let (copies, lacks_room) = (replica.copy_progress(), self.lacks_room);
+        shared.shards.state.send_replace(Arc::new(ShardsState { map, in_touch, copies, lacks_room }));
     }
 }
 

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::{AuthChange, AuthError};
-use synod_database::shard_map::{Plan, ShardChange, ShardError, ShardMap};
+use synod_database::shard_map::{Plan, Shard, ShardChange, ShardError, ShardMap};
 use synod_database::{Command, Refusal, Reply};
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision, StoreError};
 
-use super::HeldView;
+use super::reporter::LACKS_ROOM;
+use super::{HeldView, ShardsState};
 use crate::api::convert;
 use crate::backend::BackendError;
 use crate::engine::clients::ClientResponse;
@@ -50,13 +51,14 @@ impl MemberBackend {
     ) -> Result<pb::ListResponse, BackendError> {
         self.wait_for(convert::consistency(request.serializable)).await?;
         let (shared, held) = (&self.shared, self.shared.held_view()?);
+        let me = NodeId(self.config.member_id);
         let (map, state) = (ShardMap::of(&*held.view)?, shared.shards.state());
         let all: BTreeSet<NodeId> = self.names().into_iter().map(|(id, _)| NodeId(id)).collect();
         let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
         let is_in_touch = |id: &&NodeId| {
             let is_linked = || links.get(&id.0).is_some_and(|link| link.up);
             let is_heard = if state.map.is_divided() { state.in_touch.contains(id) } else { is_linked() };
-            id.0 == self.config.member_id || is_heard
+            **id == me || is_heard
         };
         let shards = map.iter().map(|(span, shard)| {
             let (replicas, target) =
@@ -66,6 +68,7 @@ impl MemberBackend {
                 target: target.iter().map(|id| id.0).collect(),
                 in_touch: replicas.union(target).filter(is_in_touch).map(|id| id.0).collect(),
                 held: held.holds_span(&span),
+                copy: (!held.holds_span(&span) && shard.names(me)).then(|| describe_copy(&state, shard)),
                 start: span.start,
                 ..pb::Shard::default()
             }
@@ -118,6 +121,19 @@ impl MemberBackend {
             response => self.reply_of(response).map(drop),
         }
     }
+}
+
+/// The progress of a shard that this member shall hold, and lacks.
+fn describe_copy(state: &ShardsState, shard: &Shard) -> pb::Copy {
+    let progress = state.copies.iter().find(|copy| copy.start == shard.start);
+    let obstacle = if state.lacks_room {
+        LACKS_ROOM
+    } else if state.map.is_divided() && shard.replicas.is_disjoint(&state.in_touch) {
+        "no replica is in touch; start one"
+    } else {
+        ""
+    };
+    pb::Copy { copied_bytes: progress.map_or(0, |copy| copy.bytes), obstacle: obstacle.to_owned() }
 }
 
 /// Adds the figures of the held shards. `past` is a recent time with its revision.

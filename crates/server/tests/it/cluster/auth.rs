@@ -25,7 +25,7 @@ use tonic::{Code, Status};
 use super::support::*;
 
 /// Posts to the JSON gateway, and returns the first line of the response.
-async fn post(address: SocketAddr, token: Option<&str>, path: &str, body: &Value) -> Value {
+pub async fn post(address: SocketAddr, token: Option<&str>, path: &str, body: &Value) -> Value {
     let mut request = Request::post(format!("/v3/{path}")).header("host", "x");
     if let Some(token) = token {
         request = request.header("authorization", token);
@@ -53,7 +53,7 @@ fn error(response: &Value) -> &str {
     response["error"].as_str().or(stream_error).or(watch_error).unwrap_or("")
 }
 
-async fn log_in(address: SocketAddr, name: &str, password: &str) -> String {
+pub async fn log_in(address: SocketAddr, name: &str, password: &str) -> String {
     let body = json!({ "name": name, "password": password });
     let response = post(address, None, "auth/authenticate", &body).await;
     response["token"].as_str().unwrap_or_else(|| panic!("no token for {name}: {response}")).to_owned()
@@ -218,7 +218,7 @@ async fn each_method_is_for_whom_it_is() {
     assert_eq!(untested, [""; 0], "these methods need a row with their permissions");
 }
 
-fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {
+pub fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     let token: MetadataValue<Ascii> = token.parse().unwrap();
     request.metadata_mut().insert("token", token);
@@ -310,7 +310,7 @@ async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
 }
 
 /// Adds the users once all members are known to read such changes.
-async fn add_users_to_all(cluster: &Cluster) {
+pub async fn add_users_to_all(cluster: &Cluster) {
     let address = cluster.address(0);
     wait_for("members that know each other's version", async || {
         let add = json!({ "name": "first", "options": { "no_password": true } });

@@ -10,6 +10,7 @@ mod lives;
 mod members;
 mod metrics;
 mod observers;
+mod shards;
 mod stalls;
 pub mod support;
 
