@@ -12,6 +12,7 @@ import { count, duration, number } from "../lib/words.js";
  *   index: number } | null }} Silence
  * @typedef {{ id: string, name: string, role: string, status: Status | null, reason: string | null,
  *   silence: Silence | null, sync_ms: number | null, clients: number | null,
+ *   shards: {all: number, held: number, copying: number} | null,
  *   links: Link[] | null }} Member
  * @typedef {{ request: string, key: string | null, ms: number, ago_ms: number, outcome: string,
  *   reason: string,

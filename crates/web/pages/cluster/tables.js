@@ -22,10 +22,13 @@ export function memberTable(members, isRoot) {
     ["Log", "n", (_, { behind }) => (behind ? figure(`${number(behind)} behind`) : h("span", { class: "unit" }, "up to date"))],
     ["Disk sync, p99", "n root", ({ sync_ms }) => (sync_ms === null ? absent() : figure(time(sync_ms)))],
     ["Store", "n wide", (_, status) => figure(bytes(status.bytes))],
+    ["Shards", "n root", ({ shards }) =>
+      (shards ? `${number(shards.held)} of ${number(shards.all)}${shards.copying ? `, copying ${number(shards.copying)}` : ""}` : absent())],
     ["Connections", "n wide root", ({ clients }) => (clients === null ? absent() : number(clients))],
     ["Term", "n wide", (_, { term }) => number(term)],
   ];
-  const columns = all.filter(([, kind]) => isRoot || !kind.includes("root"));
+  const isDivided = members.some(({ shards }) => shards);
+  const columns = all.filter(([title, kind]) => (isRoot || !kind.includes("root")) && (isDivided || title !== "Shards"));
   const row = (/** @type {Member} */ member) => {
     const { status, role, name } = member;
     const who = [roleIcon(role), h("a", { href: pageOf(member, members) }, name)];

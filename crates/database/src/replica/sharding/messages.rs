@@ -4,7 +4,8 @@ use bytes::Bytes;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
-    CopyCursor, Event, EventCursor, EventKind, EventPage, KeyRange, KeyValue, LeaseId, RangeResponse, Revision,
+    CopyCursor, Event, EventCursor, EventKind, EventPage, KeyRange, KeyValue, LeaseId, RangeResponse,
+    Revision,
 };
 
 use crate::codec::{Codec, record, variants};

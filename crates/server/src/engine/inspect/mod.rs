@@ -129,6 +129,7 @@ impl MemberBackend {
                 "quota_bytes": self.config.quota_bytes,
                 "alarms": alarms.collect::<Value>(),
             },
+            "shards": self.count_shards(),
             "leases": log.map(|log| log.leases),
             "watches": {
                 "streams": metrics.watch_streams.get(),
@@ -147,6 +148,14 @@ impl MemberBackend {
         let members = self.shared.members.state().all(&self.config).into_iter();
         let name = |id, name: String| if name.is_empty() { self.config.name_of(id) } else { name };
         members.map(|member| (member.id, name(member.id, member.name))).collect()
+    }
+
+    /// `None` while the keyspace is whole.
+    fn count_shards(&self) -> Option<Value> {
+        let (map, metrics) = (&self.shared.shards.state().map, &self.shared.metrics);
+        let replicas = |state| metrics.shard_replicas.get_or_create(&[("state", state)]).get();
+        let (held, copying) = (replicas("held"), replicas("copying"));
+        map.is_divided().then(|| json!({ "all": map.shards.len(), "held": held, "copying": copying }))
     }
 
     fn describe_links(&self, name: &dyn Fn(u64) -> String) -> Value {

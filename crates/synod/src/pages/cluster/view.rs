@@ -81,6 +81,7 @@ impl View<'_> {
             "silence": self.history.silence(id, self.now),
             "sync_ms": details["disk"]["sync_p99_ms"],
             "clients": details["clients"]["connections"],
+            "shards": details["shards"],
             "links": details["links"],
         })
     }
