@@ -84,7 +84,7 @@ fn the_keyspace_is_not_divided_in_vain() {
     let mut whole = survey(WHOLE, &[]);
     let mut split = Proposal::new(&whole);
     split.split(["c", "m"].map(Bytes::from).into()).expect("valid keys");
-    assert_eq!(targets(&split), [[]; 3]);
+    assert_eq!(targets(&split), [[0; 0]; 3]);
     assert_eq!(
         split.text(),
         "A new shard 2 will begin at c, on all members.\nShard 3 begins at m already.\nNothing has to be copied."
