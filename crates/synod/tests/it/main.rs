@@ -7,3 +7,4 @@ mod pages;
 mod process;
 mod serving;
 mod setups;
+mod shards;

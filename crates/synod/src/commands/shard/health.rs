@@ -1,13 +1,11 @@
 //! The part of `synod status` that is about the copies of a divided keyspace.
 
-use synod_server::proto::etcdserverpb::Member;
-use synod_server::proto::shards::Shard;
+use synod_server::proto::shards::{ListResponse, Shard};
 
 use super::carry_out::first_obstacle;
-use super::survey::{self, Survey};
+use super::survey::{Peer, Survey};
 use super::words::{self, counted, grouped, listed, verb};
-use crate::client::{Client, Options};
-use crate::commands::status::report::Verdict;
+use crate::commands::status::report::{MemberStatus, Verdict};
 
 /// A log with more entries is remarked on, if a shard that lacks replicas keeps it from shrinking.
 const LOG_ENTRIES_NOTABLE: u64 = 10_000;
@@ -23,17 +21,16 @@ pub struct Health {
 }
 
 impl Health {
-    /// Asks the members that are known to answer. `None` if the keyspace is whole, or if the
-    /// server says nothing about shards.
-    pub async fn ask(options: &Options, answering: Vec<Member>, silent: Vec<Member>) -> Option<Health> {
-        let first = Client::with_endpoints(options, &answering.first()?.client_ur_ls).ok()?;
-        let map = survey::list(&first, None).await.ok().filter(|map| map.divided)?;
-        let mut peers = survey::ask_each(options, answering, None).await;
-        peers.extend(silent.into_iter().map(|member| survey::Peer { member, answer: Err(String::new()) }));
-        Some(Health::of(&Survey::new(map, peers)))
+    /// The state according to one member's map. `None` if the keyspace is whole.
+    pub fn new(map: ListResponse, members: &[MemberStatus]) -> Option<Health> {
+        let peer = |status: &MemberStatus| Peer {
+            member: status.member.clone(),
+            answer: status.answer.as_ref().map(|_| ListResponse::default()).map_err(String::clone),
+        };
+        map.divided.then(|| Health::of(&Survey::new(map, members.iter().map(peer).collect())))
     }
 
-    pub fn of(survey: &Survey) -> Health {
+    pub(super) fn of(survey: &Survey) -> Health {
         let shards = &survey.map.shards;
         let copies = survey.map.copies as usize;
         let ranks = |is: &dyn Fn(usize, &Shard) -> bool| -> Vec<usize> {
@@ -73,11 +70,8 @@ impl Health {
             Some(_) if !short.is_empty() => Verdict::Degraded,
             Some(_) => Verdict::Healthy,
         };
-        let entries =
-            survey.peers.iter().filter_map(|peer| Some(peer.answer.as_ref().ok()?.log_entries)).max();
-        if let Some(entries) =
-            entries.filter(|entries| losses_allowed.is_none() && *entries > LOG_ENTRIES_NOTABLE)
-        {
+        let entries = survey.map.log_entries;
+        if losses_allowed.is_none() && entries > LOG_ENTRIES_NOTABLE {
             text += &format!(
                 " The log is held back for the missing replicas: it has {} entries.",
                 grouped(entries)

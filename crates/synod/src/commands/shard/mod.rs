@@ -20,7 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Subcommand;
 use synod_server::backend::shard_map::placement;
-use synod_server::proto::shards::{CutRequest, Shard};
+use synod_server::proto::shards::{CutRequest, ReplicasRequest, Shard};
 
 use super::{Context, block_on};
 use crate::client::{self, Client, Options, Repeat};
@@ -299,7 +299,7 @@ async fn cut_large_shards(
 /// Moves the shards of a member to the others, before it is removed. A member that is down keeps
 /// its place in the map, because it may have the only copy of a shard, and nothing can wait for it.
 pub async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
-    match survey::list(&Client::new(options)?, None).await {
+    match call!(Client::new(options)?, Allowed, shards.replicas(ReplicasRequest {})).await {
         Ok(map) if map.divided => {}
         Err(failure) if failure.exit == Exit::Unreachable => return Err(failure),
         // The keyspace is whole, or the server has no shards.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures_util::future::join_all;
 use synod_server::proto::etcdserverpb::{Member, MemberListRequest, StatusRequest};
-use synod_server::proto::shards::{ListRequest, ListResponse, ReplicasRequest, Shard};
+use synod_server::proto::shards::{ListRequest, ListResponse, Shard};
 
 use super::words::counted;
 use crate::client::{self, Client, Options, Repeat};
@@ -48,11 +48,11 @@ impl Survey {
     pub async fn take(options: &Options, freshness: Freshness) -> Result<Survey, Failure> {
         let client = Client::new(options)?;
         let serializable = freshness == Freshness::Any;
-        let map = list(&client, Some(ListRequest { serializable, without_sizes: true })).await?;
+        let map = list(&client, ListRequest { serializable, without_sizes: true }).await?;
         let request = MemberListRequest { linearizable: !serializable };
         let members = call!(client, Allowed, cluster.member_list(request)).await?.members;
         let request = ListRequest { serializable, without_sizes: false };
-        Ok(Survey::new(map, ask_each(options, members, Some(request)).await))
+        Ok(Survey::new(map, ask_each(options, members, request).await))
     }
 
     pub fn new(map: ListResponse, mut peers: Vec<Peer>) -> Survey {
@@ -197,14 +197,10 @@ fn range(map: &ListResponse, rank: usize) -> (Bytes, Bytes) {
     (start(rank), start(rank + 1))
 }
 
-/// A member's map. Without a request it has neither keys nor figures, and needs no login.
-pub async fn list(client: &Client, request: Option<ListRequest>) -> Result<ListResponse, Failure> {
+/// The map of the first endpoint that answers.
+async fn list(client: &Client, request: ListRequest) -> Result<ListResponse, Failure> {
     let send = async |channel| {
-        let answer = match request {
-            Some(request) => client::shards(channel).list(request).await,
-            None => client::shards(channel).replicas(ReplicasRequest {}).await,
-        };
-        answer.map_err(|status| match status.code() {
+        client::shards(channel).list(request).await.map_err(|status| match status.code() {
             tonic::Code::Unimplemented => tonic::Status::unimplemented(
                 "this server has no shards: expected a member of Synod in a version that has them",
             ),
@@ -219,13 +215,12 @@ pub async fn list(client: &Client, request: Option<ListRequest>) -> Result<ListR
 }
 
 /// Asks all members at once, each at its own client URLs.
-pub async fn ask_each(options: &Options, members: Vec<Member>, request: Option<ListRequest>) -> Vec<Peer> {
+async fn ask_each(options: &Options, members: Vec<Member>, request: ListRequest) -> Vec<Peer> {
     let ask = async |member: &Member| {
         if member.client_ur_ls.is_empty() {
             return Err(Failure::unreachable("not started yet"));
         }
-        let request =
-            request.map(|of| ListRequest { serializable: of.serializable || member.is_learner, ..of });
+        let request = ListRequest { serializable: request.serializable || member.is_learner, ..request };
         let answer = list(&Client::with_endpoints(options, &member.client_ur_ls)?, request).await?;
         let is_own = answer.member_id == member.id;
         is_own.then_some(answer).ok_or_else(|| Failure::refused("another member answers at its client URL"))
