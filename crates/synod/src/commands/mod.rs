@@ -41,7 +41,7 @@ mod put;
 mod role;
 mod serve;
 mod session;
-mod shard;
+pub mod shard;
 mod snapshot;
 pub mod status;
 mod txn;

@@ -6,6 +6,7 @@ use super::carry_out::first_obstacle;
 use super::survey::{Peer, Survey};
 use super::words::{self, counted, grouped, listed, verb};
 use crate::commands::status::report::{MemberStatus, Verdict};
+use crate::format::json::Object;
 
 /// A log with more entries is remarked on, if a shard that lacks replicas keeps it from shrinking.
 const LOG_ENTRIES_NOTABLE: u64 = 10_000;
@@ -18,6 +19,8 @@ pub struct Health {
     pub losses_allowed: Option<usize>,
     /// Sentences, each with a space before it.
     pub text: String,
+    count: usize,
+    copies: u32,
 }
 
 impl Health {
@@ -77,7 +80,14 @@ impl Health {
                 grouped(entries)
             );
         }
-        Health { verdict, losses_allowed, text: text + &copying(survey) + &advice(survey) }
+        let text = text + &copying(survey) + &advice(survey);
+        Health { verdict, losses_allowed, text, count: shards.len(), copies: survey.map.copies }
+    }
+
+    pub fn to_json(&self) -> String {
+        let allowed = self.losses_allowed.map_or("null".into(), |count| count.to_string());
+        let sizes = Object::new().number("count", self.count as u64).number("copies", self.copies);
+        sizes.raw("losses_allowed", &allowed).finish()
     }
 }
 

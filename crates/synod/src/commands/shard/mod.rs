@@ -296,8 +296,8 @@ async fn cut_large_shards(
     Ok(())
 }
 
-/// Moves the shards of a member to the others, before it is removed. A member that is down keeps
-/// its place in the map, because it may have the only copy of a shard, and nothing can wait for it.
+/// Moves the shards of a member to the others, before it is removed. So no shard lacks a copy for
+/// a moment. The cluster replaces the copies of a member that is down by itself, after the removal.
 pub async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
     match call!(Client::new(options)?, Allowed, shards.replicas(ReplicasRequest {})).await {
         Ok(map) if map.divided => {}
@@ -313,7 +313,7 @@ pub async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
     }
     let shards = words::counted(count, "shard");
     if survey.answer(member).is_none() {
-        note!("{name} holds {shards} and does not answer. After its removal, run `synod shard rebalance`.");
+        note!("{name} holds {shards} and does not answer. The cluster will copy them from other members.");
         return Ok(());
     }
     let moved = async {

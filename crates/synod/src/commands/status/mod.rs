@@ -10,7 +10,9 @@ use std::io::Write as _;
 use futures_util::future::join_all;
 use synod_server::proto::etcdserverpb::{Member, StatusRequest, StatusResponse};
 use synod_server::proto::observers::{ListRequest, ListResponse};
+use synod_server::proto::shards::ReplicasRequest;
 
+use super::shard::health::Health;
 use super::{Context, block_on};
 use crate::client::{Client, Options};
 use crate::failure::{Exit, Failure};
@@ -45,7 +47,14 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             call!(Client::new(&options)?, Allowed, observers.member_list(request)).await?;
         members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
         let status = async |member| MemberStatus { answer: ask(&options, &member).await, member };
-        Ok(Report { members: join_all(members.into_iter().map(status)).await, observers })
+        let mut report = Report::new(join_all(members.into_iter().map(status)).await, observers);
+        if let Some(informant) = report.informant() {
+            let client = Client::with_endpoints(&options, &informant.client_ur_ls)?;
+            // etcd and earlier versions have no such method.
+            let map = call!(client, Allowed, shards.replicas(ReplicasRequest {})).await;
+            report.shards = map.ok().and_then(|map| Health::new(map, &report.members));
+        }
+        Ok(report)
     })?;
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
     match context.printer().format {

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use synod_server::api::errors::NO_LEADER;
 use synod_server::proto::etcdserverpb::{Member, StatusResponse};
 
+use crate::commands::shard::health::Health;
 use crate::failure::Exit;
 use crate::format::cluster::size;
 use crate::format::json::{self, Object};
@@ -39,16 +40,18 @@ pub struct Report {
     pub members: Vec<MemberStatus>,
     /// The ids of the members that have no vote and are no learners.
     pub observers: Vec<u64>,
+    /// Present if the keyspace is divided.
+    pub shards: Option<Health>,
 }
 
-/// The cluster's health.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The cluster's health, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     /// Every member answers, one leads, and there is no alarm.
     Healthy,
-    /// The cluster serves, but a member is missing, stalled or cut off from the leader.
+    /// The cluster serves, but a member or a copy is missing, or a member is stalled or cut off.
     Degraded,
-    /// The cluster cannot serve, or a member has an alarm.
+    /// The cluster or one of its shards cannot serve, or a member has an alarm.
     Unhealthy,
 }
 
@@ -63,7 +66,20 @@ impl Verdict {
 }
 
 impl Report {
+    pub fn new(members: Vec<MemberStatus>, observers: Vec<u64>) -> Report {
+        Report { members, observers, shards: None }
+    }
+
+    /// The member to ask for the shard map: the one that has applied most.
+    pub fn informant(&self) -> Option<&Member> {
+        self.answering().max_by_key(|(_, status)| status.raft_applied_index).map(|(member, _)| member)
+    }
+
     pub fn verdict(&self) -> Verdict {
+        self.verdict_on_members().max(self.shards.as_ref().map_or(Verdict::Healthy, |shards| shards.verdict))
+    }
+
+    fn verdict_on_members(&self) -> Verdict {
         if self.failures_allowed().is_none() || self.leader().is_none() || !self.alarms().is_empty() {
             Verdict::Unhealthy
         } else if self.members.iter().any(|member| !self.is_working(member)) {
@@ -92,8 +108,11 @@ impl Report {
         let (verdict, counted) = (self.verdict(), self.counted());
         let (heading, standing) = match (self.failures_allowed(), self.leader()) {
             (Some(allowed), Some(leader)) => {
-                let has_alarm = verdict == Verdict::Unhealthy;
-                let heading = if has_alarm { "an alarm is raised".into() } else { self.may_fail(allowed) };
+                let heading = match (self.verdict_on_members(), verdict) {
+                    (Verdict::Unhealthy, _) => "an alarm is raised".into(),
+                    (_, Verdict::Unhealthy) => "a shard has too few replicas".into(),
+                    _ => self.may_fail(allowed),
+                };
                 (heading, format!("and {} leads", self.name_of(leader)))
             }
             (Some(_), None) => ("no member leads".into(), self.cause()),
@@ -139,6 +158,9 @@ impl Report {
             };
             return format!("{} vote, {allowed} of them may fail", self.voters().count());
         }
+        // Every member votes here, so the shards may be the tighter limit.
+        let of_shards = self.shards.as_ref().map(|shards| shards.losses_allowed.unwrap_or(0));
+        let allowed = allowed.min(of_shards.unwrap_or(allowed));
         let more = if self.members.iter().all(|member| self.is_working(member)) { "" } else { "more " };
         match allowed {
             0 => format!("no {more}member may fail"),
@@ -147,11 +169,13 @@ impl Report {
         }
     }
 
-    /// Sentences about single members and alarms, each with a space before it.
+    /// Sentences about shards, single members and alarms, each with a space before it.
     fn complaints(&self) -> String {
         let cut_off = self.members.iter().filter(|member| self.is_cut_off(member));
         let cut_off = cut_off.map(|member| format!(" {} knows no leader.", name(&member.member)));
-        let members: String = self.members.iter().filter_map(MemberStatus::stalled).chain(cut_off).collect();
+        let stalled = self.members.iter().filter_map(MemberStatus::stalled);
+        let shards = self.shards.iter().map(|shards| shards.text.clone());
+        let members: String = shards.chain(stalled).chain(cut_off).collect();
         match self.alarms() {
             alarms if alarms.is_empty() => members,
             alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
@@ -179,6 +203,7 @@ impl Report {
             .number_always("voters", self.voters().count() as u64)
             .number_always("answering", self.answering().count() as u64)
             .raw("failures_allowed", &allowed)
+            .object("shards", self.shards.as_ref().map(Health::to_json))
             .raw("members", &json::list(self.members.iter().map(|member| self.member_json(member))))
             .finish()
     }
@@ -301,6 +326,7 @@ pub fn name(member: &Member) -> String {
 mod tests {
     use super::*;
     use synod_server::proto::etcdserverpb::ResponseHeader;
+    use synod_server::proto::shards::{ListResponse, Shard};
 
     fn member(id: u64, answer: Result<StatusResponse, String>) -> MemberStatus {
         let member = Member {
@@ -331,7 +357,7 @@ mod tests {
 
     fn three(answers: [Result<StatusResponse, String>; 3]) -> Report {
         let members = answers.into_iter().zip(1..).map(|(answer, id)| member(id, answer)).collect();
-        Report { members, observers: Vec::new() }
+        Report::new(members, Vec::new())
     }
 
     // Guarantee (observers): `synod status` counts only voters when it says how many may fail.
@@ -339,10 +365,7 @@ mod tests {
     fn observers_count_for_no_majority() {
         let nine = |down: &[u64]| {
             let answer = |id| if down.contains(&id) { silent() } else { status(id, 1) };
-            Report {
-                members: (1..=9).map(|id| member(id, answer(id))).collect(),
-                observers: vec![6, 7, 8, 9],
-            }
+            Report::new((1..=9).map(|id| member(id, answer(id))).collect(), vec![6, 7, 8, 9])
         };
         for (down, sentence) in [
             (&[][..], "Healthy: 9 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
@@ -394,6 +417,22 @@ mod tests {
             assert_eq!(report.sentence(), sentence);
             assert_eq!(report.verdict().exit(), exit, "{sentence}");
         }
+    }
+
+    #[test]
+    fn a_shard_without_its_replicas_decides_the_verdict() {
+        let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+        let shard = Shard { replicas: vec![3], target: vec![3], ..Shard::default() };
+        let map = ListResponse { divided: true, copies: 1, shards: vec![shard], ..ListResponse::default() };
+        report.shards = Health::new(map.clone(), &report.members);
+        assert_eq!(
+            report.sentence(),
+            "Healthy: 3 of 3 members answer, n1 leads; no member may fail. Each key has 1 copy; none may be lost."
+        );
+        report.members[2].answer = silent();
+        report.shards = Health::new(map, &report.members);
+        assert_eq!(report.heading_and_text().0, "Unhealthy: a shard has too few replicas");
+        assert!(report.to_json().contains(r#""shards":{"count":1,"copies":1,"losses_allowed":null}"#));
     }
 
     #[test]

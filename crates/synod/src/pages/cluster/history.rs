@@ -240,7 +240,7 @@ mod tests {
         });
         Round {
             at: start + Duration::from_secs(seconds),
-            report: Report { members: members.iter().zip(1..).map(member).collect(), observers: Vec::new() },
+            report: Report::new(members.iter().zip(1..).map(member).collect(), Vec::new()),
             details: details.collect(),
             is_for_root: true,
         }

@@ -9,9 +9,11 @@ use serde_json::Value;
 use synod_server::proto::etcdserverpb::{Member, StatusRequest, StatusResponse};
 use synod_server::proto::inspect::MemberRequest;
 use synod_server::proto::inspect::inspect_client::InspectClient;
-use tokio::time::{sleep, timeout_at};
+use synod_server::proto::shards::ReplicasRequest;
+use tokio::time::{sleep, timeout, timeout_at};
 
 use crate::client::{self, Channel};
+use crate::commands::shard::health::Health;
 use crate::commands::status::report::{MemberStatus, Report};
 use crate::pages::errors::reason;
 use crate::pages::login::Visitor;
@@ -43,7 +45,12 @@ impl Round {
             details.extend(detail.map(|detail| (member.id, detail)));
             statuses.push(MemberStatus { member, answer });
         }
-        let report = Report { members: statuses, observers: members.observers() };
+        let mut report = Report::new(statuses, members.observers());
+        if let Some(informant) = report.informant() {
+            let mut client = client::shards(members.connections.to(informant, &None));
+            let map = timeout(ANSWER_TIME_MAX, client.replicas(ReplicasRequest {})).await;
+            report.shards = map.ok().and_then(|map| Health::new(map.ok()?.into_inner(), &report.members));
+        }
         Round { at, report, details, is_for_root: visitor.is_root }
     }
 
