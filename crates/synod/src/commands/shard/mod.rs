@@ -319,7 +319,7 @@ pub async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
     let moved = async {
         let mut proposal = Proposal::new(&survey);
         let members = proposal.choose_heirs(member)?;
-        proposal.spread(&members, None);
+        proposal.spread(&members, survey::leader(options).await);
         proposal.check()?;
         note!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text());
         watch(options, submit(options, &proposal).await?, PATIENCE).await
