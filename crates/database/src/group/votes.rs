@@ -1,5 +1,5 @@
-//! The leader's care for the [votes](crate::votes): it gives those of silent members, and free ones,
-//! to observers.
+//! The leader's care for the [votes](crate::votes): it gives those of silent members, and free
+//! ones, to observers.
 //!
 //! A new leader counts silence from its election, because it cannot know whom the last one heard.
 //! So it may replace a voter late, but never early. One vote moves at a time, and each move names

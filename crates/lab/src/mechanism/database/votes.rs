@@ -92,7 +92,7 @@ impl Driver {
     }
 }
 
-/// The index of an entry that gives an observer a vote, the version that it names, and the observer.
+/// The index of an entry that gives an observer a vote, the version in it, and the observer.
 fn move_of(entry: &Entry) -> Option<(Index, Index, NodeId)> {
     let bytes = command_of(entry).filter(|bytes| Envelope::peek_level(bytes) == Level::OBSERVERS)?;
     match Envelope::decode(bytes.clone())?.change {

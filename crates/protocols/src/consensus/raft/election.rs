@@ -6,6 +6,8 @@
 //! drawn evenly from the configured range, as in the paper, but needs only about one timer per
 //! election time.
 //!
+//! **A learner forgets a silent leader** after `election_most`, although it starts no election.
+//!
 //! **Term and vote are written before any message of the new term is sent.** The paper requires
 //! this for answers. Here the messages wait for the write while the node goes on, and a candidate's
 //! requests wait as well. If they left earlier, a crash could lose the end of the log that they
