@@ -105,6 +105,8 @@ pub(crate) struct Status {
     pub unavailable: Vec<(Span, (u8, u8))>,
     /// A known bug: the leader takes decisions unchecked.
     pub skips_validation: bool,
+    /// A known bug: the leader's check of decisions ignores changes of users.
+    pub ignores_users: bool,
 }
 
 variants!(ToReplica {
@@ -121,7 +123,7 @@ variants!(ToNode {
     7 => Observers { version, observers },
     20 => Awaits(index),
 });
-record!(Status { tick, divided, truncation, log_bytes_max, unavailable, skips_validation });
+record!(Status { tick, divided, truncation, log_bytes_max, unavailable, skips_validation, ignores_users });
 
 impl ToReplica {
     pub fn into_job(self) -> Job {

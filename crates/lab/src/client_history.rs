@@ -110,6 +110,11 @@ impl ClientHistory {
         }
     }
 
+    /// Replaces the initial value.
+    pub(crate) fn set_initial(&mut self, initial: Datum) {
+        self.initial = Some(initial);
+    }
+
     /// Starts recording.
     pub fn keep(&mut self) {
         self.is_kept = true;

@@ -88,9 +88,13 @@ impl Group {
             return true;
         }
         let (log, last) = (self.raft.log(), self.raft.last_index());
+        let ignores_users = self.divided.as_ref().is_some_and(|status| status.ignores_users);
         // Another copy of this proposal either had no effect, or makes this one void.
-        let conflicts =
-            |other: &Envelope| other.name() != name && decided.conflicts_with(caller, &other.change);
+        let conflicts = |other: &Envelope| {
+            other.name() != name
+                && decided.conflicts_with(caller, &other.change)
+                && !(ignores_users && other.change.operation().is_none())
+        };
         (log.base().index..=last).contains(&decided.read_at)
             && last.0 - decided.read_at.0 <= CHECKED_ENTRIES_MAX
             && !earlier.iter().any(conflicts)

@@ -26,6 +26,7 @@ const CELL_CHARS: usize = 34;
 const GROUPS: &[(&str, &str)] = &[
     ("client.", "clients"),
     ("store.", "store"),
+    ("shards.", "shards"),
     ("watch.", "watches"),
     ("lease.", "leases"),
     ("note.lease ", "leases"),

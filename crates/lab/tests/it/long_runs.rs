@@ -7,11 +7,11 @@ use synod_lab::mechanism::database::DatabaseEntry;
 use synod_sim::Run;
 
 const DATABASE: &dyn Entry = &DatabaseEntry;
-/// A seed with three nodes and many kinds of faults.
+/// A seed with many kinds of faults.
 const SEED: u64 = 3;
 
 fn run(length: &str) -> Run {
-    let settings: Settings = DATABASE.settings().with(&[("length", length)]);
+    let settings: Settings = DATABASE.settings().with(&[("length", length), ("nodes", "3")]);
     DATABASE.run(DATABASE.plan(SEED, &settings), &settings).expect("a drawn plan can be run")
 }
 

@@ -93,6 +93,12 @@ impl<K: Kv> Replica<K> {
         !self.sharding.holdings.dropped.spans().is_empty()
     }
 
+    /// The last entry that is durable in the store, and the keys that this member held there.
+    pub fn persisted_keys(&self) -> (Index, &SpanSet) {
+        let (index, held) = &self.sharding.holdings.persisted;
+        (*index, held)
+    }
+
     pub(super) fn load_holdings(&mut self) -> Result<(), StoreError> {
         let held = decode_stored(self.store.meta(META_HELD)?, "held keys")?.unwrap_or_else(SpanSet::all);
         let holdings = &mut self.sharding.holdings;

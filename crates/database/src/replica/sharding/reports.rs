@@ -160,6 +160,7 @@ impl<K: Kv> Replica<K> {
             log_bytes_max: self.sharding.config.log_bytes_max as u64,
             unavailable: unavailable.collect(),
             skips_validation: self.sharding.has(ShardFlaw::DecisionUnchecked),
+            ignores_users: self.sharding.has(ShardFlaw::DecisionKeepsPermission),
         };
         if self.sharding.status.as_ref() != Some(&status) {
             out.done(ToNode::Status(status.clone()).into_done());

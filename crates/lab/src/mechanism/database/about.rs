@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::properties::PROPERTIES;
-use super::{LENGTH, planted};
+use super::shards::{COPIES_MAX, SHARDS_MAX};
+use super::{COPIES, LENGTH, SHARDS, planted};
 use crate::entry::{About, Family, Figure, Parameter};
 
 pub(super) static ABOUT: About = About {
@@ -22,13 +23,21 @@ pub(super) static ABOUT: About = About {
         "voters that are lost for good, one after the other, while observers are left",
         "a forced new cluster, and a restore, while old members keep running",
         "permissions that are granted and revoked meanwhile",
+        "shards that are split, merged and moved meanwhile, and the loss of one copy at a time",
     ],
     parameters: &[
+        Parameter::integer("nodes", 3, 1..=9, "Nodes of the cluster; a hunt draws 1 to 9 if it is not set."),
         Parameter::integer(
-            "nodes",
-            3,
-            1..=9,
-            "Nodes of the cluster; a hunt draws 1, 3, 5 or 7 if it is not set.",
+            SHARDS,
+            0,
+            0..=SHARDS_MAX,
+            "The most shards, or 0 for a whole keyspace; a hunt draws both kinds if it is not set.",
+        ),
+        Parameter::integer(
+            COPIES,
+            2,
+            1..=COPIES_MAX,
+            "The least number of copies of a shard; it is drawn if it is not set.",
         ),
         Parameter::duration(
             LENGTH,
@@ -69,6 +78,13 @@ pub(super) static ABOUT: About = About {
         "start.restored",
         "peers.members refused",
         "peers.rosters learned",
+        "shards.keyspaces divided",
+        "shards.splits",
+        "shards.merges",
+        "shards.moves",
+        "shards.changes of copies",
+        "shards.repairs",
+        "note.decision outdated",
         "users.changes",
         "users.requests denied",
         "votes.moved to an observer",

@@ -14,6 +14,7 @@ use synod_check::etcd::{OldRead, OldReadAnswer, WindowError};
 use synod_check::format::objects::etcd_answer;
 use synod_check::history::{Client, OperationId};
 use synod_check::specification::key_value::{Answer as ModelAnswer, Reply as ModelReply, Request, Span};
+use synod_database::shard_map::ShardError;
 use synod_database::{Answer, Command, Consistency, LeaseTime, Query, Refusal, Reply};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::Violation;
@@ -23,10 +24,11 @@ use super::clients::{AbandonedChange, ClientPool, Pending, asked};
 use super::guarded_reads::{self, UserRead};
 use super::leases::Leases;
 use super::model;
-use super::oracle::Oracle;
+use super::oracle::{Oracle, shard_error};
 use super::properties::{EQUAL_REPLICAS, FITTING_ANSWERS, LINEARIZABILITY, PROGRESS};
+use super::shards;
 
-/// The client of the changes that expired leases make.
+/// The client of the changes that expired leases make, and of those that the model lacks.
 const EXPIRY: Client = Client(u64::MAX);
 /// The process of these changes in histories that are written to files.
 const EXPIRY_PROCESS: u64 = 999;
@@ -43,16 +45,25 @@ impl ClientPool {
         oracle: &mut Oracle,
         leases: &mut Leases,
     ) -> Result<bool, Violation> {
+        if matches!(reply, Reply::Refused(_)) || shard_error(reply).is_some() {
+            return self.refused(from, id, pending, reply, now, oracle).map(|()| false);
+        }
+        let is_passed_on = self.logins.readers.is_passed_on(id);
         if let Command::Read { query, consistency } = &pending.command {
             let since = match consistency {
                 Consistency::Linearizable => pending.committed,
-                Consistency::Serializable if self.applied.contains_key(&from) => {
-                    judge_memory(from, pending.applied, reply, oracle)?;
-                    pending.applied
-                }
+                Consistency::Serializable if self.applied.contains_key(&from) => pending.applied,
                 Consistency::Serializable => 0,
             };
-            guarded_reads::judge(from, &UserRead { caller: &pending.caller, query, since }, reply, oracle)?;
+            // Without a leader, the keys of other members are read where these stand.
+            if let (Consistency::Serializable, Reply::Read { revision, .. }, false) =
+                (consistency, reply, is_passed_on)
+            {
+                judge_memory(from, since, *revision, oracle)?;
+                self.judge_progress(from, pending, *revision)?;
+            }
+            let read = UserRead { caller: &pending.caller, query, since, is_passed_on };
+            guarded_reads::judge(from, &read, reply, oracle)?;
         }
         let answer = match reply {
             Reply::Applied { revision, outcome } => {
@@ -63,23 +74,11 @@ impl ClientPool {
                 outcome.as_ref().ok().and_then(|outcome| model::outcome(*revision, outcome))
             }
             Reply::Read { revision, answer } => {
-                self.judge_read(from, pending, (*revision, answer), leases)?
+                self.judge_read(from, pending, (*revision, answer), leases, oracle)?
             }
             Reply::Lease(time) => {
                 self.judge_lease(from, pending, *time, leases)?;
                 None
-            }
-            Reply::Refused(refusal) => {
-                let unknown = matches!(refusal, Refusal::TimedOut { .. });
-                if matches!(pending.command, Command::Propose(_)) && !unknown {
-                    oracle.decline(from, id)?;
-                }
-                if unknown {
-                    self.give_up(id, pending, now, oracle)?;
-                } else {
-                    self.close(pending.recorded, now, None)?;
-                }
-                return Ok(false);
             }
             Reply::Completed | Reply::Membership(_) if matches!(pending.command, Command::Auth(..)) => {
                 oracle.check_answer(from, id, reply)?;
@@ -87,7 +86,7 @@ impl ClientPool {
             }
             Reply::Completed | Reply::Membership(_) => None,
             // The denial was checked above, or against the oracle.
-            Reply::Denied(_) => {
+            Reply::Denied(_) | Reply::Refused(_) => {
                 self.close(pending.recorded, now, None)?;
                 return Ok(false);
             }
@@ -98,6 +97,25 @@ impl ClientPool {
         };
         self.close(pending.recorded, now, answer)?;
         Ok(true)
+    }
+
+    /// Ends an operation that was refused. Unless its outcome is open, it must have no effect.
+    fn refused(
+        &mut self,
+        from: NodeId,
+        id: RequestId,
+        pending: &Pending,
+        reply: &Reply,
+        now: Duration,
+        oracle: &mut Oracle,
+    ) -> Result<(), Violation> {
+        if leaves_outcome_open(reply) {
+            return self.give_up(id, pending, now, oracle);
+        }
+        if matches!(pending.command, Command::Propose(_)) {
+            oracle.decline(from, id)?;
+        }
+        self.close(pending.recorded, now, None)
     }
 
     /// A client gives up on an operation, which may have taken effect or may still do so.
@@ -199,24 +217,28 @@ impl ClientPool {
         pending: &Pending,
         (revision, answer): (Revision, &Result<Answer, StoreError>),
         leases: &Leases,
+        oracle: &Oracle,
     ) -> Result<Option<ModelAnswer>, Violation> {
         let Command::Read { query, consistency } = &pending.command else { return Ok(None) };
-        match consistency {
-            Consistency::Linearizable => {
-                if revision < pending.floor && self.judges_at_once {
-                    return Err(stale(from, pending, query, revision));
-                }
-                self.known.revision = self.known.revision.max(revision);
-            }
-            Consistency::Serializable => self.judge_progress(from, pending, revision)?,
-        }
         let linearizable = *consistency == Consistency::Linearizable;
+        if linearizable {
+            if revision < pending.floor && self.judges_at_once {
+                return Err(stale(from, pending, query, revision));
+            }
+            self.known.revision = self.known.revision.max(revision);
+        }
+        if oracle.shard_map().is_some() && self.judges_at_once {
+            shards::reads::judge(from, query, (revision, answer), oracle)?;
+        }
         match (query, answer) {
+            (Query::Range(request), Ok(_)) if !model::has_range(request) => {}
+            // Each member hashes the keys that it holds.
+            (Query::HashKv(_), Ok(_)) if oracle.divided_at().is_some() => {}
             (Query::Range(request), Ok(answer)) if request.revision == 0 && linearizable => {
                 return Ok(model::read_answer(revision, answer));
             }
             (Query::Txn(_), Ok(answer)) => return Ok(model::read_answer(revision, answer)),
-            (Query::Range(request), Ok(Answer::Range(response))) => {
+            (Query::Range(request), Ok(Answer::Range(response))) if request.limit == 0 => {
                 let at = if request.revision > 0 { request.revision } else { revision };
                 let pairs = response.kvs.iter().map(model::pair).collect();
                 self.note_old_read(model::span(&request.range), at, OldReadAnswer::Pairs(pairs))?;
@@ -298,14 +320,23 @@ impl ClientPool {
     /// An expired lease deleted keys. No client requested this change, and nobody could see it
     /// before it was committed.
     pub fn lease_expired(&mut self, lease: LeaseId, revision: u64, now: Duration) -> Result<(), Violation> {
+        self.committed_unseen((Request::Revoke { lease }, ModelReply::Revoke), revision, now)
+    }
+
+    /// Records a change that no operation in the history has made, at the moment of its commit.
+    pub fn committed_unseen(
+        &mut self,
+        (request, reply): (Request, ModelReply),
+        revision: u64,
+        now: Duration,
+    ) -> Result<(), Violation> {
         if !self.keeps_history {
             return Ok(());
         }
-        let request = Request::Revoke { lease };
         // This is not the number of any client's request.
-        let number = u64::MAX - lease.unsigned_abs();
+        let number = u64::MAX - revision;
         self.client_history.asks(now, EXPIRY_PROCESS, number, || asked(&request));
-        let answer = ModelAnswer { revision, reply: ModelReply::Revoke };
+        let answer = ModelAnswer { revision, reply };
         self.client_history.answers(now, number, || etcd_answer(&answer));
         let operation = self.windows.invoke(EXPIRY, now, request);
         self.close(Some(operation), now, Some(answer))
@@ -325,14 +356,20 @@ impl ClientPool {
     }
 }
 
+/// Whether a change that is answered in this way may have taken effect, or may still do so.
+pub(super) fn leaves_outcome_open(reply: &Reply) -> bool {
+    matches!(reply, Reply::Refused(Refusal::TimedOut { .. }))
+        || shard_error(reply) == Some(ShardError::Unreachable)
+}
+
 fn broken(error: WindowError) -> Violation {
     Violation::new(&error.property, [], error.sentence)
 }
 
 /// Checks that a node's keys include the entries that it had `applied`, in whichever life.
-fn judge_memory(from: NodeId, applied: u64, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
-    match (reply, oracle.view(applied)) {
-        (Reply::Read { revision, .. }, Some(view)) if *revision < view.revision() => {
+fn judge_memory(from: NodeId, applied: u64, revision: Revision, oracle: &Oracle) -> Result<(), Violation> {
+    match oracle.view(applied) {
+        Some(view) if revision < view.revision() => {
             let sentence = format!(
                 "{from} answered at revision {revision}, after it had shown {} with entry {applied} in its log",
                 view.revision()

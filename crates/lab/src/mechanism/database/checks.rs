@@ -48,6 +48,9 @@ impl Database {
             _ => {}
         }
         self.check_consensus(group, step)?;
+        if self.planner.is_some() && !self.driver.has_lost_data(node) {
+            self.durability.note(view.replica(node).expect("a node that steps is up"));
+        }
         for effect in step.effects {
             match effect {
                 Effect::Work(Job::Apply { entries, .. }) => self.committed(node, now, entries)?,
@@ -120,7 +123,15 @@ impl Database {
             log.extend(entries.iter().filter(|entry| entry.index.0 > self.oracle.applied()).cloned());
         }
         let known = self.oracle.history().changes.len();
+        let was_divided = self.oracle.divided_at().is_some();
         let facts = self.oracle.feed(node, entries)?;
+        if let Some(revision) = self.oracle.divided_at().filter(|_| !was_divided) {
+            self.driver.count("shards.keyspaces divided");
+            self.pool.divided(revision);
+        }
+        self.oracle
+            .shard_map()
+            .map_or(Ok(()), |map| self.durability.check(map, &|id| self.oracle.is_former(id)))?;
         if self.pool.keeps_history {
             let changes = &self.oracle.history().changes[known..];
             changes.iter().for_each(|change| self.pool.windows.changed(change.clone()));
@@ -128,6 +139,11 @@ impl Database {
         for fact in facts {
             match fact {
                 Fact::Decided(id) => self.pool.decided(id, now, &self.oracle)?,
+                Fact::BeyondModel(revision) => self.pool.committed_unseen(
+                    model::making(self.oracle.history().at(revision)),
+                    revision,
+                    now,
+                )?,
                 Fact::Ended { lease, revision, revoked } => {
                     self.leases.ended(node, lease, LeaseEnd { at: now, revision, revoked })?;
                     if let Some(revision) = revision.filter(|_| !revoked) {

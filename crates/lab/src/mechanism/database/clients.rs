@@ -8,23 +8,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_check::etcd::Windows;
-use synod_check::format::Object;
 use synod_check::format::objects::{etcd_answer, etcd_request};
+use synod_check::format::{Datum, Object};
 use synod_check::history::{Client, OperationId};
 use synod_check::linearizability::Limits;
 use synod_check::specification::key_value::Request;
 use synod_database::auth::Caller;
-use synod_database::{Command, Consistency, ListedMember, Node, Query, Refusal, Reply};
+use synod_database::{Command, Consistency, ListedMember, Node, Query, Reply};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Violation};
 use synod_storage::mvcc::Revision;
 
+use super::answers::leaves_outcome_open;
 use super::leases::Leases;
 use super::logins::{Logins, on_behalf_of};
 use super::model;
-use super::oracle::{Horizon, Oracle};
+use super::oracle::{Horizon, Oracle, shard_error};
 use super::run_config::Load;
-use super::workload::{Knowledge, LANE, draw_command};
+use super::shards;
+use super::workload::{Keys, Knowledge, LANE, draw_command};
 use crate::client_history::{Asked, ClientHistory};
 
 /// Ids from this one on belong to watch streams.
@@ -225,7 +227,14 @@ impl ClientPool {
                     Some(command) => vec![command],
                     None => {
                         let count = clients.draw.between(1, load.batch_max);
-                        let draw = |_| draw_command(load, &mut self.known, nodes, &mut clients.draw);
+                        let draw = |_| {
+                            let mut command = draw_command(load, &mut self.known, nodes, &mut clients.draw);
+                            if oracle.shard_map().is_some() {
+                                let keys = Keys { count: load.keys };
+                                shards::workload::vary(&mut command, keys, &self.known, &mut clients.draw);
+                            }
+                            command
+                        };
                         (0..count).map(draw).collect()
                     }
                 }
@@ -321,7 +330,7 @@ impl ClientPool {
         // The client gave up long ago on operations that the oracle has already forgotten.
         let is_of_change = match reply {
             Reply::Applied { .. } => true,
-            Reply::Denied(_) => !self.logins.readers.contains(id),
+            Reply::Denied(_) => shard_error(reply).is_none() && !self.logins.readers.contains(id),
             _ => false,
         };
         if is_of_change && id >= oracle.horizon().request {
@@ -348,7 +357,7 @@ impl ClientPool {
             Reply::Applied { revision, outcome: Ok(outcome) } => model::outcome(*revision, outcome),
             Reply::Read { revision, answer: Ok(answer) } => model::read_answer(*revision, answer),
             // The operation ends when the change is decided.
-            Reply::Refused(Refusal::TimedOut { .. }) => return,
+            _ if leaves_outcome_open(reply) => return,
             _ => None,
         };
         match answer {
@@ -371,6 +380,13 @@ impl ClientPool {
             }
             !is_over
         });
+    }
+
+    /// The keyspace was divided at this revision, so later ones may be skipped.
+    pub fn divided(&mut self, revision: Revision) {
+        self.windows.allow_skips_after(model::number(revision));
+        let initial = [("revision", Datum::Integer(1)), ("skips_after", Datum::Integer(revision))];
+        self.client_history.set_initial(Datum::map(initial));
     }
 
     /// Makes all clients start afresh with a new cluster. They keep their tokens.
@@ -402,8 +418,10 @@ fn model_of(command: &Command) -> Option<Request> {
     match command {
         Command::Propose(operation) => model::operation(operation),
         Command::Read { query, consistency: Consistency::Linearizable } => match query {
-            Query::Range(request) if request.revision == 0 => Some(model::range(request)),
-            Query::Txn(request) => Some(model::txn(request)),
+            Query::Range(request) if request.revision == 0 && model::has_range(request) => {
+                Some(model::range(request))
+            }
+            Query::Txn(request) if model::has_txn(request) => Some(model::txn(request)),
             _ => None,
         },
         _ => None,

@@ -6,7 +6,7 @@
 //! installed snapshots, and the product's rule for reads.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use synod_database::auth::{AuthError, Caller, auth_of};
@@ -15,29 +15,40 @@ use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
+use super::nodes::GROUP;
 use super::oracle::{IN_MEMORY, Oracle};
 use super::properties::AUTHORIZATION;
 
 /// The caller of each read. A server knows it from the connection, and does not pass it to the
 /// database. So the clients share this with the workers, and no command has it.
 #[derive(Clone, Default)]
-pub struct Readers(Rc<RefCell<BTreeMap<RequestId, Caller>>>);
+pub struct Readers {
+    callers: Rc<RefCell<BTreeMap<RequestId, Caller>>>,
+    /// The reads that needed keys of other members.
+    passed_on: Rc<RefCell<BTreeSet<RequestId>>>,
+}
 
 impl Readers {
     /// Records the caller of a read.
     pub fn add(&self, id: RequestId, caller: Caller) {
-        self.0.borrow_mut().insert(id, caller);
+        self.callers.borrow_mut().insert(id, caller);
     }
 
     /// Whether a request is a read that is checked.
     pub fn contains(&self, id: RequestId) -> bool {
-        self.0.borrow().contains_key(&id)
+        self.callers.borrow().contains_key(&id)
+    }
+
+    /// Whether a read needed keys of other members.
+    pub fn is_passed_on(&self, id: RequestId) -> bool {
+        self.passed_on.borrow().contains(&id)
     }
 
     /// Forgets all requests before this one.
     pub fn forget(&self, horizon: RequestId) {
-        let mut readers = self.0.borrow_mut();
+        let mut readers = self.callers.borrow_mut();
         *readers = readers.split_off(&horizon);
+        self.passed_on.borrow_mut().retain(|id| *id >= horizon);
     }
 }
 
@@ -56,11 +67,14 @@ impl GuardedReplicas {
 
     /// Whether a read is permitted in the present view.
     fn permit(&self, job: &Job) -> Result<(), AuthError> {
-        let Job::Read { group, id, query } = job else { return Ok(()) };
-        let readers = self.readers.0.borrow();
-        let (Some(caller), Some(replica)) = (readers.get(id), self.replicas.get(*group)) else {
+        let (Job::Read { id, query, .. }, Some(replica)) = (job, self.replicas.get(GROUP)) else {
             return Ok(());
         };
+        if replica.is_divided() && !query.is_within(replica.held_keys()) {
+            self.readers.passed_on.borrow_mut().insert(*id);
+        }
+        let readers = self.readers.callers.borrow();
+        let Some(caller) = readers.get(id) else { return Ok(()) };
         let state = auth_of(&replica.view()).expect(IN_MEMORY);
         match query {
             Query::Range(request) => state.rights(caller)?.read(&request.range),
@@ -92,15 +106,17 @@ pub struct UserRead<'r> {
     pub query: &'r Query,
     /// The last entry that the answer must include.
     pub since: u64,
+    /// Whether it needed keys of other members.
+    pub is_passed_on: bool,
 }
 
 /// Checks that a read was answered, or denied, by permissions that held between request and answer.
 /// A serializable read may use older ones, back to those that its node has shown before, but they
-/// must be of the same view as the keys.
+/// must be of the same view as the keys. A read of other members' keys is checked when it begins.
 pub fn judge(from: NodeId, read: &UserRead<'_>, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
-    let UserRead { caller, query, since } = *read;
+    let UserRead { caller, query, since, is_passed_on } = *read;
     let (expected, revision) = match reply {
-        Reply::Read { revision, .. } => (Ok(()), Some(*revision)),
+        Reply::Read { revision, .. } => (Ok(()), Some(*revision).filter(|_| !is_passed_on)),
         Reply::Denied(error) => (Err(*error), None),
         _ => return Ok(()),
     };

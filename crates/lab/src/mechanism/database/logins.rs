@@ -112,7 +112,7 @@ impl Logins {
             (Command::Auth(_, AuthChange::Login { user, .. }), Reply::Completed, Some(revision)) => {
                 self.tokens.insert(client, (user.clone(), revision));
             }
-            (_, Reply::Denied(error), _) => {
+            (_, Reply::Denied(error), _) if !matches!(error, AuthError::Shards(_)) => {
                 self.denied += 1;
                 if *error == AuthError::OldRevision {
                     self.tokens.remove(&client);

@@ -33,10 +33,24 @@
 //! new leaders, or a new cluster is forced or restored beside the old members. With six nodes or
 //! more, voters are lost one after the other, and observers have to take their votes.
 //!
+//! # Shards
+//! Two worlds in five divide their keyspace, at the beginning or in the middle of the run, into up
+//! to six shards with one to three copies. `--set shards=4` asks for such a world. An operator
+//! splits, merges and moves the shards all the time. Clients add sorted and filtered lists, puts
+//! that keep a value, and deletions over several shards. A member is lost or replaced only while
+//! the copies allow it. The reference is still one store that applies the whole log:
+//! - revisions may skip numbers, but they keep their order, and none is used twice;
+//! - every answer is the one of that store, which evaluates conditions and permissions itself;
+//! - each member has exactly that store's versions of the shards that it holds;
+//! - the log forgets only entries that most replicas of each shard have on disk;
+//! - when the faults are over, every shard has all its copies again, and every member can read and
+//!   write every key.
+//!
 //! # What is left out
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
 //! expiry of tokens and the permissions of watches are the work of the server alone. One hash
-//! stands in for the checksums of the engine on disk.
+//! stands in for the checksums of the engine on disk. A divided cluster is neither forced nor
+//! restored.
 
 mod about;
 mod administration;
@@ -60,6 +74,7 @@ mod recovery;
 mod replicas;
 mod run_config;
 mod scenario;
+mod shards;
 mod subject;
 mod timers;
 mod users;
@@ -76,6 +91,7 @@ use crate::client_history::ClientHistory;
 use crate::entry::{About, Mechanism, Settings};
 use planted::Planted;
 use scenario::Scenario;
+use shards::Layout;
 
 pub use disk::WalFormat;
 pub use run_config::{Load, Mix, RunConfig};
@@ -86,6 +102,10 @@ pub const DRIFT_PPM_BOUND: u32 = 500;
 
 /// The parameter for the length of a run's first phase.
 const LENGTH: &str = "length";
+/// The parameter for the most shards.
+const SHARDS: &str = "shards";
+/// The parameter for the least number of copies of a shard.
+const COPIES: &str = "copies";
 /// The longest first phase that a hunt draws.
 const USUAL_LENGTH_MAX: Duration = Duration::from_secs(20);
 
@@ -107,6 +127,17 @@ fn length_of(settings: &Settings) -> Option<Duration> {
     settings.is_given(LENGTH).then(|| settings.duration(LENGTH))
 }
 
+/// The shards of a plan: those that were set, or else drawn ones if the world `is_free` to choose.
+fn layout_of(plan: &Plan, settings: &Settings, is_free: bool) -> Option<Layout> {
+    let given = |name| settings.is_given(name).then(|| settings.integer(name));
+    let (shards, copies, drawn) = (given(SHARDS), given(COPIES), Layout::draw(plan));
+    // A story has no second phase. It stays whole, unless shards are set.
+    let is_drawn = is_free && !plan.heal.is_zero() && Layout::is_drawn(plan);
+    let has_shards = shards.map_or(is_drawn || copies.is_some(), |shards| shards > 0);
+    has_shards
+        .then(|| Layout { shards: shards.unwrap_or(drawn.shards), copies: copies.unwrap_or(drawn.copies) })
+}
+
 /// Scales a bound for a run of the usual length to this length.
 fn scaled(bound: u64, length: Duration) -> u64 {
     bound * (length.as_secs() / USUAL_LENGTH_MAX.as_secs()).max(1)
@@ -121,6 +152,7 @@ impl DatabaseEntry {
         }
         let mut database = Database::new(plan, config);
         database.driver.flaw = bug.and_then(Planted::driver_flaw);
+        database.sharding.flaw = bug.and_then(Planted::shard_flaw);
         database
     }
 }
@@ -142,7 +174,7 @@ impl Mechanism for DatabaseEntry {
         };
         Swarm {
             needs: synod_database::Node::NEEDS,
-            nodes: settings.sizes(&[1, 3, 3, 3, 3, 3, 5, 5, 5, 7]),
+            nodes: settings.sizes(&[1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 6, 6, 7, 8, 9]),
             safety,
             faults_max,
             heal: Duration::from_secs(60),
@@ -157,8 +189,12 @@ impl Mechanism for DatabaseEntry {
             plan.records_max = scaled(plan.records_max, length);
         }
         // Known bugs choose their own scenario, and incidents are a kind of wipe to `--faults`.
-        if length_of(settings).is_none() && settings.weakness().is_none() && settings.keeps("wipe") {
-            Scenario::drawn(plan).impose(plan);
+        let is_free = length_of(settings).is_none() && settings.weakness().is_none();
+        let has_incidents = is_free && settings.keeps("wipe");
+        match layout_of(plan, settings, is_free) {
+            Some(layout) => layout.impose(plan, has_incidents),
+            None if has_incidents => Scenario::drawn(plan).impose(plan),
+            None => {}
         }
         if operator::changes_members(plan) {
             // A group of three does not survive two dead nodes.

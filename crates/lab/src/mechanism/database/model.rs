@@ -43,9 +43,48 @@ pub fn txn(request: &mvcc::TxnRequest) -> Request {
     }
 }
 
-/// A change. `None` for changes that no key shows, such as grants and compactions.
+/// Whether the model has a range request: it neither sorts nor filters, and returns values.
+pub fn has_range(request: &mvcc::RangeRequest) -> bool {
+    let mvcc::RangeRequest { range, limit, revision, count_only, .. } = request.clone();
+    *request == mvcc::RangeRequest { range, limit, revision, count_only, ..Default::default() }
+}
+
+/// Whether the model has all parts of a transaction.
+pub fn has_txn(request: &mvcc::TxnRequest) -> bool {
+    request.success.iter().chain(&request.failure).all(|part| match part {
+        mvcc::RequestOp::Range(request) => has_range(request),
+        mvcc::RequestOp::Put(request) => has_put(request),
+        mvcc::RequestOp::Delete(_) => true,
+        mvcc::RequestOp::Txn(request) => has_txn(request),
+    })
+}
+
+fn has_put(request: &mvcc::PutRequest) -> bool {
+    !request.ignore_value && !request.ignore_lease
+}
+
+/// A transaction that makes these changes, with its reply.
+pub fn making(changes: &[Change]) -> (Request, Reply) {
+    let make = |Change { key, value, lease, .. }: &Change| match value.clone() {
+        Some(value) => (
+            Request::Put { key: key.clone(), value, lease: *lease, return_previous: false },
+            Reply::Put { previous: None },
+        ),
+        None => (Request::delete(key), Reply::Delete { deleted: 1, previous: Vec::new() }),
+    };
+    let (success, replies) = changes.iter().map(make).unzip();
+    (
+        Request::Txn { compares: Vec::new(), success, failure: Vec::new() },
+        Reply::Txn { succeeded: true, replies },
+    )
+}
+
+/// A change. `None` for changes that no key shows, such as grants and compactions, and for those
+/// that the model lacks.
 pub fn operation(operation: &mvcc::Operation) -> Option<Request> {
     match operation {
+        mvcc::Operation::Put(request) if !has_put(request) => None,
+        mvcc::Operation::Txn(request) if !has_txn(request) => None,
         mvcc::Operation::Put(request) => Some(put(request)),
         mvcc::Operation::Delete(request) => Some(delete(request)),
         mvcc::Operation::Txn(request) => Some(txn(request)),
@@ -54,7 +93,7 @@ pub fn operation(operation: &mvcc::Operation) -> Option<Request> {
     }
 }
 
-/// The answer to a change. `None` as for [`operation`].
+/// The answer to a change. `None` for changes that no key shows.
 pub fn outcome(revision: mvcc::Revision, outcome: &mvcc::Outcome) -> Option<Answer> {
     let reply = match outcome {
         mvcc::Outcome::Put(response) => put_reply(response),

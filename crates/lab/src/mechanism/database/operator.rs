@@ -115,6 +115,14 @@ impl Operator {
         !self.tasks.is_empty()
     }
 
+    /// The member whose removal is the next task.
+    pub fn next_removal(&self) -> Option<NodeId> {
+        match self.tasks.front()? {
+            Task::Change(MembershipAction::Remove(id)) => Some(*id),
+            _ => None,
+        }
+    }
+
     /// Whether the addition of a node may be in some log.
     pub fn has_requested_addition(&self, node: NodeId) -> bool {
         self.additions.contains(&node)

@@ -70,6 +70,11 @@ impl Permissions {
         Ok(if user.roles.contains(ROOT) { None } else { Some(&user.roles) })
     }
 
+    /// Whether a caller needs no permissions.
+    pub fn may_do_everything(&self, caller: &Caller) -> bool {
+        self.roles_of(caller) == Ok(None)
+    }
+
     /// Checks that a caller has all accesses that a request needs.
     fn check(&self, caller: &Caller, needs: &[(Access, KeyRange)]) -> Result<(), AuthError> {
         let Some(roles) = self.roles_of(caller)? else { return Ok(()) };
@@ -122,7 +127,7 @@ impl Permissions {
         let next = self.revision + 1;
         match change {
             AuthChange::Membership(_) | AuthChange::Alarm(_) => return Ok(()),
-            AuthChange::Votes(_) => return Ok(()),
+            AuthChange::Votes(_) | AuthChange::Shards(_) => return Ok(()),
             AuthChange::Enable => {
                 let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
                 self.enabled = root.roles.contains(ROOT);

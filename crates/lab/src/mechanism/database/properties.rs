@@ -9,6 +9,9 @@ pub const NO_EFFECT: &str = "refused requests have no effect";
 pub const AUTHORIZATION: &str = "users do only what they may";
 pub const FITTING_ANSWERS: &str = "answers fit their questions";
 pub const DENSE_REVISIONS: &str = "revisions are dense and increasing";
+pub const UNIQUE_REVISIONS: &str = "no revision is used twice";
+pub const DECISIONS: &str = "shards decide as one store";
+pub const DURABLE_SHARDS: &str = "the log forgets only what most replicas have";
 pub const PROGRESS: &str = "a node's state does not go back";
 pub const ADMISSION: &str = "only members that have lost data are refused";
 pub const VOTES: &str = "only an observer with the log gets a vote";
@@ -42,8 +45,16 @@ pub const PROPERTIES: &[Property] = properties![
     new(AUTHORIZATION, "etcd API guarantees, role-based access control"),
     /// An answer has the kind of its request.
     new(FITTING_ANSWERS, "etcd API"),
-    /// Each change has the next revision; old revisions do not change.
+    /// Each change has the next revision; old revisions do not change. Once the keyspace is divided
+    /// into shards, revisions may skip numbers.
     new(DENSE_REVISIONS, "etcd data model"),
+    /// In a divided keyspace, each operation that may change keys takes a revision of its own.
+    new(UNIQUE_REVISIONS, "etcd data model"),
+    /// A transaction over several shards takes the branches, and has the permissions, that one
+    /// store of all keys finds at its place in the log.
+    new(DECISIONS, "optimistic validation (Kung and Robinson 1981)"),
+    /// An entry may leave the log only when most replicas of each shard have it on disk.
+    new(DURABLE_SHARDS, "the shard map"),
     /// After a restart, a node serves every entry that it had served before and had in its log.
     new(PROGRESS, "etcd API guarantees"),
     /// Peers admit every member that has all its data, however often it has crashed.
@@ -54,12 +65,13 @@ pub const PROPERTIES: &[Property] = properties![
     new(WATCHES, "etcd API guarantees, watch"),
     /// A lease lasts its time to live, less the drift of clocks. Its keys are deleted when it ends.
     new(LEASES, "etcd API guarantees, lease"),
-    /// This also holds after restarts and installed snapshots.
+    /// This also holds after restarts and installed snapshots, and for each copy of a shard.
     new(EQUAL_REPLICAS, "state machine replication (Schneider 1990)"),
     /// Log records read back as they were written, or the log is refused.
     new(LOG_INTEGRITY, "the format of the write-ahead log"),
     /// Messages read back as they were sent.
     new(WIRE, "the format of the wire"),
-    /// When the faults are over, everything works again within a minute.
+    /// When the faults are over, everything works again within a minute, and every shard has all
+    /// its copies.
     new(LIVENESS, "Raft, section 5.4.3"),
 ];

@@ -11,6 +11,7 @@ use super::clients::ClientPool;
 use super::driver::Driver;
 use super::nodes::Nodes;
 use super::oracle::Oracle;
+use super::shards::copies;
 use super::watchers::Watchers;
 
 /// The phase after the faults.
@@ -49,6 +50,7 @@ impl Recovery {
         watchers: &mut Watchers,
     ) -> Result<(), String> {
         self.find_members(view, driver, oracle)?;
+        oracle.shard_map().map_or(Ok(()), |map| copies::are_complete(map, view, &self.survivors))?;
         if !pool.probes_done(&self.survivors) {
             return Err("not every survivor has answered a write and a read".to_owned());
         }

@@ -1,20 +1,24 @@
 //! [`ReplicaComparison`]: compares replicas with the oracle and with each other. At the same
-//! applied index, all must have the same state.
+//! applied index, all must have the same state. In a divided keyspace that is the shared state, and
+//! the keys of the shards that a member holds.
 //!
 //! A comparison reads the whole store. So it is made from time to time, and always after a restart,
 //! after a snapshot was installed, and at the end.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::hash::{Hash, Hasher};
 
-use synod_machine::NodeId;
+use synod_database::Replica;
+use synod_machine::{Fingerprint, NodeId};
 use synod_sim::Violation;
-use synod_storage::kv::MemorySnapshot;
+use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::View;
 
 use super::nodes::Nodes;
 use super::oracle::{IN_MEMORY, Oracle};
 use super::properties::EQUAL_REPLICAS;
+use super::shards::copies;
 
 /// The number of results of a node's worker between two comparisons.
 const ANSWERS_BETWEEN: u32 = 150;
@@ -63,15 +67,22 @@ impl ReplicaComparison {
         if let Err(difference) = oracle.administration.check(replica) {
             return violation(format!("after entry {applied} {node} {difference}"));
         }
-        let whole = view.hash().expect(IN_MEMORY);
-        if self.hashes.get(&applied).is_some_and(|(_, known)| *known == whole) {
+        let is_divided = replica.is_divided();
+        let whole = if is_divided { hash_shared(replica) } else { view.hash().expect(IN_MEMORY) };
+        if !is_divided && self.hashes.get(&applied).is_some_and(|(_, known)| *known == whole) {
             // The first replica with this state was compared with the oracle.
             return Ok(());
         }
         let (users, permissions) = (replica.auth().version(), oracle.permissions().after(applied));
         let revisions = |of: &View<MemorySnapshot>| (of.revision(), of.compacted());
+        let in_keys = || match is_divided {
+            true => {
+                replica.held_keys().spans().iter().find_map(|span| copies::difference(span, &view, truth))
+            }
+            false => differs("hash of keys", view.hash_kv(0), truth.hash_kv(0)),
+        };
         let difference = differs("newest and compacted revision", revisions(&view), revisions(truth))
-            .or_else(|| differs("hash of keys", view.hash_kv(0), truth.hash_kv(0)))
+            .or_else(in_keys)
             .or_else(|| differs("leases", view.leases(), truth.leases()))
             .or_else(|| differs("switch of users", users.enabled, permissions.enabled))
             .or_else(|| differs("revision of users", users.revision, permissions.revision));
@@ -92,13 +103,21 @@ impl ReplicaComparison {
             return Ok(());
         }
         let sentence = format!(
-            "after entry {applied} {first} and {node} hold equal keys and leases, but differ in sessions, members or position"
+            "after entry {applied} {first} and {node} hold equal keys and leases, but differ in sessions, members, shards or position"
         );
         Err(Violation::new(EQUAL_REPLICAS, [first, node], sentence))
     }
 }
 
+/// Hashes the state that all members of a divided keyspace share, beside leases and users.
+fn hash_shared(replica: &Replica<MemoryKv>) -> u64 {
+    let mut hasher = Fingerprint::default();
+    (replica.sessions(), replica.shard_map()).hash(&mut hasher);
+    format!("{:?}", (replica.point(), replica.member_list(), replica.attributes())).hash(&mut hasher);
+    hasher.finish()
+}
+
 /// Describes how a part of a replica differs from the oracle's, if it does.
-fn differs<T: Debug + PartialEq>(part: &str, found: T, expected: T) -> Option<String> {
+pub fn differs<T: Debug + PartialEq>(part: &str, found: T, expected: T) -> Option<String> {
     (found != expected).then(|| format!("has the {part} {found:?}, and the oracle has {expected:?}"))
 }

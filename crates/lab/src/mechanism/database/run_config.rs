@@ -11,6 +11,7 @@ use synod_database::{Flaws, GroupConfig, raft};
 use synod_sim::{Plan, Stream};
 
 use super::scenario;
+use super::shards::Layout;
 
 /// The configuration of the database and its clients.
 #[derive(Clone, Debug)]
@@ -135,6 +136,11 @@ impl RunConfig {
             has_users: scenario::has_users(plan),
             judges_at_once: true,
         };
+        if Layout::of(plan).is_some() {
+            // A decision takes several round trips, and so costs more than other operations.
+            config.shard.request_time = config.shard.request_time.max(Duration::from_secs(3));
+            config.load.operations_max /= 2;
+        }
         if plan.safety >= LONG {
             config.load.extend_to(plan.safety);
         }
@@ -144,7 +150,7 @@ impl RunConfig {
 
 /// Limits the size of messages to the plan's queues, because the queues of the real transport hold
 /// any frame.
-fn room_for(plan: &Plan, bytes: usize) -> usize {
+pub(super) fn room_for(plan: &Plan, bytes: usize) -> usize {
     plan.network.queue_bytes_max.map_or(bytes, |queue| bytes.min(queue / 2))
 }
 

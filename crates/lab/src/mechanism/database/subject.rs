@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_database::raft::{self, invariants};
-use synod_database::{Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, Write, wire};
-use synod_machine::{Describe, Kinds, NodeId, RequestId};
+use synod_database::routing::ROUTER;
+use synod_database::{
+    Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, ShardingConfig, Write, wire,
+};
+use synod_machine::{Describe, Kinds, Machine, NodeId, RequestId};
 use synod_sim::{
     Boot, Clients, ClusterView, Crash, Intervention, LogFormat, Plan, RoleNames, SavedLog, Step, Stream,
     Subject, Violation,
@@ -27,8 +30,12 @@ use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
 use super::scenario::Scenario;
+use super::shards;
+use super::shards::copies::Durability;
+use super::shards::planner::Planner;
 use super::users::Administrator;
 use super::watchers::Watchers;
+use super::workload::Keys;
 use crate::client_history::ClientHistory;
 
 /// How long before the end of the world's own time limit recovery counts as failed. The violation
@@ -36,11 +43,11 @@ use crate::client_history::ClientHistory;
 pub(super) const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// The kinds of Raft's messages, and those of the database itself.
-const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 4] = {
-    let mut kinds = [""; raft::Message::KINDS.len() + 4];
+const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 6] = {
+    let mut kinds = [""; raft::Message::KINDS.len() + 6];
     let (of_raft, own) = kinds.split_at_mut(raft::Message::KINDS.len());
     of_raft.copy_from_slice(raft::Message::KINDS);
-    own.copy_from_slice(&["forward", "lease?", "lease", "level"]);
+    own.copy_from_slice(&["forward", "lease?", "lease", "level", "shard-report", "shard-call"]);
     kinds
 };
 
@@ -54,6 +61,10 @@ pub struct Database {
     incidents: Incidents,
     pub(super) operator: Operator,
     pub(super) administrator: Administrator,
+    /// The operator of the shards, in a world that has some.
+    pub(super) planner: Option<Planner>,
+    pub(super) sharding: ShardingConfig,
+    pub(super) durability: Durability,
     pub(super) consensus: invariants::History,
     pub(super) oracle: Oracle,
     /// All committed entries, if a new cluster will inherit some of them.
@@ -87,6 +98,7 @@ impl Database {
         let mut pool = ClientPool::new(&config.load, config.judges_at_once, operator.members.clone());
         pool.logins.has_users = config.has_users;
         pool.founders.clone_from(&operator.founders);
+        let planner = Planner::new(plan, Keys { count: config.load.keys });
         Database {
             driver: Driver::new(plan, operator.bootstrap()),
             is_tick_due: false,
@@ -95,7 +107,14 @@ impl Database {
             log: Scenario::of(plan).ends_cluster().then(Vec::new),
             heal: plan.heal,
             consensus: invariants::History::default(),
-            oracle: Oracle::default(),
+            oracle: if planner.is_some() {
+                Oracle::with_shards(operator.bootstrap())
+            } else {
+                Oracle::default()
+            },
+            planner,
+            sharding: shards::draw_config(plan, &config),
+            durability: Durability::default(),
             comparison: ReplicaComparison::default(),
             pool,
             operator,
@@ -165,7 +184,10 @@ impl Subject for Database {
     fn boot(&mut self, boot: Boot<MemoryKv>) -> (Node, GuardedReplicas) {
         let me = boot.node;
         let replica = Replica::open(self.replica_config(me), boot.persisted.unwrap_or_default());
-        self.start(replica.unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}")))
+        let mut replica =
+            replica.unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
+        replica.set_sharding(self.sharding.clone());
+        self.start(replica)
     }
 
     fn open(
@@ -173,8 +195,8 @@ impl Subject for Database {
         boot: Boot<MemoryKv>,
         log: &mut SavedLog<Write>,
     ) -> Result<(Node, GuardedReplicas), String> {
-        let replica =
-            self.driver.open(self.replica_config(boot.node), boot.persisted.unwrap_or_default(), log)?;
+        let config = (self.replica_config(boot.node), self.sharding.clone());
+        let replica = self.driver.open(config, boot.persisted.unwrap_or_default(), log)?;
         Ok(self.start(replica))
     }
 
@@ -207,6 +229,7 @@ impl Subject for Database {
         }
         if is_tick_due || self.driver.laggard.is_some() {
             if self.recovery.is_none()
+                && self.may_lose(None)
                 && self.incidents.act(view, &mut self.driver, &mut self.operator, clients)
             {
                 self.begin_epoch(clients)?;
@@ -288,6 +311,13 @@ impl Subject for Database {
             return Ok(());
         }
         let now = clients.now().since_start();
+        if let Some(planner) = self.planner.as_mut().filter(|planner| planner.awaits(id)) {
+            if let Some(errand) = planner.answered(&reply, now) {
+                self.driver.count(errand);
+            }
+            let is_refused = matches!(reply, Reply::Refused(_));
+            return if is_refused { Ok(()) } else { self.oracle.check_answer(from, id, &reply) };
+        }
         let free = self.pool.reply(from, id, &reply, now, &mut self.oracle, &mut self.leases)?;
         if let Some(index) = free {
             let think = u64::try_from(self.config.load.think.as_micros()).unwrap_or(u64::MAX);
@@ -326,7 +356,11 @@ impl Subject for Database {
             obstacle,
         });
         for node in current {
-            let index = self.pool.add_probes(node, probes(node));
+            let mut probes = probes(node);
+            if self.planner.is_some() {
+                probes.extend(shards::workload::probes(node, Keys { count: self.config.load.keys }));
+            }
+            let index = self.pool.add_probes(node, probes);
             self.act(index, clients);
         }
         Database::await_recovery(clients);
@@ -397,6 +431,8 @@ impl Subject for Database {
     fn message_kind(&self, message: &Message) -> &'static str {
         match message {
             Message::Raft { message, .. } => message.name(),
+            Message::Forward { group: ROUTER, .. } if Node::is_routine_message(message) => "shard-report",
+            Message::Forward { group: ROUTER, .. } => "shard-call",
             Message::Forward { .. } => "forward",
             Message::Lease { .. } => "lease?",
             Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => "lease",

@@ -1,4 +1,4 @@
-//! The timers of clients, watchers, the operator, the administrator and the drivers.
+//! The timers of clients, watchers, the operator, the administrator, the planner and the drivers.
 
 use std::time::Duration;
 
@@ -9,10 +9,13 @@ use synod_sim::{Clients, Violation};
 use super::clients::NextTimer;
 use super::driver::NOTE_EVERY;
 use super::properties::LIVENESS;
+use super::shards::planner::{LOOK_EVERY, survives_loss};
 use super::subject::{BEFORE_THE_END, Database};
 
 /// How often a client at least checks whether its connection is broken.
 const WAIT_MAX: Duration = Duration::from_millis(100);
+/// How long a probe of a divided keyspace waits for an answer.
+const PROBE_PATIENCE: Duration = Duration::from_secs(9);
 /// How often recovery is checked for its time limit.
 const RECOVERY_CHECK_EVERY: Duration = Duration::from_millis(500);
 
@@ -25,6 +28,7 @@ mod token {
     pub const OPERATOR: u64 = 4;
     pub const ADMINISTRATOR: u64 = 5;
     pub const TICK: u64 = 6;
+    pub const PLANNER: u64 = 16;
 
     /// The token for number `index` in its round.
     pub fn of(kind: u64, index: usize, round: u32) -> u64 {
@@ -43,6 +47,9 @@ impl Database {
         }
         if self.operator.has_work() {
             clients.after(Duration::from_millis(200), token::of(token::OPERATOR, 0, 0));
+        }
+        if self.planner.is_some() {
+            clients.after(LOOK_EVERY, token::of(token::PLANNER, 0, 0));
         }
         if self.administrator.has_work() {
             clients.after(Duration::from_millis(50), token::of(token::ADMINISTRATOR, 0, 0));
@@ -72,7 +79,8 @@ impl Database {
                 }
             }
             token::TIMEOUT => {
-                let patience = self.config.load.patience;
+                let is_probe = self.planner.is_some() && self.recovery.is_some();
+                let patience = if is_probe { PROBE_PATIENCE } else { self.config.load.patience };
                 let timer = self.pool.check_timeout(index, round, patience, &self.oracle, clients)?;
                 self.set_timer(index, timer, clients);
             }
@@ -83,8 +91,16 @@ impl Database {
             }
             token::OPERATOR => {
                 if self.recovery.is_none() {
-                    let pause = self.operator.act(clients);
+                    let waits = self.operator.next_removal().is_some_and(|id| !self.may_lose(Some(id)));
+                    let pause = if waits { LOOK_EVERY } else { self.operator.act(clients) };
                     clients.after(pause, token);
+                }
+            }
+            token::PLANNER => {
+                let usable = self.usable();
+                if let (Some(planner), Some(map)) = (&mut self.planner, self.oracle.shard_map()) {
+                    planner.act(map, &usable, self.recovery.is_some(), clients);
+                    clients.after(LOOK_EVERY, token);
                 }
             }
             token::TICK => {
@@ -132,6 +148,18 @@ impl Database {
             }
             NextTimer::Nothing => {}
         }
+    }
+
+    /// Whether the shards survive the loss of one member: of `leaving`, or else of any.
+    pub(super) fn may_lose(&self, leaving: Option<NodeId>) -> bool {
+        self.oracle.shard_map().is_none_or(|map| survives_loss(map, &self.usable(), leaving))
+    }
+
+    /// The members that can hold shards, as far as an operator knows.
+    fn usable(&self) -> Vec<NodeId> {
+        let mut members = self.targets();
+        members.retain(|node| self.driver.is_current(*node) && !self.driver.has_lost_data(*node));
+        members
     }
 
     fn targets(&self) -> Vec<NodeId> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_database::lives::Lives;
 use synod_database::peers::Peers;
 use synod_database::raft::{self, Configuration, Entry, EntryId, Index};
-use synod_database::{Replica, ReplicaConfig, Write};
+use synod_database::{Replica, ReplicaConfig, ShardingConfig, Write};
 use synod_machine::NodeId;
 use synod_sim::SavedLog;
 use synod_storage::kv::MemoryKv;
@@ -57,7 +57,7 @@ impl Driver {
     /// When the store is damaged.
     pub fn open(
         &mut self,
-        config: ReplicaConfig,
+        (config, sharding): (ReplicaConfig, ShardingConfig),
         engine: MemoryKv,
         log: &mut SavedLog<Write>,
     ) -> Result<Replica<MemoryKv>, String> {
@@ -68,6 +68,7 @@ impl Driver {
         let engine = self.prepare(me, start, engine)?;
         let mut replica = Replica::open(config, engine)
             .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
+        replica.set_sharding(sharding);
         let tag = self.draw.bits();
         self.directory(me).lives.begin(tag, log.records());
         if is_forced {

@@ -14,7 +14,7 @@ use crate::mechanism::database::properties::{
 use crate::mechanism::database::run_config::NEVER;
 use crate::mechanism::database::scenario::Scenario;
 
-/// Every known bug.
+/// The known bugs of a whole keyspace.
 pub const BUGS: &[Planted] = &[
     Planted {
         name: "reply-before-fsync",

@@ -4,6 +4,7 @@
 //! or in the driver. Each bug has the faults, limits and workload that a tester of that part of the
 //! system would choose for a hunt. They do not give the exact run.
 
+use synod_database::ShardFlaw;
 use synod_sim::{Plan, Run, Swarm};
 
 use super::RunConfig;
@@ -12,8 +13,19 @@ use crate::entry::{Origin, Weakness};
 
 mod catalogue;
 mod focus;
+mod shards;
 
-pub use catalogue::BUGS;
+/// Every known bug.
+pub const BUGS: &[Planted] = &{
+    let whole = catalogue::BUGS.len();
+    let mut all = [catalogue::BUGS[0]; catalogue::BUGS.len() + shards::BUGS.len()];
+    let mut next = 0;
+    while next < all.len() {
+        all[next] = if next < whole { catalogue::BUGS[next] } else { shards::BUGS[next - whole].1 };
+        next += 1;
+    }
+    all
+};
 
 /// A known bug.
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +53,11 @@ impl Planted {
     /// The switch in the driver, if the bug is there.
     pub(super) fn driver_flaw(&self) -> Option<DriverFlaw> {
         catalogue::DRIVER_FLAWS.iter().find(|(name, _)| *name == self.name).map(|(_, flaw)| *flaw)
+    }
+
+    /// The switch in the replicas, if it is a bug of a divided keyspace.
+    pub(super) fn shard_flaw(&self) -> Option<ShardFlaw> {
+        shards::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
     }
 
     /// The bug as a weakness of the catalogue. Its `setting` is looked up by name.

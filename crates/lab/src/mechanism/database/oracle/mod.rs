@@ -10,8 +10,13 @@
 //! all answers with a model of their own. It checks permissions by a model too
 //! ([`permissions`](super::permissions)).
 //!
+//! It stays one store when the keyspace is divided into shards ([`divided`]).
+//!
 //! In a long run, it [forgets](Oracle::forget) old changes. Answers about these are then not
 //! checked any more.
+
+mod divided;
+mod map;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,7 +25,8 @@ use synod_check::specification::key_value::Blob;
 use synod_database::Reply;
 use synod_database::auth::{AuthChange, AuthError, Caller};
 use synod_database::proposal::{Change as Proposed, Envelope};
-use synod_database::raft::{Entry, Payload};
+use synod_database::raft::{Configuration, Entry, Payload};
+use synod_database::shard_map::{ShardChange, ShardError, ShardMap};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::Violation;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
@@ -32,6 +38,7 @@ use super::administration::Administration;
 use super::model;
 use super::permissions::{PermissionHistory, Permissions};
 use super::properties::{AUTHORIZATION, DENSE_REVISIONS, NO_EFFECT, NO_LOST_WRITE};
+use map::MapKeeper;
 
 /// Deletions of at least this many keys are carried out in steps. The number is small, so that this
 /// happens often.
@@ -63,6 +70,12 @@ pub struct Oracle {
     horizon: Horizon,
     /// The snapshots after the latest entries up to `applied`, the newest last.
     views: VecDeque<View<MemorySnapshot>>,
+    /// The shard map, in a world with shards.
+    map: Option<MapKeeper>,
+    /// The plans that have changed the map.
+    plans: BTreeSet<RequestId>,
+    /// The last revision before the keyspace was divided.
+    divided_at: Option<Revision>,
 }
 
 /// A point in a run, given by a revision and by a request id, which both rise with time.
@@ -87,6 +100,8 @@ struct Session {
 pub enum Fact {
     /// A client's change took effect or was finally refused; see [`Oracle::answer`].
     Decided(RequestId),
+    /// An operation that the checkers' model lacks made the changes of this revision.
+    BeyondModel(u64),
     /// A lease ended.
     Ended {
         /// The lease.
@@ -116,11 +131,19 @@ impl Default for Oracle {
             events: Vec::new(),
             events_forgotten: 0,
             horizon: Horizon::default(),
+            map: None,
+            plans: BTreeSet::new(),
+            divided_at: None,
         }
     }
 }
 
 impl Oracle {
+    /// The oracle of a cluster that begins with these members, and gets shards.
+    pub fn with_shards(founders: Configuration) -> Self {
+        Oracle { map: Some(MapKeeper::new(founders)), ..Oracle::default() }
+    }
+
     /// Takes the entries that a node reports as committed. Returns the facts that follow from new
     /// ones.
     pub fn feed(&mut self, node: NodeId, entries: &[Entry]) -> Result<Vec<Fact>, Violation> {
@@ -140,13 +163,22 @@ impl Oracle {
             match &entry.payload {
                 Payload::Command(bytes) => {
                     let envelope = Envelope::decode(bytes.clone()).expect("the database encoded it");
-                    facts.extend(self.take(node, &envelope)?);
+                    match envelope.change.operation() {
+                        Some(operation) if self.divided_at.is_some() && takes_revision(operation) => {
+                            self.follow_map(entry, false);
+                            facts.extend(self.take_divided(node, &envelope, operation)?);
+                        }
+                        _ => facts.extend(self.take(node, entry, &envelope)?),
+                    }
                     let id = RequestId(envelope.sequence);
                     if envelope.origin != INTERNAL && self.answers.contains_key(&id) {
                         facts.push(Fact::Decided(id));
                     }
                 }
-                Payload::Noop | Payload::Configuration(_) => self.store.skip(self.applied),
+                Payload::Noop | Payload::Configuration(_) => {
+                    self.follow_map(entry, true);
+                    self.store.skip(self.applied);
+                }
             }
             self.store.flush().expect(IN_MEMORY);
             // Persisting keeps its memory small. It never crashes.
@@ -157,6 +189,29 @@ impl Oracle {
             }
         }
         Ok(facts)
+    }
+
+    fn follow_map(&mut self, entry: &Entry, is_relevant: bool) {
+        let Some(keeper) = &mut self.map else { return };
+        keeper.feed(entry, is_relevant);
+        if keeper.map().is_divided() {
+            self.divided_at.get_or_insert(self.store.revision());
+        }
+    }
+
+    /// The shard map, in a world with shards.
+    pub fn shard_map(&self) -> Option<&ShardMap> {
+        self.map.as_ref().map(MapKeeper::map)
+    }
+
+    /// Whether a member of a world with shards has been removed.
+    pub fn is_former(&self, member: NodeId) -> bool {
+        self.map.as_ref().is_some_and(|keeper| keeper.is_former(member))
+    }
+
+    /// The last revision before the keyspace was divided, if it is.
+    pub fn divided_at(&self) -> Option<Revision> {
+        self.divided_at
     }
 
     /// The index of the last applied entry.
@@ -210,6 +265,7 @@ impl Oracle {
         self.answers = self.answers.split_off(&horizon.request);
         self.declined = self.declined.split_off(&horizon.request);
         self.logins = self.logins.split_off(&horizon.request);
+        self.plans = self.plans.split_off(&horizon.request);
         self.horizon = horizon;
     }
 
@@ -233,6 +289,13 @@ impl Oracle {
         self.views.get(usize::try_from(applied.checked_sub(first)?).ok()?)
     }
 
+    /// The snapshots from the first one of a revision on; none if that one is not kept.
+    pub fn views_since(&self, revision: Revision) -> impl Iterator<Item = &View<MemorySnapshot>> {
+        let first = self.views.partition_point(|view| view.revision() < revision);
+        let is_kept = first > 0 || self.views[0].applied_index() == 0;
+        self.views.range(if is_kept { first.. } else { self.views.len().. })
+    }
+
     /// The answer to a request, if its change was committed and admitted.
     pub fn answer(&self, id: RequestId) -> Option<&Reply> {
         self.answers.get(&id)
@@ -245,6 +308,12 @@ impl Oracle {
             Some(answer) if answer == reply => return Ok(()),
             // The oracle knows whether the caller may change the members, not whether that is wise.
             Some(Reply::Completed) if matches!(reply, Reply::Membership(_)) => return Ok(()),
+            // The same holds for changes of members that shards forbid, and for the reason why a
+            // plan has no effect.
+            Some(Reply::Denied(AuthError::Shards(_))) if shard_error(reply).is_some() => return Ok(()),
+            Some(Reply::Completed) if shard_error(reply).is_some() && !self.plans.contains(&id) => {
+                return Ok(());
+            }
             Some(answer) => format!("the committed entry gives {}", in_full(answer)),
             None => "it was never committed".to_owned(),
         };
@@ -269,8 +338,10 @@ impl Oracle {
         if self.answers.contains_key(&id) { Err(declined(node, id)) } else { Ok(()) }
     }
 
-    fn take(&mut self, node: NodeId, envelope: &Envelope) -> Result<Option<Fact>, Violation> {
-        if !self.admit(envelope) {
+    fn take(&mut self, node: NodeId, entry: &Entry, envelope: &Envelope) -> Result<Option<Fact>, Violation> {
+        let is_admitted = self.admit(envelope);
+        self.follow_map(entry, is_admitted && envelope.change.operation().is_none());
+        if !is_admitted {
             self.store.skip(self.applied);
             return Ok(None);
         }
@@ -305,7 +376,8 @@ impl Oracle {
             done.events = self.carry_out(&range, done.revision);
         }
         self.note_changes(node, before, done.revision, done.events)?;
-        let mut fact = None;
+        let is_beyond_model = done.revision > before && model::operation(operation).is_none();
+        let mut fact = is_beyond_model.then(|| Fact::BeyondModel(model::number(done.revision)));
         if let (Operation::LeaseRevoke { id }, Ok(_)) = (operation, &done.outcome) {
             let revision = (done.revision > before).then(|| model::number(done.revision));
             fact = Some(Fact::Ended { lease: *id, revision, revoked: envelope.origin != INTERNAL });
@@ -330,6 +402,12 @@ impl Oracle {
         self.administration.change(self.applied, change, reply == Reply::Completed);
         if reply == Reply::Completed && matches!(change, AuthChange::Login { .. }) {
             self.logins.insert(id, self.permissions.newest().revision);
+        }
+        if reply == Reply::Completed && matches!(change, AuthChange::Shards(ShardChange::Plan(_))) {
+            if self.shard_map().is_none_or(|map| map.planned.0 != self.applied) {
+                return Reply::Denied(AuthError::Shards(ShardError::MapChanged));
+            }
+            self.plans.insert(id);
         }
         reply
     }
@@ -387,6 +465,19 @@ impl Oracle {
 
 /// The origin of changes that the group makes itself, such as the end of expired leases.
 const INTERNAL: NodeId = NodeId(0);
+
+/// Whether an operation takes a revision in a divided keyspace, even if it changes no key.
+fn takes_revision(operation: &Operation) -> bool {
+    !matches!(operation, Operation::Compact { .. } | Operation::LeaseGrant { .. })
+}
+
+/// The error of a reply that says why shards have made a request fail.
+pub fn shard_error(reply: &Reply) -> Option<ShardError> {
+    match reply {
+        Reply::Denied(AuthError::Shards(error)) => Some(*error),
+        _ => None,
+    }
+}
 
 /// The last put of each key that existed at the horizon, and all later changes.
 fn live_changes(changes: &[Change], horizon: u64) -> Vec<Change> {
