@@ -16,7 +16,7 @@ use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, StoreError, Sweep, 
 use super::ShardFlaw;
 use crate::codec::{Codec, decode_stored};
 use crate::replica::{SWEEP_STEPS_MAX, expect_engine};
-use crate::shard_map::SpanSet;
+use crate::shard_map::{Shard, SpanSet};
 use crate::{Node, Replica};
 
 /// The held keys, among the store's metadata; missing while the keyspace is whole.
@@ -202,7 +202,12 @@ impl<K: Kv> Replica<K> {
         self.note_persisted(out);
         let (index, held) = &self.sharding.holdings.persisted;
         let bytes_max = self.config.persist_bytes.min(self.sharding.config.log_bytes_max / 16);
-        let is_due = *index < self.sharding.map.planned
+        let map = &self.sharding.map;
+        // The truncation point may pass a new copy before the leader has counted it.
+        let is_awaited =
+            |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&self.config.me);
+        let is_due = *index < map.planned
+            || (*index < map.truncation && map.shards.iter().any(is_awaited))
             || held != self.held_keys()
             || self.unpersisted.entries >= self.config.persist_entries
             || self.unpersisted.bytes > bytes_max;
