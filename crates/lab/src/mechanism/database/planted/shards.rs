@@ -7,7 +7,7 @@ use super::Planted;
 use super::focus::{busy_readers, installing, isolated, ms, quiet, repeat_fault};
 use crate::mechanism::database::RunConfig;
 use crate::mechanism::database::properties::{
-    AUTHORIZATION, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LINEARIZABILITY, NO_LOST_WRITE,
+    AUTHORIZATION, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LINEARIZABILITY, NO_LOST_WRITE, WATCHES,
 };
 use crate::mechanism::database::shards::Layout;
 
@@ -155,6 +155,16 @@ pub const BUGS: &[(ShardFlaw, Planted)] = &[
             sentence: "A copy of a shard is newer than its receiver's place in the log, so changes are applied twice.",
             breaks: WRONG_KEYS,
             setting: installing,
+            ..USUAL
+        },
+    ),
+    (
+        ShardFlaw::WatchFollowsFastestPart,
+        Planted {
+            name: "watch-follows-fastest-part",
+            sentence: "A watch over several shards lets events out as far as its fastest part has come.",
+            breaks: &[WATCHES],
+            setting: |setting| (setting.load.streams, setting.load.keys) = (4, 12),
             ..USUAL
         },
     ),

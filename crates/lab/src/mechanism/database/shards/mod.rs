@@ -98,9 +98,10 @@ pub fn draw_config(plan: &Plan, run: &RunConfig) -> ShardingConfig {
     config.page_bytes = room_for(plan, 2 * values * value_bytes) / 2;
     config.copy_bytes_per_second = *draw.pick(&[500 * value_bytes as u64, 100_000_000]);
     // The bound of the log must be above its size in good times.
-    if run.persist_entries <= 20 && run.shard.raft.retained_bytes_max <= 1_000 {
+    if run.shard.raft.retained_bytes_max <= 1_000 {
         config.log_bytes_max = 400 * value_bytes;
     }
+    config.sweep_delay = ms(*draw.pick(&[0, 300, 3_000]));
     config.results_bytes_max = *draw.pick(&[20_000, 1 << 26, 1 << 26]);
     config
 }
