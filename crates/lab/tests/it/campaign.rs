@@ -49,6 +49,21 @@ fn a_short_campaign_finds_nothing_and_exercises_everything() {
     assert!(changes > 20, "expected more than 20 changes of members, found {changes}");
 }
 
+// Guarantee (shards): Every answer of a divided keyspace is that of one store, while shards are
+// split, merged and moved and members fail. No revision is used twice.
+// Guarantee (shards): After the faults end, every shard has all its copies again within a minute.
+#[test]
+fn a_short_campaign_with_shards_finds_nothing() {
+    let settings = database().settings().with(&[("shards", "5")]);
+    let hunt = Hunt { runs: 20, twice: false, ..Hunt::default() };
+    let report = database().hunt(&hunt, &settings, &mut |_, _| true).expect("plans can be run");
+    let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
+    assert!(found.is_empty(), "{found:#?}");
+    for name in ["shards.keyspaces divided", "shards.moves", "note.decision outdated"] {
+        assert!(report.exercised.count(name) >= 10, "{name}: {}", report.exercised.count(name));
+    }
+}
+
 #[test]
 fn a_hunt_reports_the_same_with_any_number_of_threads() {
     let report = |threads| {

@@ -26,7 +26,8 @@ const WITH_HISTORY: &[(&str, &[&str])] = &[
     ("consistency", &[]),
     ("quorum", &["versions=tags"]),
     ("cap", &[]),
-    ("database", &[]),
+    ("database", &["shards=0"]),
+    ("database", &["shards=3"]),
 ];
 /// The number of seeds without a weakness, for each.
 const SEEDS: u64 = 6;

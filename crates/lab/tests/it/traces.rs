@@ -147,3 +147,15 @@ fn an_added_fault_leaves_all_earlier_steps_as_they_were() {
         }
     }
 }
+
+#[test]
+fn a_story_with_shards_names_the_messages_between_replicas() {
+    let (database, sink) = (entry("database"), Sink::default());
+    let settings = database.settings().with(&[("shards", "3"), ("copies", "1"), ("length", "4s")]);
+    let (plan, options) = (database.story(1, &settings), ReplayOptions::default());
+    let replayed = database.replay(plan, &settings, &options, Some(Box::new(sink.clone()))).unwrap();
+    assert_eq!(replayed.run.found, None);
+    for text in ["\"shard-call\"", "\"shard-report\"", "settle shards"] {
+        assert!(sink.0.borrow().contains(text), "expected {text} in the trace");
+    }
+}
