@@ -5,6 +5,7 @@ mod decisions;
 mod members;
 mod requests;
 mod truncation;
+mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

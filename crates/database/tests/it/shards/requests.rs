@@ -11,7 +11,7 @@ fn key(draw: &mut Stream) -> Bytes {
     (*draw.pick(&["a", "b", "c", "c\0", "d", "e", "f", "g", "h"])).into()
 }
 
-fn range(draw: &mut Stream) -> KeyRange {
+pub fn range(draw: &mut Stream) -> KeyRange {
     match draw.below(4) {
         0 => KeyRange::all(),
         1 => KeyRange { key: key(draw), end: key(draw) },
@@ -59,7 +59,7 @@ fn txn(draw: &mut Stream, newest: Revision, writes: bool, depth: u32) -> TxnRequ
     }
 }
 
-fn operation(draw: &mut Stream, newest: Revision) -> Operation {
+pub fn operation(draw: &mut Stream, newest: Revision) -> Operation {
     match draw.below(16) {
         0 => Operation::LeaseGrant { id: 1, ttl_seconds: 3_600 },
         1 => Operation::LeaseRevoke { id: 1 },
