@@ -86,7 +86,9 @@ fn a_shard_moves_with_its_history() {
 
 /// Moves the first shard while a change is applied at every moment, and history is compacted.
 fn move_under_load(flaw: Option<ShardFlaw>) {
-    let mut world = World::divided(2, SPREAD, |config| (config.page_bytes, config.flaw) = (1_000, flaw));
+    let mut world = World::divided(2, SPREAD, |config| {
+        (config.page_bytes, config.sweep_delay, config.flaw) = (1_000, Duration::ZERO, flaw);
+    });
     world.elect(4);
     world.fill("a", 400);
     world.cluster.delay = synod_sim::Delay::Constant(Duration::from_millis(3));
