@@ -118,7 +118,7 @@ impl<K: Kv> Replica<K> {
         copies.is_reviewed = false;
     }
 
-    /// Requests the next pages, holds the shards that are complete, and ends a pause when it is due.
+    /// Requests the next pages, holds the complete shards, and ends a pause when it is due.
     pub(super) fn advance_copies(&mut self, out: &mut Output<Node>) {
         loop {
             self.begin_copies();

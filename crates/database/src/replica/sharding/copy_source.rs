@@ -29,7 +29,7 @@ impl<K: Kv> Replica<K> {
         if !self.may_give(span) {
             return Response::Lacking;
         }
-        // This helps even if it is too late: the receiver's next attempt begins at a later revision.
+        // Even a late pin helps: the receiver's next attempt begins at a later revision.
         self.pin(cursor.oldest_needed());
         let until = if self.sharding.has(ShardFlaw::CopyTooNew) { self.store.revision() } else { until };
         match self.store.view().copy_page(span, cursor, until, self.sharding.config.page_bytes) {

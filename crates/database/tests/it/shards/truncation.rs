@@ -79,7 +79,8 @@ fn keeps_log(flaw: Option<ShardFlaw>) -> bool {
     is_kept
 }
 
-// Guarantee (shards): An entry stays in every log until most replicas of each shard have it on disk.
+// Guarantee (shards): An entry stays in every log until most replicas of each shard have it on
+// disk.
 #[test]
 fn the_log_waits_for_most_replicas_of_each_shard() {
     assert!(keeps_log(None));
