@@ -77,6 +77,12 @@ impl<K: Kv> Store<K> {
         Ok(page.next)
     }
 
+    /// Switches a known bug on for tests: pages may end after the store's revision.
+    #[doc(hidden)]
+    pub fn import_later_pages(&mut self) {
+        self.imports_later_pages = true;
+    }
+
     /// Checks everything that does not depend on the store's keys.
     fn check_page(&self, page: &Page) -> Result<(), StoreError> {
         let Page { span, cursor, changes, next } = page;
@@ -86,6 +92,7 @@ impl<K: Kv> Store<K> {
         }
         let last = match cursor.next {
             Place::Key(_) => Place::before(base),
+            Place::Change(..) if self.imports_later_pages => Place::before(REVISION_MAX),
             Place::Change(..) => Place::before(self.state.revision + 1),
         };
         if next.base != base || next.next < cursor.next || next.next > last {

@@ -43,6 +43,8 @@ pub struct Store<K> {
     pub(super) flushed: State,
     flushed_tombstones: RangeTombstones,
     range_tombstone_keys_min: u64,
+    /// A known bug: a page of a copy may end after the newest revision.
+    pub(super) imports_later_pages: bool,
     /// Where the next step of the sweep begins in the log of changes, if that is known.
     pub(super) sweep_from: Option<Bytes>,
     /// The revision at which each holder stops the sweep.
@@ -105,6 +107,7 @@ impl<K: Kv> Store<K> {
             flushed: state,
             flushed_tombstones: tombstones,
             range_tombstone_keys_min: RANGE_TOMBSTONE_KEYS_MIN,
+            imports_later_pages: false,
             sweep_from: None,
             sweep_holds: BTreeMap::new(),
             formerly_compacted: 0,

@@ -86,6 +86,9 @@ impl<K: Kv> Replica<K> {
     /// Replaces the default configuration. Call this before the first job.
     pub fn set_sharding(&mut self, config: ShardingConfig) {
         self.sharding.config = config;
+        if self.sharding.has(ShardFlaw::CopyTooNew) {
+            self.store.import_later_pages();
+        }
     }
 
     pub(super) fn load_shards(&mut self) -> Result<(), StoreError> {

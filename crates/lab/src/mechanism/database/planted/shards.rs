@@ -154,7 +154,10 @@ pub const BUGS: &[(ShardFlaw, Planted)] = &[
             name: "copy-too-new",
             sentence: "A copy of a shard is newer than its receiver's place in the log, so changes are applied twice.",
             breaks: WRONG_KEYS,
-            setting: installing,
+            setting: |setting| {
+                busy_readers(setting);
+                (setting.load.mix.read, setting.load.mix.txn) = (0, 0);
+            },
             ..USUAL
         },
     ),
