@@ -126,6 +126,13 @@ async fn a_member_answers_for_keys_that_it_lacks() {
         assert_eq!(cluster.figure(member, r#"synod_shard_replicas{state="held"}"#).await, 1.0);
     }
     assert!(cluster.list(1).await.shards[1].changes_per_second > 0.0);
+    let description = cluster.running(0).backend().inspect().await.unwrap();
+    let description: serde_json::Value = serde_json::from_str(&description).unwrap();
+    assert_eq!(description["shards"], json!({ "all": 3, "held": 1, "copying": 0 }));
+    assert!(
+        !cluster.fetch(0, "/metrics").await.contains(r#"To="0""#),
+        "the traffic of shards is no snapshot"
+    );
 }
 
 // Guarantee (shards): A list of other members' keys is read in pages, all at one revision.
@@ -160,6 +167,15 @@ async fn a_large_list_is_read_from_other_members_at_one_revision() {
         assert!(list.kvs.into_iter().map(|kv| (kv.key, kv.value)).eq(expected.iter().cloned()));
     }
     overwrite.abort();
+
+    for hundred in 0..11 {
+        let puts =
+            (0..100).map(|number| op(Request::RequestPut(put(&format!("r{hundred:02}{number:02}"), "v"))));
+        ok(kv.txn(pb::TxnRequest { success: puts.collect(), ..Default::default() })).await;
+    }
+    let request = pb::RangeRequest { limit: 1_001, range_end: "s".into(), ..get("q47") };
+    let cut = ok(kv.range(request)).await;
+    assert_eq!((cut.kvs.len(), keys(&cut)[1_000], cut.more, cut.count), (1_001, "r0999", true, 1_101));
 }
 
 // Guarantee (shards): Locks and elections work through members that do not hold their keys.
