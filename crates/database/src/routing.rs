@@ -183,8 +183,11 @@ pub fn page_job(id: RequestId, request: &RangeRequest, consistency: Consistency)
 /// Whether a job carries only a few messages of other replicas, which are about single keys.
 pub fn is_quick(job: &Job) -> bool {
     let Job::Snapshot { job: raft::Job::Read { cursor, .. }, .. } = job else { return false };
-    cursor.len() <= QUICK_BYTES_MAX
-        && matches!(ToReplica::of(job), Some(ToReplica::Receive { messages, .. }) if are_quick(messages.clone()))
+    if cursor.len() > QUICK_BYTES_MAX {
+        return false;
+    }
+    let Some(ToReplica::Receive { messages, .. }) = ToReplica::of(job) else { return false };
+    are_quick(messages)
 }
 
 /// The sequence number of the proposal about which the replica has made this decision.
