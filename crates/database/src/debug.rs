@@ -303,6 +303,7 @@ impl Debug for Job {
             Job::WatchClosed { .. } => f.write_str("close watches"),
             Job::AwaitCompaction { revision, .. } => write!(f, "await compaction {revision}"),
             Job::Snapshot { job, .. } => match ToReplica::of(self) {
+                Some(ToReplica::Copy { until, .. }) => write!(f, "fetch a page of a snapshot at {until}"),
                 Some(ToReplica::Tick { .. }) => f.write_str("shard tick"),
                 Some(ToReplica::Page { revision, .. }) => write!(f, "read a page at {revision}"),
                 Some(ToReplica::Receive { messages, .. }) => f.write_str(&describe(messages).0),

@@ -53,6 +53,7 @@
 //! that [`peers`] names, and admits only those that pass the checks of [`lives`].
 
 pub mod auth;
+pub mod backup;
 mod cluster;
 pub mod codec;
 mod debug;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::consensus::raft::{self, Index, SnapshotMeta};
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{RangeRequest, Revision};
+use synod_storage::mvcc::{CopyCursor, RangeRequest, Revision};
 
 use crate::auth::Caller;
 use crate::codec::{Codec, record, variants};
@@ -39,6 +39,14 @@ impl GroupId {
 /// From the node to its replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ToReplica {
+    /// From the driver: see [`copy_job`].
+    Copy {
+        id: RequestId,
+        span: Span,
+        cursor: CopyCursor,
+        compacted: Revision,
+        until: Revision,
+    },
     /// The interval of [`Status::tick`] has passed.
     Tick {
         leader: Option<NodeId>,
@@ -110,6 +118,7 @@ pub(crate) struct Status {
 }
 
 variants!(ToReplica {
+    15 => Copy { id, span, cursor, compacted, until },
     0 => Tick { leader },
     1 => Receive { from, messages },
     2 => Link { peer, up },
@@ -157,6 +166,13 @@ impl ToNode {
             _ => None,
         }
     }
+}
+
+/// The job that fetches the next page of a [snapshot](crate::backup) of a shared state with these
+/// revisions. The reply is that of a range with one key, whose value is the page.
+pub fn copy_job(id: RequestId, wanted: &(Span, CopyCursor), compacted: Revision, until: Revision) -> Job {
+    let (span, cursor) = wanted.clone();
+    ToReplica::Copy { id, span, cursor, compacted, until }.into_job()
 }
 
 /// The message that carries encoded messages of a replica.

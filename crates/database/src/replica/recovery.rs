@@ -10,12 +10,13 @@ use std::collections::BTreeMap;
 
 use synod_machine::{NodeId, Output};
 use synod_protocols::consensus::raft::{self, Entry, EntryId, Index, Payload};
-use synod_storage::kv::Kv;
+use synod_storage::kv::{Kv, Span};
 
 use super::Replica;
 use crate::auth::{AuthChange, Caller};
 use crate::proposal::{Change, Envelope, command_of};
 use crate::session::INTERNAL;
+use crate::shard_map::ShardChange;
 use crate::{Level, ListedMember, MembershipAction, MembershipChange, Observed, Write};
 
 /// Entries in one batch of the engine.
@@ -80,12 +81,28 @@ impl<K: Kv> Replica<K> {
         })
     }
 
+    /// Whether this member holds every key, and will after all entries of its log `saved`.
+    /// Otherwise [`Replica::force`] would give up the members that have the other keys.
+    pub fn keeps_all_keys(&self, saved: &[Write]) -> bool {
+        let (map, me) = (self.shard_map(), self.config.me);
+        let change = |entry| match Envelope::of(entry)?.change {
+            Change::Auth(_, AuthChange::Shards(change)) => Some(change),
+            _ => None,
+        };
+        // A plan takes no shard from its replicas, but a settlement after it may.
+        let changes = self.entries_behind_store(saved).into_iter().filter_map(change);
+        let mut since_plan = changes.skip_while(|change| !matches!(change, ShardChange::Plan(_)));
+        self.held_keys().covers(&Span::ALL)
+            && (!map.is_divided() || map.shards.iter().all(|shard| shard.target.contains(&me)))
+            && !since_plan.any(|change| matches!(change, ShardChange::Settle(_)))
+    }
+
     /// The writes that make this member the only one of its cluster, when they are appended to its
     /// log `saved` while it is down. Also returns their last entry, which counts as committed.
     /// `members` are the members that it knows, itself included.
     ///
     /// All entries of the log stay, committed or not, so that nothing is lost which this member
-    /// has.
+    /// has. Ask [`Replica::keeps_all_keys`] first.
     pub fn force(&self, saved: &[Write], members: BTreeMap<NodeId, ListedMember>) -> (Vec<Write>, EntryId) {
         let (mut last, mut term) = (EntryId::default(), self.point.term);
         for write in self.own_writes(saved) {

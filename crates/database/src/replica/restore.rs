@@ -6,6 +6,10 @@
 //! made from the same copy, or their logs would begin at different entries. The former members must
 //! not run at the same time under the same cluster identity.
 //!
+//! The copy of a divided keyspace is its shared state and the pages of its shards
+//! ([`backup`](crate::backup)). The new group has none of the old shards. Its keyspace is whole,
+//! unless each of its members is given the same [`Division`].
+//!
 //! [`Importing`] does the same with the history of another database. Both end in a [`Founding`],
 //! which takes last changes before the replica is complete.
 
@@ -15,22 +19,33 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::{self, Index, SnapshotMeta, Term};
-use synod_storage::kv::Kv;
+use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{
-    Events, Importer, InPlace, Installer, KeyChange, LeaseId, Operation, Revision, Store, StoreError,
+    ClearCursor, CopyPage, Events, Importer, InPlace, Installer, KeyChange, LeaseId, Operation, Revision,
+    Store, StoreError, Sweep,
 };
 
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
-
+use super::sharding::{META_HELD, META_UNHELD, held_keys_of, is_local};
 use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION, auth_of};
+use crate::backup::PageOrder;
 use crate::codec::Codec;
 use crate::level::too_new;
+use crate::shard_map::{Division, KeySample, META_COMPARISON, META_SHARDS, SpanSet};
 use crate::{Level, ListedMember, MemberList};
+
+/// The entries that a step of clearing visits.
+const CLEAR_ENTRIES_MAX: usize = 16_384;
 
 /// Receives the copy.
 pub struct Restoring<K: Kv> {
     store: Store<K>,
-    installer: Installer<K::Staging>,
+    /// `None` once a shared state is installed.
+    installer: Option<Installer<K::Staging>>,
+    /// The pages that follow a shared state.
+    pages: Option<PageOrder>,
+    /// The keys that are taken from the pages.
+    kept: SpanSet,
     ends_logins: bool,
 }
 
@@ -50,8 +65,14 @@ impl<K: Kv> Restoring<K> {
     /// When the engine cannot be used.
     pub fn begin(engine: K) -> Result<Self, StoreError> {
         let mut store = Store::open(engine)?;
-        let installer = store.begin_install()?;
-        Ok(Restoring { store, installer, ends_logins: true })
+        let installer = Some(store.begin_install()?);
+        Ok(Restoring { store, installer, pages: None, kept: SpanSet::all(), ends_logins: true })
+    }
+
+    /// Skips the other keys in the pages of a divided keyspace, so that they never need room. Call
+    /// it before the first chunk, and later [`Founding::divide`] with the same arguments.
+    pub fn keep_part(&mut self, division: &Division, member: NodeId) {
+        self.kept = division.keys_of(member);
     }
 
     /// A known bug, switched on by tests: logins of the original count in the new group.
@@ -60,13 +81,30 @@ impl<K: Kv> Restoring<K> {
         self.ends_logins = false;
     }
 
-    /// Adds the next chunk of [`View::snapshot_chunk`](synod_storage::mvcc::View::snapshot_chunk);
-    /// true if it was the last.
+    /// Adds the next chunk of [`View::snapshot_chunk`](synod_storage::mvcc::View::snapshot_chunk),
+    /// or the next chunk or page of a [divided keyspace](crate::backup); true if it was the last.
     ///
     /// # Errors
     /// When the chunk is damaged or is not the next one of this copy.
     pub fn accept(&mut self, chunk: &Bytes) -> Result<bool, StoreError> {
-        self.installer.accept(chunk)
+        if let Some(pages) = &mut self.pages {
+            let page = CopyPage::of(chunk)?;
+            pages.advance(&page)?;
+            for span in self.kept.spans().iter().filter(|span| span.overlaps(&page.span)) {
+                self.store.import_decoded(page.within(span))?;
+            }
+            self.store.flush()?;
+            return Ok(pages.wanted().is_none());
+        }
+        let is_last = self.installer.as_mut().map_or(Ok(false), |installer| installer.accept(chunk))?;
+        let Some(installer) = self.installer.take_if(|installer| is_last && installer.is_shared()) else {
+            return Ok(is_last);
+        };
+        let revision = self.store.install_shared(installer, is_local)?;
+        // After the sweep, compacted versions are written once and not into the log of changes too.
+        while self.store.compact_step(1)? == Sweep::Unfinished {}
+        self.pages = Some(PageOrder::new(self.store.compacted(), revision));
+        Ok(false)
     }
 
     /// Makes the copy a replica of the group with this `configuration`, durably.
@@ -90,8 +128,17 @@ impl<K: Kv> Restoring<K> {
     /// # Errors
     /// As [`Restoring::finish`].
     pub fn into_founding(self) -> Result<Founding<K>, StoreError> {
-        let Restoring { mut store, installer, ends_logins } = self;
-        store.install(installer)?;
+        let Restoring { mut store, installer, pages, kept, ends_logins } = self;
+        let held = match installer {
+            Some(installer) => store.install(installer).map(|_| SpanSet::all())?,
+            None if pages.is_some_and(|pages| pages.wanted().is_none()) => kept,
+            None => return Err(StoreError::Snapshot("its last page is missing".to_owned())),
+        };
+        if held_keys_of(&store.view())?.is_some_and(|held| held != SpanSet::all()) {
+            return Err(StoreError::Snapshot(
+                "it has only one member's part of a divided keyspace".to_owned(),
+            ));
+        }
         let point = store.meta(META_POINT)?.and_then(metadata::decode_point);
         let Some((SnapshotMeta { index, term, .. }, level)) = point else {
             return Err(StoreError::Snapshot("it does not say how far its group had come".to_owned()));
@@ -100,7 +147,7 @@ impl<K: Kv> Restoring<K> {
             return Err(StoreError::Snapshot(too_new("it", level)));
         }
         let auth = auth_of(&store.view())?;
-        Ok(Founding { store, auth, index, term, ends_logins, members: None })
+        Ok(Founding { store, auth, index, term, ends_logins, members: None, held, division: None })
     }
 }
 
@@ -113,6 +160,9 @@ pub struct Founding<K: Kv> {
     term: Term,
     ends_logins: bool,
     members: Option<BTreeMap<NodeId, ListedMember>>,
+    /// The keys that the store has.
+    held: SpanSet,
+    division: Option<Division>,
 }
 
 impl<K: Kv> Founding<K> {
@@ -165,6 +215,46 @@ impl<K: Kv> Founding<K> {
         self.members = Some(members);
     }
 
+    /// A sample of the store's keys, for [`Division::new`].
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn sample(&self) -> Result<KeySample, StoreError> {
+        let mut sample = KeySample::default();
+        self.store.view().changes(|change| {
+            sample.add(&change);
+            Ok::<(), StoreError>(())
+        })?;
+        Ok(sample)
+    }
+
+    /// Divides the group's keyspace, and removes the keys that `member` does not hold.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    ///
+    /// # Panics
+    /// If [`Restoring::keep_part`] has skipped keys that `member` holds.
+    pub fn divide(&mut self, division: Division, member: NodeId) -> Result<(), StoreError> {
+        let own = division.keys_of(member);
+        let lacked = own.without(&self.held);
+        assert!(lacked.spans().is_empty(), "expected all of the member's keys, found none of {lacked:?}");
+        for span in self.held.without(&own).spans() {
+            let mut cursor = ClearCursor::default();
+            while self.store.clear_step(span, &mut cursor, CLEAR_ENTRIES_MAX)? == Sweep::Unfinished {}
+        }
+        (self.held, self.division) = (own, Some(division));
+        Ok(())
+    }
+
+    /// As [`Founding::finish`], but also returns the engine, on which a replica can be opened.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn finish_with_engine(self, configuration: raft::Configuration) -> Result<(Restored, K), StoreError> {
+        self.complete(configuration).map(|(restored, store)| (restored, store.into_engine()))
+    }
+
     /// Makes the store a replica of the group with this `configuration`, durably.
     ///
     /// # Errors
@@ -174,7 +264,8 @@ impl<K: Kv> Founding<K> {
     }
 
     fn complete(self, configuration: raft::Configuration) -> Result<(Restored, Store<K>), StoreError> {
-        let Founding { mut store, mut auth, index, term, ends_logins, members } = self;
+        let Founding { mut store, mut auth, index, term, ends_logins, members, held, division } = self;
+        assert!(division.is_some() || held.covers(&Span::ALL), "expected all keys, found only {held:?}");
         let point = SnapshotMeta { index, term, configuration };
         let list = members.map(|members| MemberList { version: index, members, ..MemberList::default() });
         // The entries that needed a higher level are not part of the new group. Users, roles and
@@ -188,12 +279,17 @@ impl<K: Kv> Founding<K> {
         store.set_meta(META_STATE, Some(auth.to_bytes()));
         let has_checkpoints = !store.view().lease_checkpoints()?.is_empty();
         let level = match (has_checkpoints, has_users) {
+            _ if division.is_some() => Level::SHARDS,
             (true, _) => Level::LEASE_CHECKPOINTS,
             _ if list.is_some() => Level::MEMBERS,
             (false, true) => Level::AUTH,
             (false, false) => Level::FIRST,
         };
         store.set_meta(META_POINT, Some(metadata::encode_point(&point, level)));
+        store.set_meta(META_HELD, division.as_ref().map(|_| held.to_bytes()));
+        store.set_meta(META_SHARDS, division.map(|division| division.map(index).to_bytes()));
+        store.set_meta(META_UNHELD, None);
+        store.set_meta(META_COMPARISON, None);
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);
@@ -306,7 +402,8 @@ impl<K: Kv> Importing<K> {
         (index, term): (Index, Term),
     ) -> Result<Founding<K>, StoreError> {
         let store = self.importer.into_store(revision, index.0)?;
-        Ok(Founding { store, auth: self.auth, index, term, ends_logins: true, members: None })
+        let (auth, held) = (self.auth, SpanSet::all());
+        Ok(Founding { store, auth, index, term, ends_logins: true, members: None, held, division: None })
     }
 }
 

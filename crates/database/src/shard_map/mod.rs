@@ -9,6 +9,7 @@
 //! every key, and the shards name no members. From then on it is *divided*, for good.
 
 mod comparison;
+mod division;
 mod members;
 pub mod placement;
 mod plan;
@@ -28,6 +29,7 @@ use crate::codec::{decode_stored, record, variants};
 
 pub(crate) use comparison::META_COMPARISON;
 pub use comparison::ShardComparison;
+pub use division::{Division, KeySample};
 pub use plan::Plan;
 pub use settlement::{CopyProgress, Report, Settlement};
 pub use spans::SpanSet;

@@ -6,6 +6,10 @@
 //! zeros up to a multiple of 512 bytes and a SHA-256 of all before: etcd's own tools check both,
 //! and `etcdctl snapshot save` keeps no file without them.
 //!
+//! The snapshot of a divided keyspace has the chunks of the shared state, and then the pages of all
+//! shards ([`synod_database::backup`]). They are sent as they are fetched, and a restore can skip
+//! those of other members. So neither needs room for the whole keyspace.
+//!
 //! A member can also be restored from a file of etcd (`etcd_files`). The content of a file shows
 //! its kind.
 //!
@@ -13,28 +17,40 @@
 //! durable. The next restore removes the remains of a crash.
 
 use std::fs::{self, File};
-use std::io::{BufReader, Read};
+use std::io::{self, BufReader, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use ring::digest;
 pub use synod_database::Restored;
-use synod_database::{Founding, GroupId, Restoring, Write, raft, wire};
-
+use synod_database::backup::PageOrder;
+use synod_database::shard_map::{Division, KeySample};
+use synod_database::{Founding, GroupId, Restoring, Write, held_keys_of, raft, wire};
+use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions, Kv, KvError, Reader};
-use synod_storage::mvcc::{ChunkSummary, SnapshotCursor, StoreError, View};
+use synod_storage::mvcc::{ChunkSummary, CopyPage, SnapshotCursor, StoreError, View};
 use synod_storage::wal::{Log, LogError, LogOptions};
 
 use super::config::{MemberConfig, StartError};
-use super::etcd_files::{EtcdFile, RestoreOptions, SnapshotStatus, warn_of_log};
+use super::etcd_files::{
+    EtcdFile, ExportError, RestoreOptions, SnapshotStatus, export, export_changes, free_bytes, warn_of_log,
+};
 use super::lives::LivesRecord;
 use super::log_directory::LogDirectory;
+use super::requests::MemberBackend;
 use super::restore_error::{RestoreError, file_error, sync_directory};
+use super::shards::Pages;
+use super::timed_kv::StoreView;
 use super::{force, identity, placeholder};
+use crate::backend::{BackendError, SnapshotFormat};
 
 /// The number is the version of the format.
 const HEADER: &[u8] = b"synod snapshot 1\n";
+/// The header of a snapshot of a divided keyspace. It has the same length.
+const DIVIDED_HEADER: &[u8] = b"synod snapshot 2\n";
+/// A restore from pages ends when the disk has less room than this.
+const FREE_BYTES_MIN: u64 = 128 << 20;
 /// The approximate size of a chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 /// The file's length without the digest is a multiple of this.
@@ -44,32 +60,72 @@ pub(super) const DIGEST_BYTES: u64 = 32;
 /// is much smaller than this.
 const CHUNK_BYTES_MAX: usize = 256 << 20;
 
-/// Passes a snapshot to `write`, piece by piece, until that returns `false`.
+/// Passes a snapshot of all keys as of a view to `write`, piece by piece, until that returns
+/// `false`. It blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
-pub fn copy<S: Reader>(view: &View<S>, mut write: impl FnMut(Bytes) -> bool) -> Result<(), StoreError> {
+/// When the store cannot be read, or the keys of other members cannot be fetched.
+pub(super) fn save(
+    backend: MemberBackend,
+    view: &StoreView,
+    format: SnapshotFormat,
+    write: impl FnMut(Bytes) -> bool,
+) -> Result<(), BackendError> {
+    let directory = backend.config.data_dir.join("member");
+    let pages = held_keys_of(view)?.map(|_| Pages::new(backend, view)).transpose()?;
+    match (format, pages) {
+        (SnapshotFormat::Synod, pages) => copy(view, pages, write),
+        (SnapshotFormat::Etcd, None) => Ok(export(view, directory, write)?),
+        (SnapshotFormat::Etcd, Some(mut pages)) => Ok(export_changes(
+            view,
+            directory,
+            |add| {
+                while let Some((_, page)) = pages.fetch().map_err(ExportError::Fetch)? {
+                    page.changes().try_for_each(&mut *add)?;
+                }
+                Ok(())
+            },
+            write,
+        )?),
+    }
+}
+
+/// Writes Synod's format: the whole view, or its shared state and the pages.
+fn copy<S: Reader>(
+    view: &View<S>,
+    mut pages: Option<Pages>,
+    mut write: impl FnMut(Bytes) -> bool,
+) -> Result<(), BackendError> {
     let mut digest = digest::Context::new(&digest::SHA256);
     let mut bytes = 0;
     let mut cursor = Some(SnapshotCursor::default());
-    let mut piece = HEADER.to_vec();
-    while let Some(at) = cursor {
-        let chunk = view.snapshot_chunk(&at, CHUNK_BYTES)?;
-        let length = u32::try_from(chunk.bytes.len());
+    let mut piece = if pages.is_some() { DIVIDED_HEADER } else { HEADER }.to_vec();
+    loop {
+        let chunk = match (cursor.take(), &mut pages) {
+            (Some(at), pages) => {
+                let read = if pages.is_some() { View::shared_chunk } else { View::snapshot_chunk };
+                let chunk = read(view, &at, CHUNK_BYTES)?;
+                cursor = chunk.next;
+                Some(chunk.bytes)
+            }
+            (None, Some(pages)) => pages.fetch()?.map(|(bytes, _)| bytes),
+            (None, None) => None,
+        };
+        let Some(chunk) = chunk else { break };
+        let length = u32::try_from(chunk.len());
         let length = length.map_err(|_| StoreError::Snapshot("an entry is too large".to_owned()))?;
         piece.extend_from_slice(&length.to_le_bytes());
-        piece.extend_from_slice(&chunk.bytes);
+        piece.extend_from_slice(&chunk);
         bytes += piece.len() as u64;
-        if chunk.next.is_none() {
-            piece.resize(piece.len() + padding_bytes(bytes) as usize, 0);
-        }
         digest.update(&piece);
         if !write(std::mem::take(&mut piece).into()) {
             return Ok(());
         }
-        cursor = chunk.next;
     }
-    write(Bytes::copy_from_slice(digest.finish().as_ref()));
+    piece.resize(padding_bytes(bytes) as usize, 0);
+    digest.update(&piece);
+    piece.extend_from_slice(digest.finish().as_ref());
+    write(piece.into());
     Ok(())
 }
 
@@ -110,6 +166,9 @@ pub struct RestorePlan {
     /// Unless it is 0, it is added to the revision, and all history before the new revision is
     /// compacted. All members of a cluster need the same number.
     pub bump_revision: u64,
+    /// Unless it is 0, the keyspace is divided so that this many members hold each key. All
+    /// members of a cluster need the same number.
+    pub copies: u32,
 }
 
 /// As [`restore_with`], with all that `etcdutl snapshot restore` can do.
@@ -154,6 +213,9 @@ pub fn restore_as(
     Ok((restored, notes))
 }
 
+const ALL_KEYS: &str = "the snapshot is of a divided keyspace, and this member gets all of its keys. To \
+    divide them among more than three members, restore each with --copies 3.";
+
 /// Creates a member in the empty directory `fresh`, durably.
 fn create(
     config: &MemberConfig,
@@ -163,19 +225,41 @@ fn create(
     notes: &mut Vec<String>,
 ) -> Result<Restored, RestoreError> {
     let engine = open_engine(fresh)?;
+    let (me, members) = (NodeId(config.member_id), config.listed().into_keys().collect());
+    let divides = (1..config.members.len()).contains(&(plan.copies as usize));
+    let mut division = None;
     let mut founding = match source {
         Source::Etcd(file) => {
             let importing = file.begin_import(engine, notes)?;
             file.import_keys(importing, &mut |_| ControlFlow::Continue(()))?
         }
-        Source::Synod(snapshot) => snapshot.restore(engine)?,
+        Source::Synod(snapshot) => {
+            if snapshot.is_divided && divides {
+                division = Division::new(&snapshot.sample()?, &members, plan.copies);
+            } else if snapshot.is_divided && plan.copies == 0 {
+                notes.push(ALL_KEYS.to_owned());
+            }
+            snapshot.restore(engine, fresh, division.as_ref().map(|division| (division, me)))?
+        }
     };
+    let has_all_keys = division.is_none();
+    if divides && has_all_keys {
+        division = Division::new(&founding.sample().map_err(StartError::Store)?, &members, plan.copies);
+    }
+    if let Some(division) = division {
+        founding.divide(division, me).map_err(StartError::Store)?;
+    }
     if plan.bump_revision > 0 && founding.bump_revision(plan.bump_revision).is_err() {
         let text = format!("--bump-revision {} is too large: revisions stay below 2^62", plan.bump_revision);
         return Err(StartError::Config(text).into());
     }
     let configuration = raft::Configuration::of(config.listed().into_keys());
-    let restored = founding.finish(configuration).map_err(StartError::Store)?;
+    let (restored, engine) = founding.finish_with_engine(configuration).map_err(StartError::Store)?;
+    if divides && has_all_keys {
+        // The keys of the other members would count towards the quota.
+        engine.views().defragment()?;
+    }
+    drop(engine);
     complete(config, fresh, &restored)?;
     Ok(restored)
 }
@@ -231,6 +315,8 @@ pub(super) struct SnapshotFile {
     /// The digest of all that was read.
     digest: digest::Context,
     checks_hash: bool,
+    /// Whether pages follow the chunks.
+    is_divided: bool,
 }
 
 impl SnapshotFile {
@@ -244,31 +330,76 @@ impl SnapshotFile {
             file_bytes,
             digest: digest::Context::new(&digest::SHA256),
             checks_hash: true,
+            is_divided: false,
         };
         let found = snapshot.take(HEADER.len() as u64)?;
-        if found != HEADER { Err(snapshot.broken("it begins with something else")) } else { Ok(snapshot) }
+        snapshot.is_divided = found == DIVIDED_HEADER;
+        if found != HEADER && !snapshot.is_divided {
+            return Err(snapshot.broken("it begins with something else"));
+        }
+        Ok(snapshot)
     }
 
-    /// Fills an empty engine.
-    fn restore<K: Kv>(&mut self, engine: K) -> Result<Founding<K>, RestoreError> {
+    /// Fills an empty engine in `directory`, with all keys or with a member's part.
+    fn restore<K: Kv>(
+        &mut self,
+        engine: K,
+        directory: &Path,
+        part: Option<(&Division, NodeId)>,
+    ) -> Result<Founding<K>, RestoreError> {
         let mut restoring = Restoring::begin(engine).map_err(|error| self.refused(error))?;
-        while !restoring.accept(&self.next()?).map_err(|error| self.refused(error))? {}
+        if let Some((division, member)) = part {
+            restoring.keep_part(division, member);
+        }
+        while !restoring.accept(&self.next()?).map_err(|error| self.refused(error))? {
+            if self.is_divided && free_bytes(directory).map_err(file_error(directory))? < FREE_BYTES_MIN {
+                let text = format!(
+                    "the disk is full after {} of the snapshot's {} MB. Use a larger disk, or more members \
+                     and --copies",
+                    self.read_bytes / 1_000_000,
+                    self.file_bytes / 1_000_000
+                );
+                return Err(file_error(directory)(io::Error::new(io::ErrorKind::StorageFull, text)));
+            }
+        }
         self.end()?;
         restoring.into_founding().map_err(|error| self.refused(error))
     }
 
+    /// Reads the file once more, for a sample of the keys in its pages.
+    fn sample(&self) -> Result<KeySample, RestoreError> {
+        let mut sample = KeySample::default();
+        let file = SnapshotFile { checks_hash: self.checks_hash, ..SnapshotFile::open(&self.path)? };
+        file.read_all(|page| page.changes().for_each(|change| sample.add(&change)))?;
+        Ok(sample)
+    }
+
     /// Reads and checks all of it.
-    pub(super) fn status(mut self) -> Result<SnapshotStatus, RestoreError> {
+    pub(super) fn status(self) -> Result<SnapshotStatus, RestoreError> {
+        self.read_all(|_| ())
+    }
+
+    fn read_all(mut self, mut visit: impl FnMut(&CopyPage)) -> Result<SnapshotStatus, RestoreError> {
         let mut status = SnapshotStatus::default();
-        loop {
+        let last = loop {
             let chunk = self.next()?;
             let summary = ChunkSummary::of(&chunk).map_err(|error| self.refused(error))?;
             status.hash = crc32c::crc32c_append(status.hash, &chunk);
             status.revision = summary.revision;
             status.entries += summary.entries;
             if summary.is_last {
-                break;
+                break chunk;
             }
+        };
+        let compacted = ChunkSummary::compacted(&last).map_err(|error| self.refused(error))?;
+        let mut order = PageOrder::new(compacted, status.revision);
+        while self.is_divided && order.wanted().is_some() {
+            let bytes = self.next()?;
+            let page = CopyPage::of(&bytes).map_err(|error| self.refused(error))?;
+            order.advance(&page).map_err(|error| self.refused(error))?;
+            status.hash = crc32c::crc32c_append(status.hash, &bytes);
+            status.entries += page.changes().len() as u64;
+            visit(&page);
         }
         self.end()?;
         status.bytes = self.read_bytes - DIGEST_BYTES;

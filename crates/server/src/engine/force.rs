@@ -4,6 +4,9 @@
 //! is down ([`Replica::force`](synod_database::Replica::force)), and count as committed. So it has
 //! given up the other members before it listens to any of them.
 //!
+//! A member that lacks some keys is refused: the members that it would give up have them. The way
+//! out is a snapshot from the members that are left, which needs no leader.
+//!
 //! An operator may forget to remove the flag. It must not throw out the members that were added
 //! since, or those of a cluster that was restored since. So a file in the directory says that there
 //! is nothing to do, as long as the flag is given.
@@ -21,18 +24,31 @@ use super::peer_url;
 use crate::metrics::Metrics;
 
 const MARK: &str = "forced";
+const DIVIDED: &str = "--force-new-cluster would lose keys: the keyspace is divided, and this member does \
+    not keep all shards. Start all members that are left without the flag, and run `synod snapshot \
+    save` against this one, which needs no leader. Then make a new cluster with `synod snapshot \
+    restore --copies N`";
 
 /// Makes the member of this directory the only one of its cluster. Returns `false`, and does
 /// nothing, unless [`can_be_forced`].
 ///
 /// # Errors
-/// When the member could not start either.
+/// When the member could not start either, or holds only a part of a divided keyspace.
 pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
     if !can_be_forced(&config.data_dir) {
         return Ok(false);
     }
     let directory = config.data_dir.join("member");
     let DataDir { mut log, saved, replica, mut lives, .. } = data_dir::open(config, &Metrics::new())?;
+    if !replica.keeps_all_keys(&saved) {
+        // The operator has said that no leader will come. So the member must not wait for one, as
+        // it would after a crash, before it gives a snapshot.
+        lives.stopped_in_order = true;
+        lives.write(&directory)?;
+        drop(replica);
+        log.close()?;
+        return Err(StartError::Config(DIVIDED.to_owned()));
+    }
     let mut members = config.listed();
     for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
         *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());

@@ -29,7 +29,6 @@ use super::background;
 use super::backup;
 use super::clients::{ClientResponse, Waiter};
 use super::config::MemberConfig;
-use super::etcd_files::export;
 use super::inputs::{ClientCommand, CoreInput};
 use super::inspect::{Call, MeasuredRange};
 use super::shards::{GatheredRange, HeldView};
@@ -482,7 +481,7 @@ impl Backend for MemberBackend {
         let permit = Arc::clone(&self.shared.snapshots).try_acquire_owned().map_err(busy)?;
         let view = self.shared.view()?;
         let (pieces, receiver) = mpsc::channel(1);
-        let directory = self.config.data_dir.join("member");
+        let backend = self.clone();
         let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
         background::spawn("synod-copy", move || {
             let write = |piece| {
@@ -490,10 +489,7 @@ impl Backend for MemberBackend {
                 metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
                 is_taken
             };
-            let copied = match format {
-                SnapshotFormat::Synod => backup::copy(&view, write).map_err(BackendError::from),
-                SnapshotFormat::Etcd => export(&view, directory, write).map_err(BackendError::from),
-            };
+            let copied = backup::save(backend, &view, format, write);
             metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
             if let Err(error) = copied {
                 // The receiver may be gone.

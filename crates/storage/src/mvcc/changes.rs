@@ -25,6 +25,17 @@ pub struct KeyChange {
     pub deleted: bool,
 }
 
+impl KeyChange {
+    /// A deletion has no version.
+    pub(super) fn of(key: Bytes, position: Position, version: Option<&Version>) -> Self {
+        let kv = match version {
+            Some(version) => version.clone().into_key_value(key),
+            None => KeyValue { key, mod_revision: position.main, ..KeyValue::default() },
+        };
+        Self { kv, sub_revision: position.sub, deleted: version.is_none() }
+    }
+}
+
 impl<S: Reader> View<S> {
     /// Passes each change to `visit` once, in no particular order.
     ///
@@ -35,12 +46,7 @@ impl<S: Reader> View<S> {
         mut visit: impl FnMut(KeyChange) -> Result<(), E>,
     ) -> Result<(), E> {
         self.visit_changes(&Span::ALL, self.state.compacted, self.state.revision, |key, position, version| {
-            let key = Bytes::copy_from_slice(key);
-            let kv = match version {
-                Some(version) => version.clone().into_key_value(key),
-                None => KeyValue { key, mod_revision: position.main, ..KeyValue::default() },
-            };
-            visit(KeyChange { kv, sub_revision: position.sub, deleted: version.is_none() })
+            visit(KeyChange::of(Bytes::copy_from_slice(key), position, version))
         })
     }
 

@@ -18,7 +18,7 @@
 use bytes::Bytes;
 
 use super::{
-    KEY_BYTES_MAX, Revision, StoreError, View,
+    KEY_BYTES_MAX, KeyChange, Revision, StoreError, View,
     encoding::{DecodeError, Decoder, put_bytes, put_signed, put_span, with_checksum, without_checksum},
     range_tombstones::LiveReader,
     record::{LoggedChange, Position, Version, damaged},
@@ -258,6 +258,7 @@ pub(super) fn put_change(out: &mut Vec<u8>, key: &[u8], position: Position, vers
 }
 
 /// A change in a page. A deletion has no version.
+#[derive(Clone, Debug)]
 pub(super) struct CopiedChange {
     pub key: Bytes,
     pub position: Position,
@@ -265,15 +266,40 @@ pub(super) struct CopiedChange {
 }
 
 /// A decoded page. Its keys and values are slices of the encoded one.
-pub(super) struct Page {
+#[derive(Clone, Debug)]
+pub struct CopyPage {
+    /// The span that is copied.
     pub span: Span,
+    /// The cursor at which the page begins.
     pub cursor: CopyCursor,
-    pub changes: Vec<CopiedChange>,
+    /// The cursor of the next page.
     pub next: CopyCursor,
+    pub(super) changes: Vec<CopiedChange>,
 }
 
-impl Page {
-    pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+impl CopyPage {
+    /// Checks and decodes the result of [`View::copy_page`].
+    ///
+    /// # Errors
+    /// [`StoreError::Snapshot`] if it is damaged.
+    pub fn of(bytes: &Bytes) -> Result<Self, StoreError> {
+        Self::decode(bytes).map_err(|error| StoreError::Snapshot(error.to_string()))
+    }
+
+    /// Its versions and deletions.
+    pub fn changes(&self) -> impl ExactSizeIterator<Item = KeyChange> {
+        self.changes.iter().map(|it| KeyChange::of(it.key.clone(), it.position, it.version.as_ref()))
+    }
+
+    /// The page of a copy of only those keys that are also in `span`.
+    #[must_use]
+    pub fn within(&self, span: &Span) -> Self {
+        let changes = self.changes.iter().filter(|change| span.contains(&change.key)).cloned().collect();
+        let (cursor, next) = (self.cursor.clone(), self.next.clone());
+        Self { span: self.span.intersection(span), cursor, next, changes }
+    }
+
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         const WHAT: &str = "a page of a copy";
         let mut decoder = Decoder::new(without_checksum(bytes, WHAT)?);
         decoder.format(WHAT, VERSION)?;

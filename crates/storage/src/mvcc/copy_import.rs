@@ -21,7 +21,7 @@ use bytes::Bytes;
 use super::{
     CopyCursor, Revision, Store, StoreError,
     check::check_key,
-    copy::{CopiedChange, Page, Place},
+    copy::{CopiedChange, CopyPage, Place},
     import::COMPACTED_VERSION,
     record::{LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
     state::REVISION_MAX,
@@ -44,11 +44,20 @@ impl<K: Kv> Store<K> {
         cursor: &CopyCursor,
         page: &Bytes,
     ) -> Result<CopyCursor, StoreError> {
-        let page = Page::decode(page).map_err(|error| StoreError::Snapshot(error.to_string()))?;
+        let page = CopyPage::of(page)?;
         if (&page.span, &page.cursor) != (span, cursor) {
             return Err(refused("the page that was asked for", "another one"));
         }
+        self.import_decoded(page)
+    }
+
+    /// As [`Store::import_page`], for a caller that has made sure that the page is the next one.
+    ///
+    /// # Errors
+    /// As [`Store::import_page`].
+    pub fn import_decoded(&mut self, page: CopyPage) -> Result<CopyCursor, StoreError> {
         self.check_page(&page)?;
+        let (span, cursor) = (&page.span, &page.cursor);
         if cursor.next_key().is_some_and(Bytes::is_empty) {
             let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()
                 || self.overlay.first(Space::Current, span.clone(), Direction::Forward)?.is_some();
@@ -84,8 +93,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Checks everything that does not depend on the store's keys.
-    fn check_page(&self, page: &Page) -> Result<(), StoreError> {
-        let Page { span, cursor, changes, next } = page;
+    fn check_page(&self, page: &CopyPage) -> Result<(), StoreError> {
+        let CopyPage { span, cursor, changes, next } = page;
         let (base, compacted) = (cursor.base, self.state.compacted);
         if base > compacted {
             return Err(refused(&format!("a copy from revision {compacted} or before"), &base.to_string()));

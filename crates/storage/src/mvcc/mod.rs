@@ -45,7 +45,7 @@ pub use self::{
     check::{TXN_NESTING_MAX, TXN_OPERATIONS_MAX, check_operation, check_txn, is_read_only},
     clear::ClearCursor,
     compaction::Sweep,
-    copy::CopyCursor,
+    copy::{CopyCursor, CopyPage},
     encoding::DecodeError,
     event_pages::{EventCursor, EventPage},
     hash::RevisionHash,

@@ -197,6 +197,15 @@ impl ChunkSummary {
         let entries = content.entries.len() as u64;
         Ok(Self { revision: content.state.0.revision, entries, is_last: content.last })
     }
+
+    /// The compacted revision of a chunk's store.
+    ///
+    /// # Errors
+    /// When the chunk is damaged.
+    pub fn compacted(chunk: &Bytes) -> Result<Revision, StoreError> {
+        let content = ChunkContent::decode(chunk).map_err(|error| StoreError::Snapshot(error.to_string()))?;
+        Ok(content.state.0.compacted)
+    }
 }
 
 /// Receives the chunks of a snapshot into a new store.

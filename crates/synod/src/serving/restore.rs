@@ -15,8 +15,8 @@ pub fn restore(
     plan: &RestorePlan,
 ) -> Result<(Restored, Vec<String>), Failure> {
     let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
-    // Members with different revisions must not form one cluster.
-    let founded = config.cluster_id.wrapping_add(plan.bump_revision);
+    // Members with different revisions or shards must not form one cluster.
+    let founded = config.cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
     let peer = |member: &InitialMember| PeerMember {
         id: member.id,
         name: member.name.clone(),

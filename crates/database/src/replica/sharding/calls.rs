@@ -31,6 +31,8 @@ const PIECE_BYTES: usize = 4 << 20;
 /// The work that waits for the response to a call.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Owner {
+    /// A page of a snapshot.
+    Backup(synod_machine::RequestId),
     /// A part of a scan of a read.
     Read { read: u64, scan: usize, part: usize },
     /// A part of the result of an entry.
@@ -133,6 +135,7 @@ impl<K: Kv> Replica<K> {
         let Some(call) = self.sharding.calls.open.remove(&number) else { return };
         let response = response.or(call.fallback);
         match call.owner {
+            Owner::Backup(id) => self.take_backup_page(id, response, out),
             Owner::Read { read, scan, part } => self.take_page(read, (scan, part), response, out),
             Owner::Result { entry, part } => self.take_result(entry, part, response, out),
             Owner::Copy(copy) => self.take_copy_page(copy, response, out),
@@ -214,6 +217,7 @@ impl<K: Kv> Replica<K> {
                     self.ask_next(number, out);
                 }
             }
+            ShardMessage::Pin(revision) => self.pin(revision),
             ShardMessage::Report(report) => self.take_report(from, report),
         }
     }

@@ -53,7 +53,7 @@ impl<K: Kv> Replica<K> {
         self.held_keys().covers(span) && !self.is_corrupt(self.config.me)
     }
 
-    fn pin(&mut self, revision: Revision) {
+    pub(super) fn pin(&mut self, revision: Revision) {
         let until = self.sharding.now + self.sharding.config.patience * PINNED_PATIENCES;
         let Pins(pins) = &mut self.sharding.pins;
         pins.insert(revision, until);

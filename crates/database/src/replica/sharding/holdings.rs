@@ -22,7 +22,7 @@ use crate::{Node, Replica};
 /// The held keys, among the store's metadata; missing while the keyspace is whole.
 pub(in crate::replica) const META_HELD: &[u8] = b"held";
 /// The partial spans and the dropped ones.
-const META_UNHELD: &[u8] = b"unheld";
+pub(in crate::replica) const META_UNHELD: &[u8] = b"unheld";
 
 /// The keys whose versions a view has; `None` while the keyspace is whole.
 ///

@@ -27,6 +27,8 @@ pub(super) enum ShardMessage {
         response: Response,
     },
     Report(Report),
+    /// Keep the history from this revision on for a while: a snapshot is being taken.
+    Pin(Revision),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,6 +101,7 @@ variants!(ShardMessage {
     0 => Request { call, index, request },
     1 => Response { call, response },
     2 => Report(report),
+    15 => Pin(revision),
 });
 variants!(Request {
     0 => Page(request),

@@ -6,12 +6,14 @@
 //! - [`results`]: the results of this node's changes, from the members that have applied them;
 //! - [`watches`], [`history`]: the events of watches, from the members that hold their keys;
 //! - [`reports`]: which members are in touch, and what they hold;
+//! - [`backups`]: the pages of snapshots, from the members that hold the keys;
 //! - [`holdings`]: the keys that this member holds;
 //! - [`copies`] and [`copy_source`]: shards on their way from one member to another.
 //!
 //! The time is the sum of the node's ticks. None of this runs while the keyspace is whole.
 
 mod apply;
+mod backups;
 mod calls;
 mod config;
 mod copies;
@@ -42,7 +44,7 @@ use crate::{MembershipAction, MembershipChange, Node, Reply};
 
 pub use config::{ShardFlaw, ShardingConfig};
 pub use holdings::held_keys_of;
-pub(super) use holdings::is_local;
+pub(super) use holdings::{META_HELD, META_UNHELD, is_local};
 pub(crate) use messages::{are_quick, describe};
 
 /// The state of a replica about shards.
@@ -58,6 +60,7 @@ pub(super) struct Sharding {
     holdings: holdings::Holdings,
     copies: copies::Copies,
     pins: copy_source::Pins,
+    backups: backups::Backups,
     calls: calls::Calls,
     reads: reads::Reads,
     results: results::Results,
@@ -153,6 +156,9 @@ impl<K: Kv> Replica<K> {
                 self.tick_watches();
             }
             ToReplica::Receive { from, messages } => self.receive(from, messages, out),
+            ToReplica::Copy { id, span, cursor, compacted, until } => {
+                self.fetch_backup_page(id, (span, cursor), (compacted, until))
+            }
             ToReplica::Link { peer, up } => self.link(peer, up, out),
             ToReplica::Page { id, span, revision, limit, keys_only, is_serializable } => {
                 let request = RangeRequest { revision, limit, keys_only, ..RangeRequest::default() };

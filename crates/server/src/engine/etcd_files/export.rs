@@ -16,7 +16,9 @@ use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyChange, KeyValue, StoreError, View};
 
 use super::sorter::{Sorted, Sorter};
-use super::{BUCKETS, FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, TERM, users};
+use super::{
+    BUCKETS, FINISHED_COMPACTION, INDEX, Lease, REVISION_MARK, RevisionKey, SCHEDULED_COMPACTION, TERM, users,
+};
 use crate::backend::BackendError;
 use crate::proto::mvccpb;
 
@@ -39,12 +41,16 @@ pub enum ExportError {
     /// The receiver has gone.
     #[error("the receiver is gone")]
     Gone,
+    /// The keys of other members cannot be fetched.
+    #[error(transparent)]
+    Fetch(BackendError),
 }
 
 impl From<ExportError> for BackendError {
     fn from(error: ExportError) -> Self {
         match error {
             ExportError::Store(error) => BackendError::Store(error),
+            ExportError::Fetch(error) => error,
             error => BackendError::Internal(error.to_string()),
         }
     }
@@ -58,9 +64,34 @@ impl From<ExportError> for BackendError {
 pub fn export<S: Reader>(
     view: &View<S>,
     directory: PathBuf,
+    write: impl FnMut(Bytes) -> bool,
+) -> Result<(), ExportError> {
+    export_changes(view, directory, |add| view.changes(add), write)
+}
+
+/// Takes each change of a snapshot, in any order.
+type Add<'a> = &'a mut dyn FnMut(KeyChange) -> Result<(), ExportError>;
+
+/// As [`export`], but the keys come from `changes`, and only the shared state from the view.
+///
+/// # Errors
+/// As [`export`], and those of `changes`.
+pub fn export_changes<S: Reader>(
+    view: &View<S>,
+    directory: PathBuf,
+    changes: impl FnOnce(Add<'_>) -> Result<(), ExportError>,
     mut write: impl FnMut(Bytes) -> bool,
 ) -> Result<(), ExportError> {
-    let changes = sort(view, Sorter::new(directory, SORT_BYTES_MAX))?;
+    let (mut sorter, mut newest) = (Sorter::new(directory, SORT_BYTES_MAX), view.compacted().max(1));
+    changes(&mut |change| {
+        newest = newest.max(change.kv.mod_revision);
+        push(&mut sorter, change)
+    })?;
+    if newest < view.revision() {
+        let kv = KeyValue { key: REVISION_MARK.into(), mod_revision: view.revision(), ..KeyValue::default() };
+        push(&mut sorter, KeyChange { kv, sub_revision: 0, deleted: true })?;
+    }
+    let changes = sorter.finish();
     let leases = view.leases()?;
     let auth = auth_of(view)?;
     let mut digest = digest::Context::new(&digest::SHA256);
@@ -91,22 +122,19 @@ pub fn export<S: Reader>(
 }
 
 /// The sorter's keys are positions, and those of deletions have the user's key behind it: all keys
-/// that a range tombstone deleted have the same position.
-fn sort<S: Reader>(view: &View<S>, mut sorter: Sorter) -> Result<Sorted, ExportError> {
-    view.changes(|KeyChange { kv, sub_revision, deleted }| {
-        let mut at = Vec::with_capacity(POSITION_BYTES + if deleted { kv.key.len() } else { 0 });
-        at.extend_from_slice(&kv.mod_revision.to_be_bytes());
-        at.extend_from_slice(&sub_revision.to_be_bytes());
-        let value = if deleted {
-            at.extend_from_slice(&kv.key);
-            mvccpb::KeyValue { key: kv.key, ..Default::default() }
-        } else {
-            let KeyValue { key, value, create_revision, mod_revision, version, lease } = kv;
-            mvccpb::KeyValue { key, value, create_revision, mod_revision, version, lease }
-        };
-        Ok::<(), ExportError>(sorter.push(at.into(), value.encode_to_vec().into())?)
-    })?;
-    Ok(sorter.finish())
+/// of one deletion may have the same position.
+fn push(sorter: &mut Sorter, KeyChange { kv, sub_revision, deleted }: KeyChange) -> Result<(), ExportError> {
+    let mut at = Vec::with_capacity(POSITION_BYTES + if deleted { kv.key.len() } else { 0 });
+    at.extend_from_slice(&kv.mod_revision.to_be_bytes());
+    at.extend_from_slice(&sub_revision.to_be_bytes());
+    let value = if deleted {
+        at.extend_from_slice(&kv.key);
+        mvccpb::KeyValue { key: kv.key, ..Default::default() }
+    } else {
+        let KeyValue { key, value, create_revision, mod_revision, version, lease } = kv;
+        mvccpb::KeyValue { key, value, create_revision, mod_revision, version, lease }
+    };
+    Ok(sorter.push(at.into(), value.encode_to_vec().into())?)
 }
 
 fn write_changes(buckets: &mut Buckets<'_, ExportError>, changes: &Sorted) -> Result<(), ExportError> {
@@ -115,7 +143,7 @@ fn write_changes(buckets: &mut Buckets<'_, ExportError>, changes: &Sorted) -> Re
         let Some((main, rest)) = at.split_first_chunk() else { return Ok(()) };
         let Some((sub, key)) = rest.split_first_chunk() else { return Ok(()) };
         let (main, mut sub) = (i64::from_be_bytes(*main), i64::from(u32::from_be_bytes(*sub)));
-        // The deletions of a range tombstone are numbered here.
+        // Deletions that share a position are numbered here.
         if last.0 == main && sub <= last.1 {
             sub = last.1 + 1;
         }

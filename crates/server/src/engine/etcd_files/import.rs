@@ -210,6 +210,10 @@ impl EtcdFile {
             let change = decode_change(&key, value).map_err(|found| {
                 self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
             })?;
+            if change.deleted && change.kv.key == super::REVISION_MARK {
+                revision = revision.max(change.kv.mod_revision);
+                continue;
+            }
             importing.add(&change).map_err(refused)?;
             if bytes >= report_at {
                 report_at = bytes + REPORT_BYTES;

@@ -32,10 +32,11 @@ mod take_over_tests;
 mod tests;
 mod users;
 
-pub use export::export;
+pub use export::{ExportError, export, export_changes};
 pub use import::{EtcdFile, ImportProgress, RestoreOptions};
 pub(super) use log::is_segment;
 pub(super) use replay::warn_of_log;
+pub(super) use sorter::free_bytes;
 pub use status::{SnapshotStatus, snapshot_status};
 pub use take_over::{
     TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, take_over_etcd, take_over_etcd_with,
@@ -60,6 +61,10 @@ const STORAGE_VERSION: &str = "storageVersion";
 const TERM: &str = "term";
 const FINISHED_COMPACTION: &str = "finishedCompactRev";
 const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";
+
+/// etcd takes the revision of a file from its last change. In a divided keyspace the newest revision
+/// may have none. Then the file has a deletion of this key, which never existed.
+const REVISION_MARK: &[u8] = b"\0synod/revision";
 
 /// A value of the bucket `lease`.
 #[derive(Clone, PartialEq, prost::Message)]

@@ -22,6 +22,12 @@ const READ_BYTES: usize = 128 << 10;
 /// This much of the disk stays free. A member whose log finds no room would stop.
 const FREE_BYTES_MIN: u64 = 512 << 20;
 
+/// The free bytes on the disk of a directory.
+pub(in crate::engine) fn free_bytes(directory: &std::path::Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(directory)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 /// Takes entries in any order.
 pub struct Sorter {
     /// The directory of the temporary file.
@@ -51,10 +57,12 @@ impl Sorter {
     }
 
     fn write_run(&mut self) -> io::Result<()> {
-        let disk = rustix::fs::statvfs(&self.directory)?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let free = free_bytes(&self.directory)?;
         if free < FREE_BYTES_MIN + self.bytes as u64 {
-            let text = format!("sorting the keys needs more than the {} MB that are free", free / 1_000_000);
+            let text = format!(
+                "sorting the keys needs more than the {} MB that are free. Synod's own format needs no room",
+                free / 1_000_000
+            );
             return Err(io::Error::new(io::ErrorKind::StorageFull, text));
         }
         let file = match &mut self.file {

@@ -92,7 +92,10 @@ impl MemberBackend {
         self.ask_replica(|id| routing::read_job(id, query, consistency)).await
     }
 
-    async fn ask_replica(&self, job: impl FnOnce(RequestId) -> Job) -> Result<Read<Answer>, BackendError> {
+    pub(super) async fn ask_replica(
+        &self,
+        job: impl FnOnce(RequestId) -> Job,
+    ) -> Result<Read<Answer>, BackendError> {
         let shared = &self.shared;
         if shared.clients.waiting() >= WAITING_CLIENTS_MAX {
             return Err(BackendError::TooManyRequests);

@@ -8,11 +8,13 @@
 //! - [`sums`]: hashes over several members;
 //! - [`reporter`]: the published state, log lines and metrics.
 
+mod backup;
 mod gather;
 mod reporter;
 mod service;
 mod sums;
 
+pub(super) use backup::Pages;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -22,7 +22,7 @@ use super::support::*;
 pub type Layout<'l> = &'l [(&'static str, &'l [usize])];
 
 /// Each of three members holds one shard.
-const APART: Layout<'_> = &[("", &[0]), ("h", &[1]), ("p", &[2])];
+pub const APART: Layout<'_> = &[("", &[0]), ("h", &[1]), ("p", &[2])];
 
 impl Cluster {
     async fn shards(&self, member: usize) -> ShardsClient<Channel> {
@@ -61,7 +61,7 @@ fn plan(after: u64, layout: Layout<'_>) -> PlanRequest {
     PlanRequest { after, copies: 1, zones: Vec::new(), shards: shards.collect() }
 }
 
-fn all() -> pb::RangeRequest {
+pub fn all() -> pb::RangeRequest {
     pb::RangeRequest { range_end: "\0".into(), ..get("\0") }
 }
 
@@ -74,7 +74,7 @@ fn keys(response: &pb::RangeResponse) -> Vec<&str> {
 }
 
 /// A value that cannot be compressed.
-fn noise(seed: usize, bytes: usize) -> Bytes {
+pub fn noise(seed: usize, bytes: usize) -> Bytes {
     let next = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
     std::iter::successors(Some(seed as u64), next).map(|state| (state >> 56) as u8).take(bytes).collect()
 }

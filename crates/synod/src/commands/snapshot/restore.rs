@@ -54,6 +54,9 @@ pub struct Arguments {
     /// Compact all history, so that watchers have to start again. Required with --bump-revision
     #[arg(long)]
     mark_compacted: bool,
+    /// Divide the keys among the members, so that N of them hold each key [default: all members]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    copies: Option<u32>,
     /// Do not verify the SHA-256 checksum at the end of the file
     #[arg(long)]
     skip_hash_check: bool,
@@ -105,6 +108,7 @@ impl Arguments {
         let mut plan = RestorePlan::default();
         plan.options.skip_hash_check = self.skip_hash_check;
         plan.options.without_auth = self.without_auth;
+        plan.copies = self.copies.unwrap_or(0);
         plan.bump_revision = self.bump_revision.unwrap_or(0);
         if self.mark_compacted != (plan.bump_revision > 0) {
             return Err(Failure::usage(
@@ -168,10 +172,9 @@ mod tests {
 
     #[test]
     fn its_own_flags_are_found_among_those_of_the_member() {
-        let line =
-            "f.db --name a --log-level warn --bump-revision 7 --data-dir d --mark-compacted --without-auth";
+        let line = "f.db --name a --log-level warn --bump-revision 7 --data-dir d --mark-compacted --without-auth --copies 3";
         let (plan, flags) = split(line).expect(line);
-        assert_eq!((plan.bump_revision, plan.options.without_auth), (7, true));
+        assert_eq!((plan.bump_revision, plan.options.without_auth, plan.copies), (7, true, 3));
         assert_eq!(flags, ["--data-dir=d", "--name=a", "--log-level", "warn"]);
     }
 

@@ -1,0 +1,55 @@
+//! The order of the pages in a snapshot of a divided keyspace.
+//!
+//! No member has all keys, so such a snapshot is not a copy of one store. It has the shared state
+//! of one member ([`View::shared_chunk`](synod_storage::mvcc::View::shared_chunk)), and then a copy
+//! of each shard up to that member's revision, in the pages that new replicas get. The driver
+//! fetches them with [`copy_job`](crate::routing::copy_job).
+//!
+//! A page may be about less than the span that was asked for, because it never crosses the end of a
+//! shard. The rest of the span then continues from the same cursor. So shards may be split and
+//! moved while a snapshot is taken, and a reader needs no map to see that no key is missing.
+
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
+
+/// The pages of a snapshot that have yet to be fetched or read.
+#[derive(Clone, Debug)]
+pub struct PageOrder {
+    /// The spans that are not complete, the one with the lowest keys last.
+    left: Vec<(Span, CopyCursor)>,
+    revision: Revision,
+}
+
+impl PageOrder {
+    /// The order for a shared state with these revisions.
+    pub fn new(compacted: Revision, revision: Revision) -> PageOrder {
+        PageOrder { left: vec![(Span::ALL, CopyCursor::new(compacted))], revision }
+    }
+
+    /// The span and the cursor of the next page; `None` after the last one.
+    pub fn wanted(&self) -> Option<&(Span, CopyCursor)> {
+        self.left.last()
+    }
+
+    /// Goes on behind a page.
+    ///
+    /// # Errors
+    /// When it is not the next one.
+    pub fn advance(&mut self, page: &CopyPage) -> Result<(), StoreError> {
+        let fits = |(span, cursor): &mut (Span, CopyCursor)| {
+            (&span.start, &*cursor) == (&page.span.start, &page.cursor)
+                && span.covers(&page.span)
+                && !page.span.is_empty()
+        };
+        let Some((span, cursor)) = self.left.pop_if(fits) else {
+            return Err(StoreError::Snapshot("a page is missing or out of order".to_owned()));
+        };
+        if let Some(start) = page.span.end.clone().filter(|_| page.span != span) {
+            self.left.push((Span { start, end: span.end }, cursor));
+        }
+        if page.next.complete_up_to() != Some(self.revision) {
+            self.left.push((page.span.clone(), page.next.clone()));
+        }
+        Ok(())
+    }
+}
