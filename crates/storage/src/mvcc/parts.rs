@@ -152,7 +152,17 @@ impl<K: Kv> Store<K> {
         steps.iter().try_for_each(|step| match step {
             Step::Range(request) => Window::of(&self.state).resolve(request.revision).map(drop),
             _ => Ok(()),
-        })
+        })?;
+        // A whole store notices only while it runs the steps that one has deleted a needed key.
+        let is_deleted = |(place, step): (usize, &Step)| {
+            let deletes = |key: &bytes::Bytes| {
+                steps[..place]
+                    .iter()
+                    .any(|it| matches!(it, Step::Delete(delete) if delete.range.contains(key)))
+            };
+            step.needed_key().is_some_and(deletes)
+        };
+        if steps.iter().enumerate().any(is_deleted) { Err(StoreError::KeyNotFound) } else { Ok(()) }
     }
 }
 

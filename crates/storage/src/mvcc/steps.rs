@@ -42,7 +42,7 @@ impl Step<'_> {
     }
 
     /// The key that must exist, because the step keeps its value or its lease.
-    fn needed_key(&self) -> Option<&Bytes> {
+    pub(super) fn needed_key(&self) -> Option<&Bytes> {
         match self {
             Step::Put(put) if put.ignore_value || put.ignore_lease => Some(&put.key),
             _ => None,
@@ -82,10 +82,8 @@ impl Decision {
             decision.choose(txn, holds)?;
         }
         let steps = operation.steps(Some(&decision.path));
-        for (place, step) in steps.iter().enumerate() {
-            let Some(key) = step.needed_key() else { continue };
-            let deletes = |earlier: &Step| matches!(earlier, Step::Delete(it) if it.range.contains(key));
-            if steps[..place].iter().any(deletes) || !exists(key)? {
+        for key in steps.iter().filter_map(Step::needed_key) {
+            if !exists(key)? {
                 decision.missing.push(key.clone());
             }
         }

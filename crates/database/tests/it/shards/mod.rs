@@ -1,5 +1,6 @@
 //! Clusters whose keys are divided into shards.
 
+mod backups;
 mod copies;
 mod decisions;
 mod members;
