@@ -37,6 +37,11 @@ Examples:
       synod snapshot restore /backup/monday --data-dir /var/lib/etcd \\
         --bump-revision 1000000000 --mark-compacted
 
+  Restore one of six members, so that three of them hold each key:
+      synod snapshot restore /backup/monday --copies 3 --name n1 \\
+        --initial-advertise-peer-urls http://10.0.0.1:2380 \\
+        --initial-cluster \"$SIX_MEMBERS\"
+
   Restore the first of three members; use the same file for the other two:
       synod snapshot restore /backup/monday --name n1 \\
         --data-dir /var/lib/synod \\

@@ -210,7 +210,9 @@ impl<K: Kv> Replica<K> {
                 match (&call.request, &response) {
                     (_, Response::Lacking) => {}
                     // Another replica may have more history: a new one has the least.
-                    (Request::Events(_), Response::Compacted(_)) => call.fallback = Some(response),
+                    (Request::Events(_) | Request::Copy { .. }, Response::Compacted(_)) => {
+                        call.fallback = Some(response)
+                    }
                     _ => return self.end_call(number, Some(response), out),
                 }
                 if call.members.front() == Some(&from) {

@@ -53,7 +53,8 @@ impl Pages {
                 Ok(_) if began.elapsed() < DELETION_PATIENCE => {}
                 Err(error) if is_passing(&error) && began.elapsed() < PATIENCE => {}
                 Err(BackendError::Store(StoreError::Compacted { .. })) => {
-                    let text = "history was compacted while the snapshot was not being read; try again";
+                    let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
+                                member that is not behind, and read the snapshot without long pauses";
                     return Err(BackendError::Refused(text.to_owned()));
                 }
                 Err(error) if !is_passing(&error) => return Err(error),
