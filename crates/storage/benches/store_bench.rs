@@ -1,8 +1,9 @@
 //! Measures the speed and the size of the store on disk: `cargo bench -p synod-storage
 //! --bench store_bench -- [keys] [directory]`.
 //!
-//! Puts in batches of 64, overwrites, random gets, pages and counts from a view, compaction, the
-//! time to reopen the store, and the deletion of all keys. Prints one line for each.
+//! Puts in batches of 64, overwrites, random gets, pages and counts from a view, compaction, a
+//! copy to another store, the time to reopen the store, and the deletion of all keys. Prints one
+//! line for each.
 
 use std::{
     path::{Path, PathBuf},
@@ -11,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use synod_storage::{
-    kv::{FjallKv, FjallOptions},
+    kv::{FjallKv, FjallOptions, Span},
     mvcc::*,
 };
 
@@ -75,6 +76,7 @@ fn main() -> Result<(), StoreError> {
         Ok(())
     })?;
     println!("{:<44} {:>10} MiB", "on disk", store.size_bytes() >> 20);
+    copy_and_clear(&store, keys)?;
     store.persist()?;
     drop(store);
     let mut store = timed("open again", 1, || open(directory))?;
@@ -84,6 +86,29 @@ fn main() -> Result<(), StoreError> {
     timed("delete all keys", 1, || {
         store.apply(index + 1, &delete, Events::Skip)?.outcome?;
         store.flush()
+    })
+}
+
+fn copy_and_clear(source: &Store<FjallKv>, keys: u64) -> Result<(), StoreError> {
+    let directory = tempfile::tempdir().map_err(|error| StoreError::Engine(error.to_string()))?;
+    let (view, mut store) = (source.view(), open(directory.path())?);
+    let mut installer = store.begin_install()?;
+    while !installer.accept(&view.shared_chunk(installer.cursor(), 1 << 20)?.bytes)? {}
+    store.install_shared(installer, |_| false)?;
+    store.compact_step(1)?;
+    timed("copy all keys to another store", keys, || {
+        let mut cursor = CopyCursor::new(view.compacted());
+        while cursor.complete_up_to() != Some(view.revision()) {
+            let page = view.copy_page(&Span::ALL, &cursor, view.revision(), 1 << 20)?;
+            cursor = store.import_page(&Span::ALL, &cursor, &page)?;
+            store.flush()?;
+        }
+        store.persist()
+    })?;
+    timed("clear them there", keys, || {
+        let mut cursor = ClearCursor::default();
+        while store.clear_step(&Span::ALL, &mut cursor, 1_000)? == Sweep::Unfinished {}
+        Ok(())
     })
 }
 
