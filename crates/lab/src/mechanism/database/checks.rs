@@ -18,6 +18,7 @@ use super::model;
 use super::nodes::Nodes;
 use super::oracle::{Fact, Horizon};
 use super::properties::WIRE;
+use super::shards::copies::Durability;
 use super::subject::Database;
 
 /// The operations that clients may add in a new cluster.
@@ -112,6 +113,11 @@ impl Database {
         self.inherited = self.oracle.applied();
         if let Some(revision) = inheritance.restored {
             self.oracle.restore(revision, original.permissions().newest());
+        }
+        if let Some(shared_state) = inheritance.shared_state {
+            self.oracle.restore_shards(shared_state);
+            self.durability = Durability::after(self.oracle.shard_map().cloned().unwrap_or_default());
+            self.driver.count("shards.restored clusters");
         }
         Ok(())
     }

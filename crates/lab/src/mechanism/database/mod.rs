@@ -50,7 +50,7 @@
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
 //! expiry of tokens and the permissions of watches are the work of the server alone. One hash
 //! stands in for the checksums of the engine on disk. A divided cluster is neither forced nor
-//! restored.
+//! backed up; the backup of a whole one is restored into shards.
 
 mod about;
 mod administration;

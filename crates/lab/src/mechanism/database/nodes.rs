@@ -11,6 +11,8 @@ use super::guarded_reads::GuardedReplicas;
 
 /// The group that has all keys.
 pub const GROUP: GroupId = GroupId(0);
+/// The id of a replica that follows the log without being a member.
+pub const OUTSIDER: NodeId = NodeId(u64::MAX);
 
 /// The nodes of a world, without the type of its subject.
 pub trait Nodes {

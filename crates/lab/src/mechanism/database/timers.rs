@@ -99,7 +99,10 @@ impl Database {
             token::PLANNER => {
                 let usable = self.usable();
                 if let (Some(planner), Some(map)) = (&mut self.planner, self.oracle.shard_map()) {
-                    planner.act(map, &usable, self.recovery.is_some(), clients);
+                    // A cluster that will be restored stays whole until then.
+                    if self.log.is_none() {
+                        planner.act(map, &usable, self.recovery.is_some(), clients);
+                    }
                     clients.after(LOOK_EVERY, token);
                 }
             }

@@ -7,12 +7,13 @@ use synod_database::Restoring;
 use synod_database::lives::{Lives, Sighting};
 use synod_database::peers::Roster;
 use synod_database::raft::{Configuration, EntryId, Index};
+use synod_database::shard_map::Division;
 use synod_machine::{Fingerprint, NodeId};
 use synod_sim::Intervention;
 use synod_storage::kv::{Batch, Direction, Kv, MemoryKv, MemorySnapshot, Reader, Space, Span};
 use synod_storage::mvcc::{SnapshotCursor, Store, View};
 
-use super::Driver;
+use super::{Driver, DriverFlaw};
 use crate::mechanism::database::nodes::Nodes;
 use crate::mechanism::database::operator::listed;
 use crate::mechanism::database::oracle::IN_MEMORY;
@@ -112,18 +113,30 @@ impl Backup {
         store.into_engine()
     }
 
-    /// The engine of a member of a new cluster with this configuration.
-    pub(super) fn restore(&self, configuration: Configuration, keeps_logins: bool) -> MemoryKv {
+    /// The engine of a member of a new cluster with this configuration. If it `has_shards`, each
+    /// has so many copies that every majority holds one.
+    pub(super) fn restore(
+        &self,
+        (me, configuration): (NodeId, Configuration),
+        has_shards: bool,
+        flaw: Option<DriverFlaw>,
+    ) -> MemoryKv {
         let mut restoring = Restoring::begin(MemoryKv::new()).expect(IN_MEMORY);
-        if keeps_logins {
+        if flaw == Some(DriverFlaw::RestoreKeepsLogins) {
             restoring.keep_logins();
         }
         for chunk in self.chunks() {
             restoring.accept(&chunk).expect("the chunks are in order");
         }
-        restoring
-            .finish_into_engine(configuration)
-            .expect("the backup is of a replica that has applied entries")
+        let mut founding =
+            restoring.into_founding().expect("the backup is of a replica that has applied entries");
+        let (sample, members) = (founding.sample().expect(IN_MEMORY), &configuration.voters);
+        let division = Division::new(&sample, members, members.len().div_ceil(2) as u32);
+        if let Some(division) = division.filter(|_| has_shards) {
+            let disagrees = flaw == Some(DriverFlaw::RestoredMembersDisagree);
+            founding.divide(if disagrees { division.as_seen_by(me) } else { division }, me).expect(IN_MEMORY);
+        }
+        founding.finish_with_engine(configuration).expect(IN_MEMORY).1
     }
 }
 

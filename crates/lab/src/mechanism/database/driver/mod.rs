@@ -21,6 +21,7 @@ use synod_sim::{Clients, InputKind, Intervention, LogSource, Plan, Step, Stream,
 use synod_storage::kv::MemoryKv;
 
 use super::nodes::Nodes;
+use super::shards::Layout;
 use super::votes::Votes;
 use super::workload::LANE;
 use directory::Directory;
@@ -44,6 +45,8 @@ pub enum DriverFlaw {
     RestoreKeepsClusterId,
     /// A restore does not end logins.
     RestoreKeepsLogins,
+    /// Each restored member places the shards in its own way.
+    RestoredMembersDisagree,
     /// A store is opened without a check of its checksum.
     OpensDamagedStore,
     /// The leader gives a vote to any observer. The driver only passes this switch on.
@@ -56,6 +59,8 @@ pub struct Driver {
     pub flaw: Option<DriverFlaw>,
     /// The configuration with which the log begins.
     founders: Configuration,
+    /// Whether a restored cluster is divided into shards.
+    has_shards: bool,
     directories: BTreeMap<NodeId, Directory>,
     processes: BTreeMap<NodeId, Process>,
     /// How the next start of a node differs from an ordinary one.
@@ -110,6 +115,7 @@ impl Driver {
             flaw: None,
             directories: (1..=plan.nodes).map(NodeId).map(directory).collect(),
             founders,
+            has_shards: Layout::of(plan).is_some(),
             processes: BTreeMap::new(),
             starts: BTreeMap::new(),
             retired: BTreeSet::new(),

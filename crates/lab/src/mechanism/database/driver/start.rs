@@ -12,6 +12,7 @@ use synod_storage::kv::MemoryKv;
 
 use super::directory::{Directory, checksum, damage};
 use super::{Backup, DirectoryCopy, Driver, DriverFlaw, Process};
+use crate::mechanism::database::nodes::OUTSIDER;
 use crate::mechanism::database::operator::listed;
 
 /// The circumstances of a start.
@@ -38,6 +39,8 @@ pub struct Inheritance {
     pub entries: Vec<Entry>,
     /// After a restore, the revision of the users.
     pub restored: Option<u64>,
+    /// After a restore with shards, the engine of a node that is no member.
+    pub shared_state: Option<MemoryKv>,
 }
 
 impl Driver {
@@ -65,6 +68,12 @@ impl Driver {
         let start = self.starts.remove(&me).unwrap_or(Start::Ordinary);
         let (is_forced, is_restored) = (matches!(start, Start::Forced), matches!(start, Start::Restored(..)));
         let is_first = !self.directories.values().any(|directory| directory.epoch == self.epoch);
+        let shared_state = match &start {
+            Start::Restored(backup, members) if is_first && self.has_shards => {
+                Some(backup.restore((OUTSIDER, members.clone()), true, None))
+            }
+            _ => None,
+        };
         let engine = self.prepare(me, start, engine)?;
         let mut replica = Replica::open(config, engine)
             .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
@@ -77,8 +86,12 @@ impl Driver {
         if is_first && (is_forced || is_restored) {
             let index = replica.point().index;
             let restored = is_restored.then(|| replica.auth().version().revision);
-            self.inheritance =
-                Some(Inheritance { index, entries: entries_after(index, log.writes()), restored });
+            self.inheritance = Some(Inheritance {
+                index,
+                entries: entries_after(index, log.writes()),
+                restored,
+                shared_state,
+            });
         }
         let is_behind = self.replay(&mut replica, log.writes());
         let process = self.new_process(&replica, log.writes());
@@ -119,7 +132,7 @@ impl Driver {
                     directory.cluster = directory.cluster.map(|id| id + u64::from(self.epoch));
                 }
                 *self.directory(me) = Directory { epoch: self.epoch, ..directory };
-                engine = backup.restore(members, self.flaw == Some(DriverFlaw::RestoreKeepsLogins));
+                engine = backup.restore((me, members), self.has_shards, self.flaw);
             }
         }
         Ok(engine)

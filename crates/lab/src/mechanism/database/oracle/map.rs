@@ -11,7 +11,7 @@ use synod_machine::{NodeId, Output};
 use synod_storage::kv::MemoryKv;
 
 use super::IN_MEMORY;
-use crate::mechanism::database::nodes::GROUP;
+use crate::mechanism::database::nodes::{GROUP, OUTSIDER};
 
 /// The most entries without an effect on the map that wait to be applied together.
 const PENDING_MAX: usize = 256;
@@ -23,10 +23,10 @@ pub struct MapKeeper {
 }
 
 impl MapKeeper {
-    /// The map of a cluster that begins with these members.
-    pub fn new(founders: Configuration) -> Self {
-        let config = ReplicaConfig::new(NodeId(u64::MAX), GROUP, founders);
-        MapKeeper { replica: Replica::open(config, MemoryKv::new()).expect(IN_MEMORY), pending: Vec::new() }
+    /// The map of a cluster that begins with these members, or else with the state in `engine`.
+    pub fn new(founders: Configuration, engine: MemoryKv) -> Self {
+        let config = ReplicaConfig::new(OUTSIDER, GROUP, founders);
+        MapKeeper { replica: Replica::open(config, engine).expect(IN_MEMORY), pending: Vec::new() }
     }
 
     /// The present map.

@@ -141,7 +141,7 @@ impl Default for Oracle {
 impl Oracle {
     /// The oracle of a cluster that begins with these members, and gets shards.
     pub fn with_shards(founders: Configuration) -> Self {
-        Oracle { map: Some(MapKeeper::new(founders)), ..Oracle::default() }
+        Oracle { map: Some(MapKeeper::new(founders, MemoryKv::new())), ..Oracle::default() }
     }
 
     /// Takes the entries that a node reports as committed. Returns the facts that follow from new
@@ -275,6 +275,12 @@ impl Oracle {
         self.sessions.clear();
         self.administration = Administration::default();
         self.permissions.restore(self.applied, self.store.revision(), restored, last);
+    }
+
+    /// The cluster was restored with the shards of this shared state.
+    pub fn restore_shards(&mut self, shared_state: MemoryKv) {
+        let keeper = self.map.insert(MapKeeper::new(Configuration::default(), shared_state));
+        self.divided_at = keeper.map().is_divided().then(|| self.store.revision());
     }
 
     /// Whether a change will never take effect, because the node that proposed it has withdrawn it.

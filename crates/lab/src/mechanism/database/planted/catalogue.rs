@@ -13,8 +13,9 @@ use crate::mechanism::database::properties::{
 };
 use crate::mechanism::database::run_config::NEVER;
 use crate::mechanism::database::scenario::Scenario;
+use crate::mechanism::database::shards::Layout;
 
-/// The known bugs of a whole keyspace.
+/// The known bugs of consensus, of a whole keyspace, and of the driver.
 pub const BUGS: &[Planted] = &[
     Planted {
         name: "reply-before-fsync",
@@ -319,6 +320,17 @@ pub const BUGS: &[Planted] = &[
         plan: |plan| only(plan, Scenario::Replacement),
         setting: |_| {},
     },
+    Planted {
+        name: "restored-members-disagree",
+        sentence: "Members that are restored from one backup disagree about the placement of the shards.",
+        breaks: &[EQUAL_REPLICAS],
+        space: |space| space.nodes = vec![5],
+        plan: |plan| {
+            Layout { shards: 4, copies: 2 }.impose(plan, false);
+            only(plan, Scenario::Restore);
+        },
+        setting: |_| {},
+    },
 ];
 
 /// The bugs that are switched on in the driver.
@@ -329,5 +341,6 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),
     ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
     ("observer-votes-without-log", DriverFlaw::VoteIgnoresLog),
+    ("restored-members-disagree", DriverFlaw::RestoredMembersDisagree),
     ("damaged-store-opened", DriverFlaw::OpensDamagedStore),
 ];

@@ -53,6 +53,11 @@ pub struct Durability {
 }
 
 impl Durability {
+    /// The state of a cluster that begins with this map, before its members have started.
+    pub fn after(map: ShardMap) -> Self {
+        Durability { members: BTreeMap::new(), checked: map }
+    }
+
     /// Notes the state of a member that has all its data.
     pub fn note(&mut self, replica: &Replica<MemoryKv>) {
         let (index, held) = replica.persisted_keys();

@@ -63,8 +63,11 @@ impl Layout {
     pub fn impose(self, plan: &mut Plan, has_incidents: bool) {
         plan.workload = MARK << 40 | self.shards << 36 | self.copies << 32 | plan.workload & 0x7fff_ffff;
         let scenario = Scenario::drawn(plan);
-        if has_incidents && self.copies > 1 && matches!(scenario, Scenario::Replacement | Scenario::Takeover)
-        {
+        let is_possible = match scenario {
+            Scenario::Replacement | Scenario::Takeover => self.copies > 1,
+            other => other == Scenario::Restore,
+        };
+        if has_incidents && is_possible {
             scenario.impose(plan);
         }
         let is_loss = |what: &FaultKind| matches!(what, FaultKind::Wipe(_) | FaultKind::Rot(_));
