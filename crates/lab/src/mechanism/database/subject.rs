@@ -113,7 +113,7 @@ impl Database {
                 Oracle::default()
             },
             planner,
-            sharding: shards::draw_config(plan, &config),
+            sharding: shards::draw_config(plan, &mut config),
             durability: Durability::default(),
             comparison: ReplicaComparison::default(),
             pool,

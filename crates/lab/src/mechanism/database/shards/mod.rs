@@ -85,7 +85,7 @@ impl Layout {
 }
 
 /// Draws the times and sizes of the replicas' work. A page may have room for one key only.
-pub fn draw_config(plan: &Plan, run: &RunConfig) -> ShardingConfig {
+pub fn draw_config(plan: &Plan, run: &mut RunConfig) -> ShardingConfig {
     let load = &run.load;
     let mut draw = Stream::named(plan.workload, "sharding");
     let ms = Duration::from_millis;
@@ -100,9 +100,11 @@ pub fn draw_config(plan: &Plan, run: &RunConfig) -> ShardingConfig {
     let values = if load.mix.compact == 0 { 50 } else { *draw.pick(&[1, 5, 1_000]) };
     config.page_bytes = room_for(plan, 2 * values * value_bytes) / 2;
     config.copy_bytes_per_second = *draw.pick(&[500 * value_bytes as u64, 100_000_000]);
-    // The bound of the log must be above its size in good times.
-    if run.shard.raft.retained_bytes_max <= 1_000 {
+    // The bound of the log must be above all that consensus keeps for its own reasons.
+    let raft = &mut run.shard.raft;
+    if raft.retained_bytes_max <= 1_000 && Layout::of(plan).is_some() {
         config.log_bytes_max = 400 * value_bytes;
+        raft.catch_up_bytes_max = raft.catch_up_bytes_max.min(config.log_bytes_max / 2);
     }
     config.sweep_delay = ms(*draw.pick(&[0, 300, 3_000]));
     config.results_bytes_max = *draw.pick(&[20_000, 1 << 26, 1 << 26]);
