@@ -75,11 +75,11 @@ impl ReplicaComparison {
         }
         let (users, permissions) = (replica.auth().version(), oracle.permissions().after(applied));
         let revisions = |of: &View<MemorySnapshot>| (of.revision(), of.compacted());
-        let in_keys = || match is_divided {
-            true => {
-                replica.held_keys().spans().iter().find_map(|span| copies::difference(span, &view, truth))
+        let in_keys = || {
+            if !is_divided {
+                return differs("hash of keys", view.hash_kv(0), truth.hash_kv(0));
             }
-            false => differs("hash of keys", view.hash_kv(0), truth.hash_kv(0)),
+            replica.held_keys().spans().iter().find_map(|span| copies::difference(span, &view, truth))
         };
         let difference = differs("newest and compacted revision", revisions(&view), revisions(truth))
             .or_else(in_keys)

@@ -1,7 +1,7 @@
 //! Worlds whose keyspace is divided into shards.
 //!
 //! - [`Layout`]: the shards and copies of a world, and the losses that they allow;
-//! - [`planner`]: divides the keyspace, and splits, merges and moves shards among the clients' work;
+//! - [`planner`]: divides the keyspace, and splits, merges and moves shards while clients work;
 //! - [`workload`]: operations that are hard over several shards;
 //! - [`reads`]: compares every read with the oracle's store;
 //! - [`copies`]: compares the keys that a member holds with that store, and checks that the log
@@ -30,7 +30,7 @@ const MARK: u64 = 0x5a_4d5e;
 /// The longest job. A slower worker would be busy with ticks and reports alone.
 const WORK_MAX: Duration = Duration::from_millis(5);
 
-/// The shards of a world. A plan has its layout in its workload, so that a plan alone repeats a run.
+/// The shards of a world. They are part of a plan's workload, so that a plan alone repeats a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     /// The most shards at a time.
