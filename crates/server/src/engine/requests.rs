@@ -504,16 +504,7 @@ impl Backend for MemberBackend {
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| BackendError::Stopped)?;
-        let (views, metrics) = (self.shared.views.clone(), Arc::clone(&self.shared.metrics));
-        let result = background::run("synod-defrag", move || {
-            let began = Instant::now();
-            metrics.defragmenting.set(1);
-            let result = views.defragment();
-            metrics.defragmenting.set(0);
-            metrics.defrag_seconds.observe(began.elapsed().as_secs_f64());
-            drop(permit);
-            result
-        });
+        let result = background::run("synod-defrag", self.shared.defragmentation_with(permit));
         let result =
             result.await?.ok_or_else(|| BackendError::Internal("defragmentation failed".to_owned()))?;
         result.map_err(|error| BackendError::Internal(error.to_string()))

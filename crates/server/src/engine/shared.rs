@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use synod_database::{Job, raft};
 use synod_machine::{NodeId, RequestId};
-use synod_storage::kv::{CountCache, FjallViews};
+use synod_storage::kv::{CountCache, FjallViews, KvError};
 use synod_storage::mvcc::{Revision, StoreError, View};
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::alarms::Alarms;
 use super::auth::Auth;
@@ -285,6 +285,23 @@ impl Shared {
     /// The same without what defragmentation would free.
     pub fn live_bytes(&self) -> u64 {
         self.views.live_bytes()
+    }
+
+    /// The work of a defragmentation, for a thread of its own.
+    pub fn defragmentation_with(
+        &self,
+        permit: OwnedSemaphorePermit,
+    ) -> impl FnOnce() -> Result<(), KvError> + use<> {
+        let (views, metrics) = (self.views.clone(), Arc::clone(&self.metrics));
+        move || {
+            let began = Instant::now();
+            metrics.defragmenting.set(1);
+            let result = views.defragment();
+            metrics.defragmenting.set(0);
+            metrics.defrag_seconds.observe(began.elapsed().as_secs_f64());
+            drop(permit);
+            result
+        }
     }
 
     /// Drops the newest view if it is outdated, since it keeps memory and files. Does so once per
