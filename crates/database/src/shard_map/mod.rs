@@ -33,6 +33,7 @@ pub use division::{Division, KeySample};
 pub use plan::Plan;
 pub use settlement::{CopyProgress, Report, Settlement};
 pub use spans::SpanSet;
+pub use synod_storage::mvcc::KEY_BYTES_MAX;
 
 /// The most shards.
 pub const SHARDS_MAX: usize = 4_096;

@@ -228,6 +228,9 @@ impl Client {
                 biased;
                 Some((index, answer)) = sent.next() => {
                     let Err(status) = answer else { return Ok(()) };
+                    if lacks_replicas(&status) {
+                        return Err(Failure::refused(reason(&status)));
+                    }
                     if !is_lost_connection(&status) {
                         return Err(failure_of(&status));
                     }
@@ -314,6 +317,12 @@ pub fn failure_of(status: &Status) -> Failure {
 /// that this client created has a source, the connection's error; one that a server sent has none.
 pub fn is_lost_connection(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::Cancelled) || status.source().is_some()
+}
+
+/// Whether a change was refused because its shard has too few replicas. It certainly has no effect,
+/// although the code is Unavailable.
+fn lacks_replicas(status: &Status) -> bool {
+    status.message().contains("replicas of this key's shard are in touch")
 }
 
 /// The server's message, or the innermost cause if no server answered.

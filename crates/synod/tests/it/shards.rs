@@ -3,7 +3,7 @@
 use serde_json::Value;
 use synod_testing::free_ports;
 
-use crate::machine::{Machine, Member, PLAIN, serve};
+use crate::machine::{Machine, Member, PLAIN, serve, wait_until};
 
 /// The members n1 to n4, of which the last two share a zone. Commands connect to n1.
 fn start_four(machine: &Machine) -> Vec<Member> {
@@ -32,7 +32,7 @@ fn replicas(machine: &Machine) -> Vec<String> {
 #[test]
 fn keys_stay_while_an_operator_moves_their_shards() {
     let machine = Machine::new();
-    let _members = start_four(&machine);
+    let mut members = start_four(&machine);
     machine.ok("for key in a/1 a/2 b/1 b/2; do synod put $key $key; done; synod shard split b/ --yes");
     let keys = machine.ok("synod get --prefix ''");
 
@@ -56,4 +56,15 @@ fn keys_stay_while_an_operator_moves_their_shards() {
     machine.ok(&format!("synod member remove {id}"));
     assert_eq!(replicas(&machine), [format!("n1,n2,{heir}")]);
     assert_eq!(machine.ok("synod get --prefix ''"), keys);
+
+    // The majority of the voters stays, and the only replica of the shard goes.
+    machine.ok("synod shard copies 1 --yes");
+    let holder = replicas(&machine).remove(0);
+    if holder != "n2" {
+        machine.ok(&format!("synod shard move 1 --from {holder} --to n2 --yes"));
+    }
+    drop(members.remove(1));
+    wait_until(|| machine.run("synod status").1.contains("Shard 1 is unavailable"));
+    let refusal = (1, "Error: synod: 0 of 1 replicas of this key's shard are in touch, and changes need 1\n");
+    wait_until(|| matches!(machine.run("synod put a/1 x"), (code, _, error) if (code, &*error) == refusal));
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_server::backend::shard_map::SHARDS_MAX;
 use synod_server::backend::shard_map::placement::{Load, NodeId, place};
+use synod_server::backend::shard_map::{KEY_BYTES_MAX, SHARDS_MAX};
 use synod_server::proto::shards::{PlanRequest, PlannedShard, Zone};
 
 use super::survey::Survey;
@@ -181,6 +181,12 @@ impl<'s> Proposal<'s> {
                 .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
         }
         self.describe_spread(&zones);
+        let least_of_others =
+            |id| members.iter().filter(|other| **other != id).map(|other| self.share(*other)).min();
+        let is_spared =
+            |id: &u64| members.contains(id) && Some(self.share(*id) / 2 * 3) < least_of_others(*id);
+        let spared = leader.filter(is_spared).map(|id| survey.name(id));
+        self.lines.extend(spared.map(|name| format!("{name} gets the least, because it leads.")));
     }
 
     fn describe_spread(&mut self, zones: &BTreeMap<NodeId, String>) {
@@ -212,6 +218,11 @@ impl<'s> Proposal<'s> {
     pub fn split(&mut self, keys: BTreeSet<Bytes>) -> Result<(), Failure> {
         if keys.contains(&Bytes::new()) {
             return Err(Failure::usage("expected a key that is not empty: the first shard begins there"));
+        }
+        if let Some(found) = keys.iter().map(Bytes::len).find(|bytes| *bytes > KEY_BYTES_MAX) {
+            return Err(Failure::usage(format!(
+                "expected a key of at most {KEY_BYTES_MAX} bytes, found {found}"
+            )));
         }
         if self.shards.len() + keys.len() > SHARDS_MAX {
             let (most, found) =

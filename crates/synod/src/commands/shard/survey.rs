@@ -227,7 +227,7 @@ async fn ask_each(options: &Options, members: Vec<Member>, request: ListRequest)
     };
     let peer = async |member| {
         let answer = ask(&member).await.map_err(|failure| failure.message.unwrap_or_default());
-        Peer { member, answer }
+        Peer { member, answer: answer.map_err(|reason| reason.replacen("no endpoint answers: ", "", 1)) }
     };
     join_all(members.into_iter().map(peer)).await
 }

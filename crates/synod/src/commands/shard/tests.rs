@@ -72,7 +72,8 @@ fn only_the_first_division_is_announced() {
     let whole = survey(WHOLE, &[]);
     let text = rebalance(&whole, &[]).expect("a plan").text();
     let expected = "The store has 40 MB. On 4 members, with 3 copies of each key: 2 shards, 10 MB to 40 MB a \
-                    member.\nNothing has to be copied.\nThis divides the keyspace, which cannot be undone.";
+                    member.\nn1 gets the least, because it leads.\nNothing has to be copied.\nThis divides the \
+                    keyspace, which cannot be undone.";
     assert!(text.starts_with(expected), "{text}");
     let text = rebalance(&survey(SPREAD, &[]), &[]).expect("a plan").text();
     assert!(text.ends_with("a member.\nThere is nothing to do."), "{text}");
@@ -129,6 +130,7 @@ fn bad_input_is_told_what_was_expected() {
     assert_refused(new().merge(1), "shard 2 is the last one");
     assert_refused(new().split([Bytes::new()].into()), "not empty");
     assert_refused(new().split((0..4_095).map(|n| format!("{n}").into()).collect()), "at most 4,096");
+    assert_refused(new().split([vec![1; 32_001].into()].into()), "at most 32000 bytes");
     assert_refused(new().set_copies(5), "the cluster has 4 members");
     assert_refused(new().move_copy(0, 4, 1), "expected one of n1, n2 and n3 for --from");
     assert_refused(new().move_copy(0, 1, 2), "n2 holds shard 1 already");

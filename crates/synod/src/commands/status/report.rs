@@ -14,6 +14,9 @@ use crate::format::table::Table;
 /// Prefix of errors about a stalled part of a member.
 const STALLED: &str = "stalled: ";
 
+/// If more members report the same alarms, the sentence gives only their number.
+const REPEATED_ALARMS_MAX: usize = 5;
+
 /// Version of the JSON document. It changes when a field changes its meaning.
 const SCHEMA: &str = "synod.status/1";
 
@@ -248,9 +251,14 @@ impl Report {
             let is_alarm = |error: &&String| !error.starts_with(STALLED) && *error != NO_LEADER.text;
             let raised = status.errors.iter().filter(is_alarm);
             let raised: Vec<&str> = raised.map(String::as_str).collect();
-            (!raised.is_empty()).then(|| format!("{} reports {}", name(member), raised.join(", ")))
+            (!raised.is_empty()).then(|| (name(member), raised.join(", ")))
         };
-        self.answering().filter_map(of_member).collect()
+        let all: Vec<(String, String)> = self.answering().filter_map(of_member).collect();
+        // Every member lists the alarms of the whole cluster.
+        if all.len() > REPEATED_ALARMS_MAX && all.iter().all(|(_, raised)| *raised == all[0].1) {
+            return vec![format!("{} members report {}", all.len(), all[0].1.trim_end())];
+        }
+        all.iter().map(|(name, raised)| format!("{name} reports {raised}")).collect()
     }
 
     /// The highest committed log index that any member knows.
@@ -379,6 +387,10 @@ mod tests {
         ] {
             assert_eq!(nine(down).sentence(), sentence);
         }
+        let mut full = nine(&[9]);
+        let answers = full.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
+        answers.for_each(|answer| answer.errors = vec!["alarm:NOSPACE ".into()]);
+        assert!(full.sentence().ends_with(" Alarm: 8 members report alarm:NOSPACE."), "{}", full.sentence());
         let json = nine(&[9]).to_json();
         assert!(json.contains(r#""voters":5,"#) && json.contains(r#""role":"observer","observer":true"#));
         assert!(json.contains(r#""role":"no answer","observer":true"#), "{json}");
