@@ -10,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use synod_harness::{Cluster, Program, command};
 
 use super::report;
+use super::shards::{self, Boundaries};
 use crate::etcdctl::{Etcdctl, Stop};
 
 /// Keys that were written several times, deleted and made anew, some with leases.
@@ -31,17 +32,24 @@ const WRITES: &[&str] = &[
     "put b 2",
     "put end over",
 ];
+/// The boundaries for `--shards`.
+const BOUNDARIES: Boundaries = "a b c end f/1 f/2 f/3 gone leased";
 /// The compacted revision, and the newest.
 const REVISIONS: std::ops::RangeInclusive<u32> = 7..=14;
 
 /// Runs the move, prints its steps, and returns the number of those that failed.
-pub fn round_trip(etcd: &Program, synod: &Program, directory: &Path) -> anyhow::Result<usize> {
+pub fn round_trip(
+    etcd: &Program,
+    synod: &Program,
+    is_divided: bool,
+    directory: &Path,
+) -> anyhow::Result<usize> {
     println!("\nfrom etcd to Synod and back, by snapshots:");
     // Later versions of etcdctl leave files to etcdutl.
     let etcd_tool = if command::find("etcdutl").is_some() { "etcdutl" } else { "etcdctl" };
     let (there, back) = (directory.join("there.db"), directory.join("back.db"));
 
-    let old = Station::start(etcd, None)?;
+    let old = Station::start(etcd, 1, None)?;
     let mut lease = String::new();
     for command in WRITES {
         let output = old.ask(&command.replace("{lease}", &lease))?;
@@ -54,29 +62,32 @@ pub fn round_trip(etcd: &Program, synod: &Program, directory: &Path) -> anyhow::
     old.save(&there)?;
     drop(old);
 
-    let middle = Station::start(synod, Some((&synod.path, &there)))?;
+    let middle = Station::start(synod, if is_divided { 3 } else { 1 }, Some((&synod.path, &there)))?;
+    if is_divided {
+        shards::divide(&synod.path, &middle.0.endpoints().join(","), BOUNDARIES)?;
+    }
     let mut failures =
         report("synod snapshot restore, of etcd's snapshot", same(&expected, &middle.seen(&lease)?));
     middle.save(&back)?;
     drop(middle);
     let status = snapshot(Path::new(etcd_tool), "status", &back, &[]).map_err(|error| format!("{error:#}"));
     failures += report(&format!("{etcd_tool} snapshot status, of Synod's"), status);
-    let new = Station::start(etcd, Some((Path::new(etcd_tool), &back)))?;
+    let new = Station::start(etcd, 1, Some((Path::new(etcd_tool), &back)))?;
     failures +=
         report(&format!("{etcd_tool} snapshot restore, of Synod's"), same(&expected, &new.seen(&lease)?));
     failures += report("etcdctl endpoint hashkv, before and after", same(&[hash], &[new.hash()?]));
     Ok(failures)
 }
 
-/// A member that has the data for a while.
+/// A cluster that has the data for a while.
 struct Station(Cluster);
 
 impl Station {
-    /// Starts a member, with the data of a snapshot that a tool restores before.
-    fn start(program: &Program, restore: Option<(&Path, &Path)>) -> anyhow::Result<Self> {
-        let mut cluster = Cluster::temporary(program, 1)?;
-        if let Some((tool, file)) = restore {
-            let (member, peers) = (&cluster.members[0], cluster.initial_cluster());
+    /// Starts the members, with the data of a snapshot that a tool restores before.
+    fn start(program: &Program, members: usize, restore: Option<(&Path, &Path)>) -> anyhow::Result<Self> {
+        let mut cluster = Cluster::temporary(program, members)?;
+        for (member, (tool, file)) in cluster.members.iter().filter_map(|member| Some((member, restore?))) {
+            let peers = cluster.initial_cluster();
             let own = ["--name", &member.name, "--data-dir", &member.data.to_string_lossy()];
             let urls =
                 ["--initial-cluster", &peers, "--initial-advertise-peer-urls", &member.place.peer_url()];

@@ -5,13 +5,14 @@
 //! seconds, which differ between clusters. Revisions *are* equal, since all clusters begin empty.
 //! Tables about the cluster itself must have the right shape. Then `check` must pass, a cluster's
 //! data is moved from etcd to Synod and back ([`files`]), and the test suites of public clients run
-//! ([`suites`]).
+//! ([`suites`]). With `--shards` all this runs on a divided keyspace instead ([`shards`]).
 //!
 //! `etcd` and `etcdctl` are those in `PATH`, of version 3.4 or 3.5; missing ones are Debian's.
 //! The time until the servers are ready is printed. Synod has a limit for it.
 
 mod files;
 mod normalize;
+mod shards;
 mod steps;
 mod suites;
 mod tables;
@@ -26,7 +27,8 @@ use synod_testing::free_ports;
 
 use crate::etcdctl::{COMMAND_MAX, Etcdctl, Output, Stop};
 use normalize::Names;
-use steps::{Expected, STEPS, Step};
+use shards::Revisions;
+use steps::{BOUNDARIES, Expected, STEPS, Step};
 use suites::Selection;
 
 /// How long Synod may take from its start until it is ready.
@@ -40,6 +42,9 @@ pub struct Interop {
     /// Leave out `check perf` and `check datascale`, which take a minute for each cluster
     #[arg(long)]
     short: bool,
+    /// Divide Synod's keyspace into ten shards, of which each member lacks most
+    #[arg(long, conflicts_with = "server")]
+    shards: bool,
     /// Which server is compared with etcd
     #[arg(long, value_enum, default_value_t = ServerKind::Synod)]
     server: ServerKind,
@@ -60,12 +65,19 @@ impl Interop {
         let directory = tempfile::Builder::new().prefix("synod-interop-").tempdir()?;
         print!("{}", Etcdctl::stock("").line("version", Stop::Never)?.stdout);
         let expected = Server::serve(&oracle, "etcd")?.run_script();
-        let mut failures = self.compare(Server::serve(&program, "synod serve")?, &expected)?;
-        if self.server == ServerKind::Synod {
-            failures += self.compare(Server::dev(&program, directory.path())?, &expected)?;
-            failures += files::round_trip(&oracle, &program, directory.path())?;
+        let server = Server::serve(&program, "synod serve")?;
+        if self.shards {
+            shards::divide(&program.path, &server.endpoints, BOUNDARIES)?;
         }
-        failures += suites::compare(self.suites, &oracle, &program, &directory.path().join("suites"))?;
+        let mut failures = self.compare(server, &expected)?;
+        if self.server == ServerKind::Synod {
+            if !self.shards {
+                failures += self.compare(Server::dev(&program, directory.path())?, &expected)?;
+            }
+            failures += files::round_trip(&oracle, &program, self.shards, directory.path())?;
+        }
+        let folder = directory.path().join("suites");
+        failures += suites::compare(self.suites, &oracle, &program, self.shards, &folder)?;
         ensure!(failures == 0, "{failures} checks with stock clients have failed");
         println!("\nStock clients get the same results as from etcd.");
         Ok(())
@@ -77,7 +89,11 @@ impl Interop {
         if self.server == ServerKind::Synod && server.ready > READY_PROMISE {
             failures += report("start", Err(format!("expected it to be ready within {READY_PROMISE:?}")));
         }
-        for ((step, expected), found) in STEPS.iter().zip(expected).zip(server.run_script()) {
+        let mut revisions = Revisions::default();
+        for ((step, expected), mut found) in STEPS.iter().zip(expected).zip(server.run_script()) {
+            if self.shards {
+                found.stdout = revisions.translate(&found.stdout, &expected.stdout);
+            }
             failures += report(step.command, judge(step, expected, &found));
         }
         if !self.short {

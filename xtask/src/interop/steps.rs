@@ -1,5 +1,6 @@
 //! The script for the stock client. Each step depends on the ones before it.
 
+use super::shards::Boundaries;
 use super::tables::{
     four_members, one_leader, same_hashes, three_defragmented, three_healthy, three_started,
 };
@@ -58,6 +59,9 @@ const HOLDS: &str =
     "value(\"a\") = \"2\"\nmod(\"f/1\") > \"0\"\n\nput a 3\nget a\nput f/new made\n\nget missing\n\n";
 const FAILS: &str = "create(\"a\") = \"0\"\n\nput a wrong\n\nget f/ f0\ndel f/new\n\n";
 const GUARDED: &str = "version(\"nobody\") = \"0\"\n\nput nobody home\n\n\n";
+
+/// The boundaries for `--shards`. They cut through the prefixes, the lease and the transactions.
+pub const BOUNDARIES: Boundaries = "app/ e/ f/2 f/3 f/new l/ leased/2 m/ w/";
 
 pub const STEPS: &[Step] = &[
     // Put and get.

@@ -7,14 +7,16 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::os::unix::fs::symlink;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use clap::ValueEnum;
 use synod_harness::{POLL, Process, Program, repository};
+
+use super::shards::{self, Boundaries};
 
 /// Time limit of all installations, and of each run.
 const TIME_MAX: Duration = Duration::from_secs(1200);
@@ -37,8 +39,11 @@ struct Suite {
     version: &'static str,
     /// Shell commands that install it in a folder that the suites share. `$VERSION` is the version.
     install: &'static str,
-    /// Shell commands that start servers and run the tests, in the same folder.
+    /// Shell commands that start servers and run the tests, in the same folder. The command
+    /// `prepared` divides the keyspace if that is wanted, and then runs its arguments.
     run: &'static str,
+    /// The boundaries for `--shards`; `None` if the suite needs a cluster of one member.
+    boundaries: Option<Boundaries>,
     /// Reads the name and the result of a test in a line of the output.
     read: fn(&str) -> Option<(&str, bool)>,
     is_long: bool,
@@ -47,6 +52,15 @@ struct Suite {
 /// Installs the packages that several suites need.
 const INSTALL: &str = "python3 -m venv venv
     pip install -q pifpaf==3.4.0 pytest==9.0.3 pytest-asyncio==1.3.0 pytest-mock==3.15.1";
+
+/// The command `prepared`.
+const PREPARED: &str = "#!/bin/sh\neval \"$PREPARE\" && exec \"$@\"\n";
+
+/// The tests that cannot pass with `--shards`, and why.
+const EXCUSED: (&[&str], &str) = (
+    &["::test_get_key_with_serializable", "::test_get_key_serializable", "::test_get_prefix_serializable"],
+    "it pauses the only replica of its keys",
+);
 
 const SUITES: &[Suite] = &[
     Suite {
@@ -57,8 +71,9 @@ const SUITES: &[Suite] = &[
             pip download -q --no-deps --no-binary aetcd aetcd==$VERSION
             tar xzf aetcd-$VERSION.tar.gz",
         run: "cd aetcd-$VERSION
-            pifpaf run etcd --cluster -- pytest -c /dev/null --rootdir . -o asyncio_mode=auto \
+            pifpaf run etcd --cluster -- prepared pytest -c /dev/null --rootdir . -o asyncio_mode=auto \
                 -p no:cacheprovider -rpfE --with-cluster tests/integration",
+        boundaries: Some("/inrange2 /key /key1 /key2 /key3 /key4 /notinrange /test_key key"),
         read: pytest,
         is_long: false,
     },
@@ -67,8 +82,9 @@ const SUITES: &[Suite] = &[
         registry: "PyPI",
         version: "2.8.0",
         install: "pip install -q etcd3gw==$VERSION oslotest==6.2.0",
-        run: "pifpaf run etcd --cluster -- \
+        run: "pifpaf run etcd --cluster -- prepared \
             pytest -p no:cacheprovider -rpfE --pyargs etcd3gw.tests.test_etcd3gw",
+        boundaries: Some("/4 /a /doot/thing8 /doot1/range1 /doot1/range3 /locks/ foo1 foo2 some_key_8"),
         read: pytest,
         is_long: false,
     },
@@ -78,7 +94,17 @@ const SUITES: &[Suite] = &[
         registry: "PyPI",
         version: "4.1.5",
         install: "pip install -q patroni[etcd3]==$VERSION psycopg2-binary==2.9.13",
-        run: "pifpaf run etcd --cluster -- pytest -p no:cacheprovider -rpfE $TESTS/test_patroni.py",
+        run: "pifpaf run etcd --cluster -- prepared pytest -p no:cacheprovider -rpfE $TESTS/test_patroni.py",
+        boundaries: Some(
+            "/service/test_a_deleted_cluster_is_empty/leader \
+            /service/test_a_leader_that_resigns_wakes_the_others/m \
+            /service/test_members_come_and_go/members/b /service/test_members_come_and_go/members/c \
+            /service/test_one_of_three_initialises/initialize \
+            /service/test_one_of_three_leads_and_keeps_it/leader \
+            /service/test_one_of_three_leads_and_keeps_it/status \
+            /service/test_values_are_written_by_version/failover \
+            /service/test_values_are_written_by_version/sync",
+        ),
         read: pytest,
         is_long: false,
     },
@@ -94,7 +120,11 @@ const SUITES: &[Suite] = &[
                 'pytest<8' mock",
         run: "cd etcd3-$VERSION
             export TEST_ETCD_VERSION=v3.5.16
-            pifpaf run etcd --cluster -- ../old/bin/pytest -p no:cacheprovider -rpfE tests",
+            pifpaf run etcd --cluster -- prepared ../old/bin/pytest -p no:cacheprovider -rpfE tests",
+        boundaries: Some(
+            "/doot/b /doot/key2 /doot/range2 /doot/range4 /doot/txn2 /doot/watch/prefix/1 \
+            /doot/watch/prefix/callback/2 /foo/2 /locks/lock-5",
+        ),
         read: pytest,
         is_long: true,
     },
@@ -112,6 +142,7 @@ const SUITES: &[Suite] = &[
             pifpaf run etcd -- sh -c 'etcdctl user add root --new-user-password=rootpwd
                 etcdctl user grant-role root root
                 cargo test --offline --no-fail-fast --target-dir target'",
+        boundaries: None,
         read: cargo_test,
         is_long: true,
     },
@@ -126,6 +157,7 @@ pub fn compare(
     selection: Selection,
     etcd: &Program,
     server: &Program,
+    is_divided: bool,
     directory: &Path,
 ) -> anyhow::Result<usize> {
     if selection == Selection::None {
@@ -138,19 +170,28 @@ pub fn compare(
         std::fs::create_dir_all(directory.join(name))?;
         symlink(&program.path, directory.join(name).join("etcd"))?;
     }
-    let suites: Vec<&Suite> =
-        SUITES.iter().filter(|suite| selection == Selection::All || !suite.is_long).collect();
+    let selected = SUITES.iter().filter(|suite| selection == Selection::All || !suite.is_long);
+    let suites: Vec<&Suite> = selected.filter(|suite| !is_divided || suite.boundaries.is_some()).collect();
+    std::fs::write(directory.join("prepared"), PREPARED)?;
+    std::fs::set_permissions(directory.join("prepared"), Permissions::from_mode(0o755))?;
     let began = Instant::now();
     install(&suites, directory)?;
     println!("  installed after {:.0} s", began.elapsed().as_secs_f32());
-    let runs: Vec<(&Suite, &str)> =
-        suites.iter().flat_map(|suite| [(*suite, "etcd"), (*suite, "server")]).collect();
-    let results: Vec<Results> = std::thread::scope(|scope| {
-        let threads: Vec<_> =
-            runs.iter().map(|&(suite, server)| scope.spawn(move || suite.run(directory, server))).collect();
+    let divides = is_divided.then_some(&*server.path);
+    let runs = suites.iter().flat_map(|suite| [(*suite, "etcd", None), (*suite, "server", divides)]);
+    let mut results: Vec<Results> = std::thread::scope(|scope| {
+        let threads: Vec<_> = runs
+            .map(|(suite, server, divides)| scope.spawn(move || suite.run(directory, server, divides)))
+            .collect();
         let results = threads.into_iter().map(|thread| thread.join().expect("a run does not panic"));
         results.collect::<anyhow::Result<_>>()
     })?;
+    if is_divided {
+        let is_excused = |test: &String, _: &mut bool| EXCUSED.0.iter().any(|name| test.ends_with(name));
+        for (test, _) in results.iter_mut().step_by(2).flat_map(|etcd| etcd.extract_if(.., is_excused)) {
+            println!("  left out, since {}: {test}", EXCUSED.1);
+        }
+    }
     let pairs = suites.iter().zip(results.chunks(2));
     let failures: usize = pairs.map(|(suite, pair)| suite.judge(&pair[0], &pair[1])).sum();
     println!("  done after {:.0} s; the output is in {}", began.elapsed().as_secs_f32(), logs().display());
@@ -171,11 +212,17 @@ fn install(suites: &[&Suite], directory: &Path) -> anyhow::Result<()> {
 }
 
 impl Suite {
-    /// Runs the tests with the program that is called `etcd` in the folder `server`.
-    fn run(&self, directory: &Path, server: &str) -> anyhow::Result<Results> {
+    /// Runs the tests with the program that is called `etcd` in the folder `server`. If there is a
+    /// program that `divides`, it divides the keyspace first.
+    fn run(&self, directory: &Path, server: &str, divides: Option<&Path>) -> anyhow::Result<Results> {
         let log = logs().join(format!("{}-{server}.log", self.name));
-        let script =
-            format!("ip link set lo up\nPATH=$PWD/{server}:$PATH\nVERSION={}\n{}", self.version, self.run);
+        let prepare = divides.zip(self.boundaries).map(|(synod, keys)| shards::script(synod, keys));
+        let script = format!(
+            "ip link set lo up\nPATH=$PWD/{server}:$PWD:$PATH\nexport PREPARE='{}'\nVERSION={}\n{}",
+            prepare.unwrap_or_default().replace('\'', r"'\''"),
+            self.version,
+            self.run
+        );
         // It fails if a test does.
         shell(directory, &isolated(), &script, &log)?;
         let mut results = Results::new();

@@ -1,7 +1,7 @@
 //! The history of some spans in pages of bounded size, for watches at other members.
 //!
-//! Unlike [`View::history`], a page may end within a revision, since one revision can be larger than
-//! any message. It reaches back to [`View::oldest_revision`].
+//! Unlike [`View::history`], a page may end within a revision, since one revision can be larger
+//! than any message. It reaches back to [`View::oldest_revision`].
 
 use bytes::Bytes;
 

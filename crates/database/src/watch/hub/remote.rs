@@ -16,7 +16,7 @@ use crate::shard_map::SpanSet;
 use crate::watch::index::WatchIndex;
 use crate::watch::{STREAM_OUTPUTS_MAX, WatchEnd, WatchId, WatchOutput};
 
-/// Names a remote watch. A client may use an id again while a fetch is open, but this never repeats.
+/// Names a remote watch. Unlike a client's id, it is never used again.
 pub(crate) type Serial = u64;
 
 #[derive(Clone, Debug, Default)]
@@ -84,7 +84,7 @@ impl Remote {
         self.watches.entry(serial).and_modify(|remote| remote.progress_min = revision);
     }
 
-    /// The revision for the progress of a watch or a stream, if the remote watches have reached one.
+    /// The progress of a watch or a stream, unless remote watches are too far behind.
     pub fn progress(&self, stream: &Stream, id: Option<WatchId>, revision: Revision) -> Option<Revision> {
         let behind = |serial: &Serial| self.watches.get(serial).filter(|_| !self.synced.contains(serial));
         let (reached, min) = match id.map(|id| stream.remote.get(&id).and_then(behind)) {
