@@ -43,6 +43,11 @@ impl<K: Kv> Replica<K> {
         // The keys of leases are left to the decision.
         let permitted =
             if keeps_permission { Ok(()) } else { self.check_with(caller, operation, &|_| Vec::new()) };
+        if permitted.is_ok() && own.is_none() && decided.is_none() && self.is_foreign_put(operation) {
+            // In a large cluster most entries are of this kind. They only take a revision here.
+            self.sessions.admit(&envelope);
+            return drop(self.apply_parts(index, operation, None, &[], batch));
+        }
         let ranks = self.ranks_of(operation, decided.map(|decided| &decided.decision));
         let is_open =
             decided.map_or_else(|| self.needs_decision(caller, operation, &ranks), |it| it.is_outdated);
@@ -120,6 +125,13 @@ impl<K: Kv> Replica<K> {
             _ => {}
         }
         applied.parts
+    }
+
+    /// Whether an operation is a put that needs no decision, into a shard that this member lacks.
+    fn is_foreign_put(&self, operation: &Operation) -> bool {
+        matches!(operation, Operation::Put(put) if put.lease == 0
+            && !has_results(operation)
+            && !self.held_keys().spans().iter().any(|span| span.contains(&put.key)))
     }
 
     /// The shards that an operation concerns: on the path of its decision, or in any way.
