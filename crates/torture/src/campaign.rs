@@ -56,6 +56,8 @@ pub struct Plan {
     pub pace: Pace,
     /// The kinds of faults.
     pub kinds: Vec<FaultKind>,
+    /// The factor by which the clients are slower than usual.
+    pub slowdown: u32,
     pub seed: u64,
     /// The server. Known bugs of etcd are not reported.
     pub kind: ServerKind,
@@ -268,14 +270,16 @@ impl Campaign {
         let rng = |number| Rng::new(self.plan.seed, self.windows * 1_000 + number);
         let shared = self.shared.as_user(login(&self.plan.kinds, users::APPLICATION));
         for number in 0..WORKERS {
-            clients.spawn(Worker::new(&shared, rng(number)).run(stop.clone()));
+            clients.spawn(Worker::new(&shared, rng(number)).run(self.plan.slowdown, stop.clone()));
         }
         for number in 0..HOLDERS {
             clients.spawn(LeaseHolder::new(shared.clone(), rng(100 + number)).run(stop.clone()));
         }
         let bulk_writers = if matches!(action, Action::InjectEarlyFaults) { 0 } else { BULK_WRITERS };
         for number in 0..bulk_writers {
-            clients.spawn(Worker::new(&shared, rng(150 + number)).write_large_values(stop.clone()));
+            clients.spawn(
+                Worker::new(&shared, rng(150 + number)).write_large_values(self.plan.slowdown, stop.clone()),
+            );
         }
         if self.plan.kinds.contains(&FaultKind::Users) {
             let machines = self.nemesis.cluster.endpoints();

@@ -100,6 +100,10 @@ pub struct Torture {
     /// Damage the files of a stopped member instead
     #[arg(long, conflicts_with_all = ["partitions", "only", "shards", "members"])]
     corrupt: bool,
+    /// Make the clients this many times slower, for a program that is not optimized or a busy
+    /// machine
+    #[arg(long, default_value_t = 1, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=30))]
+    slowdown: u32,
     /// The seed of the random choices
     #[arg(long)]
     seed: Option<u64>,
@@ -233,7 +237,15 @@ impl Torture {
         } else {
             (Duration::from_mins(self.minutes), WINDOW, PACE)
         };
-        let plan = Plan { time, window, pace, kinds: kinds.clone(), seed, kind: self.server };
+        let plan = Plan {
+            time,
+            window,
+            pace,
+            kinds: kinds.clone(),
+            slowdown: self.slowdown,
+            seed,
+            kind: self.server,
+        };
         let mut campaign = Campaign::new(plan, testbed);
         if self.shards {
             campaign.begin_shards();

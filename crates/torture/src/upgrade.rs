@@ -60,8 +60,15 @@ async fn upgrade(
     let mut testbed = Testbed::new(old, directory, size, &[], None, seed)?;
     testbed.cluster.members.iter_mut().skip(MEMBERS).for_each(|spare| spare.program = new.clone());
     testbed.cluster.start_all()?;
-    let plan =
-        Plan { time: CALM, window: CALM, pace: PACE, kinds: Vec::new(), seed, kind: ServerKind::Synod };
+    let plan = Plan {
+        time: CALM,
+        window: CALM,
+        pace: PACE,
+        kinds: Vec::new(),
+        slowdown: 1,
+        seed,
+        kind: ServerKind::Synod,
+    };
     let mut campaign = Campaign::new(plan, testbed);
     let forward = |index| (index, new.clone());
     let steps = [

@@ -66,8 +66,9 @@ impl Worker {
         }
     }
 
-    /// Runs random operations until `stop` is set, and completes the last one.
-    pub async fn run(mut self, stop: StopFlag) {
+    /// Runs random operations until `stop` is set, and completes the last one. The pauses between
+    /// them are multiplied by `slowdown`.
+    pub async fn run(mut self, slowdown: u32, stop: StopFlag) {
         for turn in (1..).take_while(|_| !stop.is_set()) {
             let number = self.generator.rng.below(self.generator.keys.count);
             if self.generator.rng.percent(8) {
@@ -79,19 +80,20 @@ impl Worker {
             if self.generator.rng.percent(2) {
                 self.disconnect();
             }
-            sleep(self.generator.rng.milliseconds(0, THINK_MAX_MS)).await;
+            sleep(self.generator.rng.milliseconds(0, THINK_MAX_MS) * slowdown).await;
         }
     }
 
-    /// Writes large values until `stop` is set, so that disks fill and answers are large.
-    pub async fn write_large_values(mut self, stop: StopFlag) {
+    /// Writes large values until `stop` is set, so that disks fill and answers are large. Their sizes
+    /// are divided by `slowdown`, and the pauses are multiplied by it.
+    pub async fn write_large_values(mut self, slowdown: u32, stop: StopFlag) {
         while !stop.is_set() {
             let key = large_key(&mut self.generator.rng);
-            self.generator.value_bytes = self.generator.rng.pick(&LARGE_SIZES);
+            self.generator.value_bytes = self.generator.rng.pick(&LARGE_SIZES) / slowdown as usize;
             if let Outcome::Answered(_) = self.put(&key).await {
                 self.shared.count("large values written");
             }
-            sleep(self.generator.rng.milliseconds(0, LARGE_THINK_MAX_MS)).await;
+            sleep(self.generator.rng.milliseconds(0, LARGE_THINK_MAX_MS) * slowdown).await;
         }
     }
 
