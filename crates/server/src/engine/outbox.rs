@@ -36,6 +36,8 @@ use super::recorder::Recorder;
 
 /// How long a commit notice waits for an append.
 const DELAY_MAX: Duration = Duration::from_millis(1);
+/// The most bytes that precede the entries of an append.
+const HEAD_BYTES: usize = 64;
 
 pub trait FrameSender {
     /// Queues the frame of a message; `false` when it was dropped.
@@ -71,10 +73,16 @@ impl FrameSender for Network {
     }
 }
 
+/// Group, term, previous entry, number of entries and commit index. They determine an append,
+/// because a leader never changes an entry of its log.
+type AppendName = (GroupId, raft::Term, raft::EntryId, usize, raft::Index);
+
 #[derive(Default)]
 pub struct Outbox {
     peers: BTreeMap<NodeId, PeerOutbox>,
     scratch: BytesMut,
+    /// The last append that was encoded since the last flush.
+    last_append: Option<(AppendName, Bytes)>,
     /// When the first delayed notice must leave.
     deadline: Option<Instant>,
 }
@@ -112,8 +120,7 @@ impl Outbox {
         to: NodeId,
         message: &Message,
     ) {
-        wire::encode_message(message, &mut self.scratch);
-        let frame = self.scratch.split().freeze();
+        let frame = self.encode(message);
         let peer = self.peers.entry(to).or_default();
         match message {
             Message::Raft { group, message: raft::Message::Append { .. } } => {
@@ -138,6 +145,27 @@ impl Outbox {
         peer.is_queued |= sender.queue(id, to, frame);
     }
 
+    /// Encodes a message. Followers that get the same append share its frame.
+    fn encode(&mut self, message: &Message) -> Bytes {
+        let mut name = None;
+        if let Message::Raft { group, message: raft::Message::Append { term, previous, entries, commit } } =
+            message
+        {
+            name = Some((*group, *term, *previous, entries.len(), *commit));
+            if let Some((_, frame)) = self.last_append.as_ref().filter(|(last, _)| Some(*last) == name) {
+                return frame.clone();
+            }
+            // A buffer that grows step by step is copied at each step.
+            self.scratch.reserve(entries.iter().map(raft::Entry::bytes).sum::<usize>() + HEAD_BYTES);
+        }
+        wire::encode_message(message, &mut self.scratch);
+        let frame = self.scratch.split().freeze();
+        if let Some(name) = name {
+            self.last_append = Some((name, frame.clone()));
+        }
+        frame
+    }
+
     /// Must see every message that a peer sends.
     pub fn received(&mut self, from: NodeId, message: &Message) {
         if let Message::Forward { group, .. } = message
@@ -149,6 +177,7 @@ impl Outbox {
 
     /// Writes what is queued.
     pub fn flush(&mut self, sender: &impl FrameSender) {
+        self.last_append = None;
         for (id, peer) in &mut self.peers {
             if std::mem::take(&mut peer.is_queued) {
                 sender.flush(*id);
@@ -278,6 +307,14 @@ mod tests {
         leader.outbox.send(&leader.sender, leader.now, SendId(0), PEER, &read_answer());
         leader.outbox.flush(&leader.sender);
         assert_eq!(leader.sent(), [Some(append(3)), Some(read_answer()), None]);
+    }
+
+    #[test]
+    fn only_equal_appends_share_a_frame() {
+        let mut outbox = Outbox::default();
+        let [first, again, other] = [append(3), append(3), append(4)].map(|message| outbox.encode(&message));
+        assert_eq!(first.as_ptr(), again.as_ptr());
+        assert_eq!(wire::decode_message(other), Some(append(4)));
     }
 
     #[test]
