@@ -71,16 +71,19 @@ impl<S: Reader> View<S> {
             if logged.is_empty() {
                 return Ok(page);
             }
-            let (mut bytes, mut previous) = (0, from.revision);
+            let (mut bytes, mut previous) = (0, Position { main: from.revision, sub: 0 });
             for (read, entry) in self.snapshot.scan(Space::Log, logged, Direction::Forward).enumerate() {
                 let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
                 let Position { main, sub } = change.position;
                 if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
-                    let within = if main > previous { Bytes::new() } else { change.log_key };
+                    // A copy may have the key of a deletion in the log key where its source has not.
+                    let start =
+                        if change.position > previous { change.position.key() } else { change.log_key };
+                    let within = if main > previous.main { Bytes::new() } else { start };
                     page.next = EventCursor { revision: main, within };
                     break;
                 }
-                previous = main;
+                previous = change.position;
                 let begun = spans.partition_point(|span| span.start <= change.key);
                 if spans[..begun].last().is_some_and(|span| span.contains(&change.key)) {
                     let event = self.event(change, prev_kv && main > oldest)?;

@@ -7,14 +7,12 @@
 //! As in etcd, history begins *at* the compacted revision: its events are still there, deletions
 //! included, but without the previous versions.
 
-use std::ops::Range;
-
 use super::{
     Event, EventKind, KeyRange, KeyValue, Revision, StoreError, View,
     record::{LoggedChange, Position, damaged},
     versions::{superseded_version, version_at, written_version},
 };
-use crate::kv::{Direction, Reader, Space, Span};
+use crate::kv::{Direction, Reader, Space};
 
 /// Limits of a page of history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,19 +42,6 @@ pub struct HistoryPage {
     pub next_revision: Revision,
 }
 
-/// The events of a span with their sub-revisions, whole revisions only.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SpanHistory {
-    /// The sub-revision and the event of each change, by revision, sub-revision and key.
-    pub events: Vec<(u32, Event)>,
-    /// Where the next page begins.
-    pub next_revision: Revision,
-    /// Whether the page ends early because a range tombstone at `next_revision` is not expanded
-    /// yet. [`Store::compact_step`](super::Store::compact_step) expands it.
-    pub is_waiting: bool,
-}
-
 impl<S: Reader> View<S> {
     /// The changes to the keys of `range` since revision `from`. If `from` is above the newest
     /// revision, the page is empty.
@@ -71,73 +56,32 @@ impl<S: Reader> View<S> {
         if from < compacted {
             return Err(StoreError::Compacted { requested: from, compacted });
         }
-        let mut events = Vec::new();
-        let (span, previous_after) = (range.span(), if prev_kv { compacted } else { Revision::MAX });
-        let (revisions, add) = (from..self.state.revision + 1, |_, event| events.push(event));
-        let (next_revision, _) = self.visit_events(&span, revisions, previous_after, limits, add)?;
-        Ok(HistoryPage { events, next_revision })
-    }
-
-    /// The changes to the keys of `span` from revision `from` up to and including `until`, as far
-    /// as the view has come. It reaches back to [`View::oldest_revision`], and has the previous
-    /// versions of the changes after that.
-    ///
-    /// # Errors
-    /// [`StoreError::Compacted`] if the history from `from` on is not whole any more.
-    pub fn span_history(
-        &self,
-        span: &Span,
-        from: Revision,
-        until: Revision,
-        prev_kv: bool,
-        limits: HistoryLimits,
-    ) -> Result<SpanHistory, StoreError> {
-        self.read_retained(span, from, |oldest| {
-            let (mut events, previous_after) = (Vec::new(), if prev_kv { oldest } else { Revision::MAX });
-            let revisions = from..until.min(self.state.revision) + 1;
-            let add = |sub, event| events.push((sub, event));
-            let (next_revision, is_waiting) =
-                self.visit_events(span, revisions, previous_after, limits, add)?;
-            Ok(SpanHistory { events, next_revision, is_waiting })
-        })
-    }
-
-    /// Visits the sub-revisions and events of a page. Those after revision `previous_after` have
-    /// their previous versions. Returns the next revision, and whether a range tombstone is there.
-    fn visit_events(
-        &self,
-        span: &Span,
-        revisions: Range<Revision>,
-        previous_after: Revision,
-        limits: HistoryLimits,
-        mut visit: impl FnMut(u32, Event),
-    ) -> Result<(Revision, bool), StoreError> {
-        let from = revisions.start;
         // The log has the deletions of a range tombstone once all of it is expanded.
-        let tombstone = self.tombstones.first_overlapping(span, from).filter(|at| *at < revisions.end);
-        let end = tombstone.unwrap_or(revisions.end);
+        let end = self.tombstones.first_overlapping(&range.span(), from).unwrap_or(self.state.revision + 1);
+        let mut page = HistoryPage { events: Vec::new(), next_revision: end.max(from) };
         if from >= end {
-            return Ok((from, tombstone.is_some()));
+            return Ok(page);
         }
-        let (mut events, mut bytes, mut changes, mut at) = (0, 0, 0, from);
-        let logged = LoggedChange::span(Position { main: from, sub: 0 }, end);
-        for entry in self.snapshot.scan(Space::Log, logged, Direction::Forward) {
+        let (mut bytes, mut changes, mut at) = (0, 0, from);
+        let span = LoggedChange::span(Position { main: from, sub: 0 }, end);
+        for entry in self.snapshot.scan(Space::Log, span, Direction::Forward) {
             let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
-            let Position { main, sub } = change.position;
-            let full =
-                events >= limits.events_max || bytes >= limits.bytes_max || changes >= limits.changes_max;
-            if full && main > at {
-                return Ok((main, false));
+            let full = page.events.len() >= limits.events_max
+                || bytes >= limits.bytes_max
+                || changes >= limits.changes_max;
+            if full && change.position.main > at {
+                page.next_revision = change.position.main;
+                break;
             }
-            at = main;
+            at = change.position.main;
             changes += 1;
-            if span.contains(&change.key) {
-                let event = self.event(change, main > previous_after)?;
-                (events, bytes) = (events + 1, bytes + event_bytes(&event));
-                visit(sub, event);
+            if range.contains(&change.key) {
+                let event = self.event(change, prev_kv && at > compacted)?;
+                bytes += event_bytes(&event);
+                page.events.push(event);
             }
         }
-        Ok((end, tombstone.is_some()))
+        Ok(page)
     }
 
     pub(super) fn event(&self, change: LoggedChange, prev_kv: bool) -> Result<Event, StoreError> {

@@ -49,7 +49,7 @@ pub use self::{
     encoding::DecodeError,
     event_pages::{EventCursor, EventPage},
     hash::RevisionHash,
-    history::{HistoryLimits, HistoryPage, SpanHistory},
+    history::{HistoryLimits, HistoryPage},
     import::{Importer, InPlace},
     operation::TXN_LIST_ITEMS_MAX,
     parts::{AppliedParts, Part},

@@ -1,8 +1,8 @@
 //! Estimates the size of a span, and finds keys that cut it into pieces of equal size.
 //!
-//! The counts of blocks (`key_counts.rs`) say how the keys are distributed. Neighbouring blocks form
-//! a group, and the first keys of each group are the sample for the size of its keys. A small span
-//! is read whole. Sizes are those of the newest keys and values, without history or compression.
+//! The counts of blocks (`key_counts.rs`) say how the keys are distributed. Neighbouring blocks
+//! form a group, whose first keys are the sample for the size of its keys. A small span is read
+//! whole. Sizes are those of the newest keys and values, without history or compression.
 
 use bytes::Bytes;
 

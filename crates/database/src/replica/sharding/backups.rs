@@ -36,7 +36,7 @@ impl<K: Kv> Replica<K> {
         }
         let rank = self.sharding.map.rank(&span.start);
         let request = Request::Copy { span: span.intersection(&self.sharding.map.span(rank)), cursor, until };
-        // Without a leader the others may never apply this member's last entry. The revision will do.
+        // Without a leader the others may never apply this member's last entry, so none is named.
         self.call(Owner::Backup(id), self.sources(rank), Index(0), request);
     }
 

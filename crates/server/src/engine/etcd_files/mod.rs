@@ -62,8 +62,8 @@ const TERM: &str = "term";
 const FINISHED_COMPACTION: &str = "finishedCompactRev";
 const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";
 
-/// etcd takes the revision of a file from its last change. In a divided keyspace the newest revision
-/// may have none. Then the file has a deletion of this key, which never existed.
+/// etcd takes the revision of a file from its last change. In a divided keyspace the newest
+/// revision may have none. Then the file has a deletion of this key, which never existed.
 const REVISION_MARK: &[u8] = b"\0synod/revision";
 
 /// A value of the bucket `lease`.

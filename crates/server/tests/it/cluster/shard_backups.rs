@@ -12,7 +12,7 @@ use super::support::*;
 const VALUE_BYTES: usize = 20_000;
 const KEYS_OF_A_SHARD: usize = 40;
 
-/// Three members that hold a shard each, with history, a lease, and a last revision without a change.
+/// Three members that hold a shard each, with history, a lease, and an empty last revision.
 async fn divided() -> Cluster {
     let mut cluster = Cluster::down(3);
     cluster.quotas_bytes.fill(2 * (KEYS_OF_A_SHARD * VALUE_BYTES) as u64);
@@ -55,8 +55,8 @@ async fn content(cluster: &Cluster, member: usize) -> (i64, [Vec<synod_server::p
     (revision, [now.kvs, ok(kv.range(pb::RangeRequest { revision: revision - 9, ..all() })).await.kvs])
 }
 
-// Guarantee (shards): Any member gives a snapshot of all keys, in both formats, and it restores into
-// a whole keyspace or into a divided one.
+// Guarantee (shards): Any member gives a snapshot of all keys, in both formats, and it restores
+// into a whole keyspace or into a divided one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_keyspace_larger_than_the_quota_is_saved_and_restored() {
     let original = divided().await;

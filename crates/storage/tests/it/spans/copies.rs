@@ -77,8 +77,8 @@ fn a_copy_and_the_history_wait_for_a_range_tombstone() {
     pair.apply(&delete_all());
     let cursor = pair.copy(&CopyCursor::after(1)).unwrap();
     assert_eq!((cursor.complete_up_to(), pair.copy(&cursor)), (Some(4), Ok(cursor.clone())));
-    let page = pair.source.view().span_history(&ALL, 2, 5, false, HistoryLimits::default()).unwrap();
-    assert_eq!((page.events.len(), page.next_revision, page.is_waiting), (3, 5, true));
+    let page = pair.source.view().event_page(&[Span::ALL], &EventCursor::at(2), 5, false, 1_000).unwrap();
+    assert_eq!((page.events.len(), page.next), (3, EventCursor::at(5)));
     sweep(&mut pair.source, 1);
     assert_eq!(pair.copy(&cursor).unwrap().complete_up_to(), Some(5));
 }

@@ -112,15 +112,20 @@ impl<K: Kv> Member<K> {
     }
 }
 
-fn history(view: &View<impl Reader>, span: &Span, mut from: Revision) -> (Vec<(u32, Event)>, Revision) {
-    let (mut events, limits) = (Vec::new(), HistoryLimits { events_max: 3, ..HistoryLimits::default() });
+/// The events since a revision, and the first revision that waits for a range tombstone.
+fn history(
+    view: &View<impl Reader>,
+    span: &Span,
+    from: Revision,
+) -> Result<(Vec<(u32, Event)>, Revision), StoreError> {
+    let (mut events, mut cursor) = (Vec::new(), EventCursor::at(from));
     loop {
-        let page = view.span_history(span, from, Revision::MAX, true, limits).unwrap();
+        let page = view.event_page(std::slice::from_ref(span), &cursor, Revision::MAX, true, 250)?;
         events.extend(page.events);
-        from = page.next_revision;
-        if page.is_waiting || from > view.revision() {
-            return (events, from);
+        if page.next == cursor {
+            return Ok((events, cursor.revision));
         }
+        cursor = page.next;
     }
 }
 
@@ -142,9 +147,9 @@ fn compare(found: &View<impl Reader>, whole: &View<impl Reader>, span: &Span) {
     // The whole store has all its history. The other one has what it claims, unless a range
     // tombstone has dropped a compacted version.
     let oldest = found.oldest_revision(span).unwrap();
-    let is_whole = found.span_history(span, oldest, revision, true, HistoryLimits::default()).is_ok();
-    let from = if is_whole { oldest } else { compacted };
-    let ((events, end), (mut expected, _)) = (history(found, span, from), history(whole, span, from));
+    let from = if history(found, span, oldest).is_ok() { oldest } else { compacted };
+    let (events, end) = history(found, span, from).unwrap();
+    let (mut expected, _) = history(whole, span, from).unwrap();
     expected.retain(|(_, event)| event.kv.mod_revision < end);
     for (_, event) in expected.iter_mut().filter(|(_, event)| event.kv.mod_revision <= oldest) {
         event.prev_kv = None;
