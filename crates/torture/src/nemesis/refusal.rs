@@ -86,11 +86,13 @@ impl Nemesis {
     }
 }
 
-/// Fails unless a member has ended with an error, by itself, and with one of these reasons.
+/// Fails unless a member has refused to serve, by itself, and with one of these reasons.
 pub fn check(member: &Member, status: ExitStatus, reasons: &[&str]) -> anyhow::Result<()> {
     let output = member.output();
     let has_reason = reasons.iter().any(|reason| output.contains(reason)) && !output.contains("panicked at");
     let problem = format!("ended with {status}, expected it to refuse with {:?}", reasons[0]);
-    ensure!(has_reason && status.code().is_some_and(|code| code != 0), member.error(problem));
+    // A removed member exits with 0, so that its supervisor does not start it again.
+    let may_succeed = reasons == WAS_REMOVED;
+    ensure!(has_reason && status.code().is_some_and(|code| code != 0 || may_succeed), member.error(problem));
     Ok(())
 }
