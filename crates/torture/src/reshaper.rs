@@ -1,7 +1,7 @@
 //! An operator who splits, merges and moves shards all the time, whatever faults there are.
 //!
-//! The boundaries lie among the keys of all clients, so that their ranges, transactions, watches and
-//! leases span several shards. A change does not wait for the copies of the one before.
+//! The boundaries lie among the keys of all clients, so that their ranges, transactions, watches
+//! and leases span several shards. A change does not wait for the copies of the one before.
 
 use std::sync::Arc;
 
@@ -89,7 +89,8 @@ fn choose(list: &ShardList, rng: &mut Rng) -> Option<String> {
     match rng.below(100) {
         0..25 if count < SHARDS_MAX => Some(format!("split {}", new_boundary(list, rng)?)),
         0..60 => {
-            // Only shards at the same members can be merged, so the closest neighbours come together.
+            // Only shards at the same members can be merged, so the closest neighbours come
+            // together.
             let apart =
                 |left: &[String], right: &[String]| left.iter().filter(|name| !right.contains(name)).count();
             let (rank, pair) =

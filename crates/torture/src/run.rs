@@ -14,9 +14,9 @@
 //! `supervisor.rs` checks that members never hang, and do only what they may when their machine
 //! fails. A run in which too little happened fails.
 //!
-//! With `--shards` there are six members, one of which is an observer, and three copies of each key.
-//! Shards are split, merged and moved all the time (`reshaper.rs`), replicas and voters are lost,
-//! and revisions may skip numbers. After each window every shard must have its copies again.
+//! With `--shards` there are six members, one of which is an observer, and three copies of each
+//! key. Shards are split, merged and moved all the time (`reshaper.rs`), replicas and voters are
+//! lost, and revisions may skip numbers. After each window every shard must have its copies again.
 //!
 //! # Requirements
 //! As root, each member gets a network and a disk of its own, which are removed with the processes

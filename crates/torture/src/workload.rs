@@ -84,8 +84,8 @@ impl Worker {
         }
     }
 
-    /// Writes large values until `stop` is set, so that disks fill and answers are large. Their sizes
-    /// are divided by `slowdown`, and the pauses are multiplied by it.
+    /// Writes large values until `stop` is set, so that disks fill and answers are large. Their
+    /// sizes are divided by `slowdown`, and the pauses are multiplied by it.
     pub async fn write_large_values(mut self, slowdown: u32, stop: StopFlag) {
         while !stop.is_set() {
             let key = large_key(&mut self.generator.rng);

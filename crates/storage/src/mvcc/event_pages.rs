@@ -76,7 +76,8 @@ impl<S: Reader> View<S> {
                 let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
                 let Position { main, sub } = change.position;
                 if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
-                    // A copy may have the key of a deletion in the log key where its source has not.
+                    // A copy may have the key of a deletion in the log key where its source has
+                    // not.
                     let start =
                         if change.position > previous { change.position.key() } else { change.log_key };
                     let within = if main > previous.main { Bytes::new() } else { start };

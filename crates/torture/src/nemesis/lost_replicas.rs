@@ -1,5 +1,5 @@
-//! Most replicas of a shard are killed, or all of them. Its changes must be refused with the reason,
-//! no request may wait for ever, and the other shards must go on.
+//! Most replicas of a shard are killed, or all of them. Its changes must be refused with the
+//! reason, no request may wait for ever, and the other shards must go on.
 
 use std::time::{Duration, Instant};
 

@@ -27,6 +27,7 @@ pub struct ShardingConfig {
     pub copy_bytes_per_second: u64,
     /// The most bytes of entries that the log keeps in memory for replicas that are away or behind.
     /// Beyond it clients' changes are refused as overloaded.
+    /// It must be above the bytes that Raft retains by itself, or the refusals never end.
     pub log_bytes_max: usize,
     /// A known bug, switched on by tests.
     #[doc(hidden)]

@@ -31,8 +31,8 @@ fn of_two_transactions_that_exclude_each_other_one_writes() {
     assert_eq!(keys_after_write_skew(Some(ShardFlaw::DecisionUnchecked)), 2);
 }
 
-// Guarantee (shards): A transaction over several shards finishes although the keys of its conditions
-// change all the time.
+// Guarantee (shards): A transaction over several shards finishes although the keys of its
+// conditions change all the time.
 #[test]
 fn a_decision_about_a_busy_key_does_not_starve() {
     let mut world = World::divided(2, SPREAD, |_| ());
