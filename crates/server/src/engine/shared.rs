@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use synod_database::shard_map::SpanSet;
 use synod_database::{Job, raft};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::{CountCache, FjallViews, KvError};
@@ -74,8 +75,9 @@ pub struct Shared {
     compacted: AtomicI64,
     /// The newest view, with the value of `published` before it was taken.
     view: RwLock<Option<(u64, HeldView)>>,
-    /// Counts at old revisions, which all views share.
-    count_cache: Arc<CountCache>,
+    /// Counts at old revisions, which all views with these held keys share. A count is derived from
+    /// that of a wider range, whose other keys may be gone after a move.
+    count_cache: RwLock<(Option<Arc<SpanSet>>, Arc<CountCache>)>,
     raft_status: RwLock<RaftStatus>,
     /// The leader, for tasks that wait for changes.
     pub leader: watch::Sender<Option<u64>>,
@@ -149,7 +151,7 @@ impl Shared {
             revision: AtomicI64::new(0),
             compacted: AtomicI64::new(0),
             view: RwLock::default(),
-            count_cache: Arc::default(),
+            count_cache: RwLock::default(),
             raft_status: RwLock::default(),
             leader: watch::Sender::default(),
             own_ids: AtomicU64::new(0),
@@ -240,8 +242,13 @@ impl Shared {
         if let Some((_, view)) = newest.as_ref().filter(is_new) {
             return Ok(view.clone());
         }
-        let view = View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&self.count_cache));
-        let view = self.shards.with_held_keys(view)?;
+        let mut counts = self.count_cache.write().unwrap_or_else(PoisonError::into_inner);
+        let view = View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&counts.1));
+        let mut view = self.shards.with_held_keys(view)?;
+        if view.held != counts.0 {
+            *counts = (view.held.clone(), Arc::default());
+            view.view = Arc::new(View::clone(&view.view).with_count_cache(Arc::clone(&counts.1)));
+        }
         *newest = Some((published, view.clone()));
         Ok(view)
     }

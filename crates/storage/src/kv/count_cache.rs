@@ -16,7 +16,7 @@ const BOUND_BYTES_MAX: usize = 1_024;
 
 /// Lets each page of a list at an old revision reuse the count of the page before it.
 ///
-/// A cache must only be used with views of one store: see
+/// A cache must only be used with views of one store that hold the same spans: see
 /// [`View::with_count_cache`](crate::mvcc::View::with_count_cache). It changes no answer.
 #[derive(Debug, Default)]
 pub struct CountCache(Mutex<VecDeque<Count>>);

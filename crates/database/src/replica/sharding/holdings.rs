@@ -8,9 +8,11 @@
 //! This state is in the store, and changes in one batch with the keys. It is the member's own, so
 //! a snapshot from another member does not replace it.
 
+use std::sync::Arc;
+
 use synod_machine::Output;
 use synod_protocols::consensus::raft::Index;
-use synod_storage::kv::{Kv, Reader, Span};
+use synod_storage::kv::{CountCache, Kv, Reader, Span};
 use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, StoreError, Sweep, View};
 
 use super::ShardFlaw;
@@ -49,6 +51,8 @@ pub(super) struct Holdings {
     pub persisted: (Index, SpanSet),
     /// The keys that were held when the engine last began to persist.
     persisting: SpanSet,
+    /// Counts for the pages of lists. They are valid for as long as the same keys are held.
+    pub counts: Arc<CountCache>,
 }
 
 impl Holdings {
@@ -164,7 +168,9 @@ impl<K: Kv> Replica<K> {
 
     fn set_held(&mut self, held: SpanSet) {
         self.store.set_meta(META_HELD, Some(held.to_bytes()));
-        self.sharding.holdings.held = held;
+        if held != self.sharding.holdings.held {
+            (self.sharding.holdings.held, self.sharding.holdings.counts) = (held, Arc::default());
+        }
     }
 
     fn store_unheld(&mut self) {

@@ -187,7 +187,8 @@ impl<K: Kv> Replica<K> {
 
     fn read_page(&self, asked: PageRequest) -> Result<RangeResponse, StoreError> {
         let PageRequest { span, revision, limit, keys_only, backward, counts } = asked;
-        let (view, bytes_max) = (self.store.view(), self.sharding.config.page_bytes);
+        let view = self.store.view().with_count_cache(self.sharding.holdings.counts.clone());
+        let bytes_max = self.sharding.config.page_bytes;
         let mut request = RangeRequest { range: span.into(), revision, keys_only, ..RangeRequest::default() };
         if limit == 0 || request.range.is_single() {
             return view.range(&RangeRequest { count_only: limit == 0, ..request });

@@ -194,3 +194,23 @@ fn a_serializable_read_needs_no_leader() {
         "{read:?}"
     );
 }
+
+#[test]
+fn a_count_at_an_old_revision_stays_right_when_neighbouring_keys_move_away() {
+    let mut world = World::divided(5, &[("", &[1])], |_| ());
+    ["a", "b", "d", "e"].into_iter().for_each(|key| _ = world.change(5, put(key, 0)));
+    let revision = world.replica(5).revision() - 1;
+    let count_from = |world: &mut World, key: &'static str| {
+        let range = KeyRange { key: key.into(), end: "z".into() };
+        let query = Query::Range(RangeRequest { range, revision, count_only: true, ..Default::default() });
+        match world.ask(5, Command::Read { query, consistency: Consistency::Linearizable }) {
+            Reply::Read { answer: Ok(Answer::Range(found)), .. } => found.count,
+            reply => panic!("expected a count, found {reply:?}"),
+        }
+    };
+    assert_eq!(count_from(&mut world, "a"), 3);
+    assert_eq!(world.plan(&[("", &[2]), ("c", &[1])]), Reply::Completed);
+    world.settle();
+    world.run_until("a cleared store", |world| !world.replica(1).is_clearing());
+    assert_eq!(count_from(&mut world, "c"), 1);
+}
