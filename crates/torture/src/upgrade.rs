@@ -36,6 +36,10 @@ pub struct Upgrade {
     /// The new program; built from this tree if it is not named
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
+    /// Make the clients this many times slower, for programs that are not optimized or a busy
+    /// machine
+    #[arg(long, default_value_t = 1, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=30))]
+    slowdown: u32,
     /// The seed of the clients' random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -46,13 +50,17 @@ impl Upgrade {
     pub async fn run(self) -> anyhow::Result<()> {
         let old = Program::find(ServerKind::Synod, Some(self.released.map_or_else(released::program, Ok)?))?;
         let new = Program::find_checked(ServerKind::Synod, self.program)?;
-        in_directory(async |directory, stop| upgrade(directory, [&old, &new], self.seed, stop).await).await
+        in_directory(async |directory, stop| {
+            upgrade(directory, [&old, &new], self.slowdown, self.seed, stop).await
+        })
+        .await
     }
 }
 
 async fn upgrade(
     directory: &Path,
     [old, new]: [&Program; 2],
+    slowdown: u32,
     seed: u64,
     stop: &StopFlag,
 ) -> anyhow::Result<()> {
@@ -65,7 +73,7 @@ async fn upgrade(
         window: CALM,
         pace: PACE,
         kinds: Vec::new(),
-        slowdown: 1,
+        slowdown,
         seed,
         kind: ServerKind::Synod,
     };
