@@ -113,15 +113,20 @@ rpcs! {
         /// Records the member's steps until a limit is reached or the call ends. A member makes one recording at a time.
         InspectRecord = "Record", ServerStream record(RecordRequest) -> RecordResponse as RecordStream;
     }
-    /// Shows and changes which members hold which keys. With authentication, all methods but `Replicas` need root.
+    /// Shows and changes which members hold which keys. With authentication, all methods but
+    /// `Replicas` need root.
     service "synod.shards.Shards" in shards: Shards, shards_client::ShardsClient, shards_server::ShardsServer {
-        /// The shard map, and this member's own figures for each shard. Ask every member for the whole picture.
+        /// The shard map, and this member's own figures for each shard. Ask every member for the
+        /// whole picture.
         ShardsList = "List", Unary list(ListRequest) -> ListResponse;
-        /// The same from this member's own state, without keys, zones and figures. Any client may call it.
+        /// The same from this member's own state, without keys, zones and figures. Any client may
+        /// call it.
         ShardsReplicas = "Replicas", Unary replicas(ReplicasRequest) -> ListResponse;
-        /// Finds the keys that cut a range into pieces of about equal size. This member must hold the range.
+        /// Finds the keys that cut a range into pieces of about equal size. This member must hold
+        /// the range.
         ShardsCut = "Cut", Unary cut(CutRequest) -> CutResponse;
-        /// Sets the boundaries and the targets of all shards. The members then copy and drop shards by themselves.
+        /// Sets the boundaries and the targets of all shards. The members then copy and drop
+        /// shards by themselves.
         ShardsPlan = "Plan", Unary plan(PlanRequest) -> PlanResponse;
     }
 }

@@ -23,7 +23,8 @@ pub struct ListResponse {
     /// The index of the last plan; 0 before the first.
     #[prost(uint64, tag = "4")]
     pub planned: u64,
-    /// Whether some member may lack some shard. Otherwise the replicas and the target of each shard are all members.
+    /// Whether some member may lack some shard. Otherwise the replicas and the target of each
+    /// shard are all members.
     #[prost(bool, tag = "5")]
     pub divided: bool,
     /// The number of replicas that a shard shall have.
@@ -67,7 +68,8 @@ pub struct Shard {
     /// The members that shall hold it.
     #[prost(uint64, repeated, tag = "3")]
     pub target: ::prost::alloc::vec::Vec<u64>,
-    /// The members among the replicas and the target from which this member has heard lately, including itself.
+    /// The members among the replicas and the target from which this member has heard lately,
+    /// including itself.
     #[prost(uint64, repeated, tag = "4")]
     pub in_touch: ::prost::alloc::vec::Vec<u64>,
     /// Whether this member holds it. Otherwise the next three figures are 0.
@@ -109,13 +111,15 @@ pub struct CutRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CutResponse {
-    /// The first keys of all pieces but the first, in ascending order. A range with few keys has fewer pieces.
+    /// The first keys of all pieces but the first, in ascending order. A range with few keys
+    /// has fewer pieces.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PlanRequest {
-    /// The field `planned` of the list on which this plan rests. The plan is refused if another one came first.
+    /// The field `planned` of the list on which this plan rests. The plan is refused if
+    /// another one came first.
     #[prost(uint64, tag = "1")]
     pub after: u64,
     #[prost(uint32, tag = "2")]

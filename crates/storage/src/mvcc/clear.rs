@@ -1,4 +1,4 @@
-//! Removes a span with all its history, in small steps, when the store no longer holds it.
+//! Removes a span that the store has given up, with all its history, in small steps.
 //!
 //! Range tombstones over the span are expanded first. Then the span's changes leave the log of
 //! changes, with the superseded versions that they point to. They go from the newest to the oldest,

@@ -100,7 +100,7 @@ impl<K: Kv> Replica<K> {
         self.apply(self.boot, pause.entries, out);
     }
 
-    /// Ends the copies that the map no longer asks for. A split or merged shard continues from its
+    /// Ends the copies that the map does not ask for. A split or merged shard continues from its
     /// cursors as a new copy.
     pub(super) fn review_copies(&mut self) {
         let (map, copies) = (&self.sharding.map, &mut self.sharding.copies);
