@@ -90,8 +90,8 @@ pub use membership::{
 };
 pub use node::{Node, NodeConfig};
 pub use replica::{
-    Founding, Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring, ShardFlaw,
-    ShardingConfig, Tally, held_keys_of, member_list_of, members_of,
+    ForceRefusal, Founding, Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring,
+    ShardFlaw, ShardingConfig, Survivor, Tally, held_keys_of, member_list_of, members_of,
 };
 pub use replicas::Replicas;
 pub use synod_protocols::consensus::raft;

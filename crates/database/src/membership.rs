@@ -86,7 +86,8 @@ pub enum MembershipAction {
     Update(NodeId, Vec<String>),
     /// Make a learner a voter, or an observer if five members vote.
     Promote(NodeId),
-    /// Remove all members but this one, unchecked: the majority is lost.
+    /// Remove all members but this one, unchecked: the majority is lost. In a divided keyspace the
+    /// members of [`Observed::in_touch`] stay, as observers.
     Retain(NodeId),
 }
 
@@ -212,9 +213,12 @@ impl MemberList {
                 list.members.entry(id).and_modify(|member| member.is_learner = false);
             }
             MembershipAction::Retain(id) => {
-                list.observers.clear();
-                let others = list.members.extract_if(.., |other, _| *other != id);
+                let stays = |other: &NodeId| level >= Level::SHARDS && observed.in_touch.contains(other);
+                let others = list.members.extract_if(.., |other, _| *other != id && !stays(other));
                 list.lost.extend(others.map(|(other, _)| other));
+                let observers =
+                    list.members.iter().filter(|(other, member)| **other != id && !member.is_learner);
+                list.observers = observers.map(|(other, _)| *other).collect();
                 list.members.entry(id).and_modify(|member| member.is_learner = false);
             }
         }

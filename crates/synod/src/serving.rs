@@ -196,7 +196,9 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
 
 /// Makes a member the only one of its cluster if its flag is set. Returns a note for the user.
 pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, Failure> {
-    use synod_server::engine::{can_be_forced, force_new_cluster, forget_forced, serving_member};
+    use synod_server::engine::{
+        can_be_forced, force_new_cluster_with, forget_forced, serving_member, survivors,
+    };
     let failed = |error: StartError| Failure::internal(format!("{}: {error}", config.name));
     if !config.force_new_cluster {
         forget_forced(&config.data_dir).map_err(failed)?;
@@ -210,21 +212,29 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
         ));
     }
     let member = member(config)?;
-    if can_be_forced(&config.data_dir)
-        && let Some(url) = runtime_to_ask()?.block_on(serving_member(&member, &peer_options(config)?))
-    {
+    if !can_be_forced(&config.data_dir) {
+        return Ok(Some(
+            "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
+             restored. It works again after one start without it",
+        ));
+    }
+    let (runtime, tls) = (runtime_to_ask()?, peer_options(config)?);
+    let survivors = runtime.block_on(survivors(&member, &tls));
+    if let Some(url) = runtime.block_on(serving_member(&member, &tls)) {
         return Err(Failure::usage(format!(
             "--force-new-cluster: the member at {url} still has a leader, so this would create a second \
              cluster. Remove the flag, or stop all other members first if you want to keep only this \
              member's data"
         )));
     }
-    Ok(Some(if force_new_cluster(&member).map_err(failed)? {
+    force_new_cluster_with(&member, &survivors).map_err(failed)?;
+    Ok(Some(if survivors.is_empty() {
         "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, \
-             delete the data directories of the other members, and add them again"
+         delete the data directories of the other members, and add them again"
     } else {
-        "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
-             restored. It works again after one start without it"
+        "--force-new-cluster: this member is now the only voter. The other members that run stay in the \
+         cluster, and get votes when they have caught up. Remove the flag, delete the data directories of \
+         the members that `synod member list` lacks, and add them again"
     }))
 }
 

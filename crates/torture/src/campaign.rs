@@ -77,7 +77,7 @@ pub enum Action {
         /// How long clients use the cluster before, between and after the replacements.
         between: Duration,
     },
-    /// The majority is lost for good, and the member that is left goes on alone.
+    /// The majority is lost for good, and the members that are left go on by force.
     LoseMajority,
     /// New members join until the cluster has its size.
     Refill,
@@ -160,39 +160,36 @@ impl Campaign {
         let (watchers, mut watcher) = self.start_watchers();
 
         self.shared.journal().writes_begin();
-        let mut survivor = None;
+        let is_cut_short = matches!(action, Action::LoseMajority);
         match action {
             Action::InjectFaults => self.nemesis.run(began + self.plan.window).await?,
             Action::Replace { programs, between } => self.replace(programs, *between).await?,
-            Action::LoseMajority => survivor = Some(self.nemesis.lose_majority().await?),
+            Action::LoseMajority => self.nemesis.lose_majority().await?,
             Action::Refill => self.nemesis.refill().await?,
             Action::InjectEarlyFaults => self.nemesis.inject_early_faults().await?,
             Action::SaveSnapshot => self.nemesis.save_snapshot().await?,
             Action::MeetOldMember(old) => self.nemesis.meet_old_member(*old).await?,
         }
         let gap = self.shared.journal().longest_gap();
-        if survivor.is_none() {
+        if !is_cut_short {
             self.nemesis.heal().await?;
         }
         stop.set();
         let ending = async { while clients.join_next().await.is_some() {} };
         tokio::time::timeout(CATCH_UP_MAX, ending).await.context("the clients do not end")?;
 
-        let until = match survivor {
-            Some(survivor) => {
-                let until = self.nemesis.force_new_cluster(survivor).await?;
-                self.shared.journal().rewind(until);
-                until
-            }
-            None => {
-                let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
-                supervisor.wait_until_ready(cluster).await?;
-                self.nemesis.settle_shards().await?;
-                let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
-                let last = supervisor.check_writes(cluster).await?;
-                supervisor.check_health(cluster).await?;
-                last.revision
-            }
+        let until = if is_cut_short {
+            let until = self.nemesis.force_new_cluster().await?;
+            self.shared.journal().rewind(until);
+            until
+        } else {
+            let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
+            supervisor.wait_until_ready(cluster).await?;
+            self.nemesis.settle_shards().await?;
+            let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
+            let last = supervisor.check_writes(cluster).await?;
+            supervisor.check_health(cluster).await?;
+            last.revision
         };
         let histories = self.histories(until).await?;
         wait_for_watchers(&watchers, until, &histories[0].1).await;
@@ -204,7 +201,7 @@ impl Campaign {
         let observations = Observations {
             base: self.base.clone(),
             until,
-            is_cut_short: survivor.is_some(),
+            is_cut_short,
             may_skip: self.nemesis.reshaper.is_some(),
             window,
             carried: std::mem::take(&mut self.carried),

@@ -153,7 +153,7 @@ impl Torture {
         let is_possible = |kind: &FaultKind| match kind {
             FaultKind::Cut => self.partitions,
             FaultKind::Shards | FaultKind::LostReplicas => self.shards,
-            FaultKind::LostMajority if self.shards => false,
+            FaultKind::LostMajority if self.shards && self.members() < MEMBERS_WITH_SHARDS => false,
             FaultKind::LostVoters if self.members() <= VOTERS_MAX => false,
             FaultKind::Users => !self.only.is_empty() || self.seed().is_multiple_of(USERS_EVERY),
             _ if kind.needs_synod() && self.server == ServerKind::Etcd => false,
@@ -223,8 +223,8 @@ impl Torture {
         } else {
             "--bcrypt-cost=4"
         };
-        if self.shards {
-            testbed.left_out.push("lost-majority: the one member that is left lacks some shards".to_owned());
+        if self.shards && self.members() < MEMBERS_WITH_SHARDS {
+            testbed.left_out.push("lost-majority: too few members would be left for three copies".to_owned());
         }
         say(testbed.cluster.start_all()?);
         if kinds.contains(&FaultKind::Users) {

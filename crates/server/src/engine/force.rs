@@ -4,18 +4,20 @@
 //! is down ([`Replica::force`](synod_database::Replica::force)), and count as committed. So it has
 //! given up the other members before it listens to any of them.
 //!
-//! A member that lacks some keys is refused: the members that it would give up have them. The way
-//! out is a snapshot from the members that are left, which needs no leader.
+//! In a divided keyspace the other members have the other keys. Those that run stay, as observers
+//! ([`Replica::force_with`](synod_database::Replica::force_with)).
 //!
 //! An operator may forget to remove the flag. It must not throw out the members that were added
 //! since, or those of a cluster that was restored since. So a file in the directory says that there
 //! is nothing to do, as long as the flag is given.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
 
-use synod_database::wire;
+use synod_database::{ForceRefusal, Survivor, wire};
+use synod_machine::NodeId;
 
 use super::config::{MemberConfig, StartError, directory_error};
 use super::data_dir::{self, DataDir};
@@ -24,10 +26,9 @@ use super::peer_url;
 use crate::metrics::Metrics;
 
 const MARK: &str = "forced";
-const DIVIDED: &str = "--force-new-cluster would lose keys: the keyspace is divided, and this member does \
-    not keep all shards. Start all members that are left without the flag, and run `synod snapshot \
-    save` against this one, which needs no leader. Then make a new cluster with `synod snapshot \
-    restore --copies N`";
+
+/// The other members of a divided keyspace that run, by their ids.
+pub type Survivors = BTreeMap<NodeId, Survivor>;
 
 /// Makes the member of this directory the only one of its cluster. Returns `false`, and does
 /// nothing, unless [`can_be_forced`].
@@ -35,26 +36,32 @@ const DIVIDED: &str = "--force-new-cluster would lose keys: the keyspace is divi
 /// # Errors
 /// When the member could not start either, or holds only a part of a divided keyspace.
 pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
+    force_new_cluster_with(config, &Survivors::new())
+}
+
+/// The same, but the [`survivors`](super::survivors) stay as observers.
+///
+/// # Errors
+/// When the member could not start either, or when keys or changes of the survivors would be lost.
+pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> Result<bool, StartError> {
     if !can_be_forced(&config.data_dir) {
         return Ok(false);
     }
     let directory = config.data_dir.join("member");
     let DataDir { mut log, saved, replica, mut lives, .. } = data_dir::open(config, &Metrics::new())?;
-    if !replica.keeps_all_keys(&saved) {
-        // The operator has said that no leader will come. So the member must not wait for one, as
-        // it would after a crash, before it gives a snapshot.
-        lives.stopped_in_order = true;
-        lives.write(&directory)?;
-        drop(replica);
-        log.close()?;
-        return Err(StartError::Config(DIVIDED.to_owned()));
-    }
     let mut members = config.listed();
     for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
         *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());
     }
-    let (writes, last) = replica.force(&saved, members);
+    let forced = replica.force_with(&saved, members, survivors);
     drop(replica);
+    let (writes, last) = match forced {
+        Ok(forced) => forced,
+        Err(refusal) => {
+            log.close()?;
+            return Err(StartError::Config(format!("--force-new-cluster: {}", explain(&refusal, config))));
+        }
+    };
     log.append(&writes.iter().map(wire::record_of).collect::<Vec<_>>())?;
     log.sync()?;
     lives.committed = last;
@@ -67,6 +74,26 @@ pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
     mark(&directory)?;
     log.close()?;
     Ok(true)
+}
+
+fn explain(refusal: &ForceRefusal, config: &MemberConfig) -> String {
+    match refusal {
+        ForceRefusal::Behind(member) => format!(
+            "{} has changes that this member lacks. Start this member without the flag, and restart that one with it",
+            config.name_of(member.0)
+        ),
+        ForceRefusal::ShardMissing { shard, replicas } => {
+            let mut names: Vec<String> = replicas.iter().map(|id| config.name_of(id.0)).collect();
+            names.sort();
+            format!(
+                "the keys of shard {shard} would be lost, because no member that runs has all of them. Its \
+                 replicas are {}. Start all other members that are left, without the flag, and try again. \
+                 If no replica is left, restore a snapshot",
+                names.join(", ")
+            )
+        }
+        _ => "most voters run, so they will elect a leader. Remove the flag".to_owned(),
+    }
 }
 
 /// Whether a member has started in this directory without the flag since it was last forced, or

@@ -9,10 +9,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
+use synod_machine::NodeId;
 use synod_transport::{Timeouts, TlsFiles, TlsOptions, ask_introduction};
 use tokio::time::Instant;
 
 use super::config::{MemberConfig, StartError};
+use super::force::Survivors;
 use super::membership::{self, KnownMember, Membership};
 use super::peer_url;
 use super::requests::MemberBackend;
@@ -158,6 +161,20 @@ pub async fn serving_member(config: &MemberConfig, tls: &TlsOptions) -> Option<S
         }
     }
     None
+}
+
+/// The other members of this cluster that answer within a second, if their keyspace is divided.
+pub async fn survivors(config: &MemberConfig, tls: &TlsOptions) -> Survivors {
+    let ask = async |url: &String| {
+        let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
+        let text = tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()?;
+        let Membership { cluster_id, member_id, .. } = Membership::parse(&text)?;
+        let is_peer = cluster_id == config.cluster_id
+            && member_id != config.member_id
+            && config.members.iter().any(|member| member.id == member_id);
+        Some((NodeId(member_id), Membership::survivor(&text).filter(|_| is_peer)?))
+    };
+    join_all(config.other_urls().map(ask)).await.into_iter().flatten().collect()
 }
 
 async fn ask(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Membership, String> {

@@ -361,9 +361,7 @@ fn start_transport(
     transport.homes = published_directories(Arc::clone(shared));
     transport.peers = shared.members.peers(config);
     let asked = MemberBackend::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
-    transport.introduction = Introduction::new(move || {
-        asked.describe_members().to_text(asked.shared.raft_status().leader.is_some()).into()
-    });
+    transport.introduction = Introduction::new(move || asked.introduction().into());
     let greeter = Arc::new(Admission::new(Arc::clone(config), Arc::clone(shared)));
     let (shared, known, admission) = (Arc::clone(shared), Arc::clone(config), Arc::clone(&greeter));
     let deliver = move |delivery| {

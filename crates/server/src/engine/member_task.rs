@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_database::Survivor;
+use synod_database::raft::Term;
 use synod_machine::NodeId;
 
 use super::config::StartError;
@@ -36,6 +38,15 @@ impl MemberBackend {
             members: state.all(&self.config).into_iter().map(known).collect(),
             founders: founders.clone(),
         }
+    }
+
+    /// The answer to a process that asks about the cluster on the peer port.
+    pub(super) fn introduction(&self) -> String {
+        let raft = self.shared.raft_status();
+        let view = self.shared.view().ok();
+        let survivor =
+            view.and_then(|view| Survivor::of(&view, Term(raft.term), raft.last_committed).ok()?);
+        self.describe_members().to_text(raft.leader.is_some(), survivor.as_ref())
     }
 
     async fn save(&self, membership: Membership) {

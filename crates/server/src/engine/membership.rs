@@ -11,7 +11,10 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
+use synod_database::Survivor;
 
 use super::checked_file;
 use super::config::{MemberConfig, StartError, directory_error};
@@ -84,11 +87,18 @@ impl Membership {
         self.members.iter().all(|member| member.id != self.member_id)
     }
 
-    /// The text with which a member describes the cluster to a joining node.
-    pub(super) fn to_text(&self, has_leader: bool) -> String {
+    /// The text with which a member describes the cluster to a node that joins it or is forced.
+    pub(super) fn to_text(&self, has_leader: bool, survivor: Option<&Survivor>) -> String {
         let mut document = to_json(self);
         document["has_leader"] = has_leader.into();
+        document["survivor"] = survivor.map(|survivor| BASE64.encode(survivor.encoded())).into();
         document.to_string()
+    }
+
+    /// The state of the member that gave such a text, if its keyspace is divided.
+    pub(super) fn survivor(text: &[u8]) -> Option<Survivor> {
+        let document: Value = serde_json::from_slice(text).ok()?;
+        Survivor::decoded(BASE64.decode(document["survivor"].as_str()?).ok()?)
     }
 
     /// Whether the member that gave such a text knows a leader.
@@ -242,7 +252,7 @@ mod tests {
         let removed = Membership { member_id: 9, ..membership() };
         let data = written(&to_json(&removed).to_string());
         assert!(Membership::read(data.path()).unwrap().unwrap().is_removed());
-        assert_eq!(Membership::parse(removed.to_text(true).as_bytes()), Some(removed));
+        assert_eq!(Membership::parse(removed.to_text(true, None).as_bytes()), Some(removed));
     }
 
     #[test]

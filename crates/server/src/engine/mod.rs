@@ -88,9 +88,9 @@ pub use etcd_files::{
     ImportProgress, RestoreOptions, SnapshotStatus, TakeOverError, TakeOverOptions, TakenOver,
     has_data_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
 };
-pub use force::{can_be_forced, force_new_cluster, forget_forced};
+pub use force::{Survivors, can_be_forced, force_new_cluster, force_new_cluster_with, forget_forced};
 pub use identity::cluster_id_of;
-pub use join::{JoinError, check_founder, join, serving_member};
+pub use join::{JoinError, check_founder, join, serving_member, survivors};
 pub use member::Member;
 pub use membership::{KnownMember, Membership};
 pub use requests::MemberBackend;

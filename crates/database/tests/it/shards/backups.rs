@@ -117,9 +117,3 @@ fn a_snapshot_that_lacks_keys_is_refused() {
     let own = world.replica(1).view().snapshot_chunk(&SnapshotCursor::default(), 1 << 20).unwrap().bytes;
     assert!(founding(&[own], None).err().unwrap().contains("only one member's part"));
 }
-
-#[test]
-fn only_a_member_that_keeps_all_keys_may_be_forced() {
-    let world = World::divided(1, &[("", &[1, 2, 3]), ("c", &[1, 4])], |_| ());
-    assert_eq!([1, 2, 5].map(|id| world.replica(id).keeps_all_keys(&[])), [true, false, false]);
-}

@@ -33,7 +33,7 @@ impl World {
     }
 }
 
-fn listed(id: u64, is_learner: bool) -> ListedMember {
+pub(super) fn listed(id: u64, is_learner: bool) -> ListedMember {
     ListedMember { peer_urls: vec![format!("http://n{id}:2380")], is_learner }
 }
 

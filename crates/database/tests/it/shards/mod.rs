@@ -3,6 +3,7 @@
 mod backups;
 mod copies;
 mod decisions;
+mod force;
 mod members;
 mod requests;
 mod truncation;

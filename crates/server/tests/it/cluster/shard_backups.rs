@@ -1,8 +1,8 @@
-//! Snapshots of a divided keyspace, and clusters that are restored from them.
+//! Snapshots of a divided keyspace, clusters that are restored from them, and forced clusters.
 
 use std::fs;
 
-use synod_server::engine::{RestorePlan, force_new_cluster, restore_as, snapshot_status};
+use synod_server::engine::{RestorePlan, force_new_cluster_with, restore_as, snapshot_status, survivors};
 use synod_server::proto::etcdserverpb as pb;
 use tempfile::NamedTempFile;
 
@@ -83,10 +83,8 @@ async fn a_keyspace_larger_than_the_quota_is_saved_and_restored() {
     }
 }
 
-// Guarantee (shards): A member that lacks keys is not made a cluster of its own. The members that
-// are left give a snapshot without a leader.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_majority_is_replaced_from_a_snapshot_and_not_by_force() {
+/// Five members that are down. Members 0 and 1 are enough for all keys.
+async fn stopped() -> Cluster {
     let mut cluster = Cluster::start(5).await;
     cluster.divide(&[("", &[0, 2]), ("h", &[1, 3])]).await;
     cluster.put(0, "a", "first").await;
@@ -95,11 +93,50 @@ async fn a_lost_majority_is_replaced_from_a_snapshot_and_not_by_force() {
     for member in cluster.members() {
         cluster.stop(member).await;
     }
-    let config = cluster.config(0);
-    let refusal = tokio::task::spawn_blocking(move || force_new_cluster(&config)).await.unwrap();
-    assert!(refusal.unwrap_err().to_string().contains("would lose keys"));
+    cluster
+}
+
+// Guarantee (shards): The members that are left give a snapshot without a leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_minority_with_all_keys_gives_a_snapshot() {
+    let mut cluster = stopped().await;
     cluster.restart(0).await;
     cluster.restart(1).await;
     let one = restored(&cluster.save(0).await, 1, 0).await;
     assert_eq!([one.value(0, "a").await.unwrap(), one.value(0, "z").await.unwrap()], ["first", "second"]);
+}
+
+async fn force(cluster: &Cluster, member: usize) -> Result<bool, String> {
+    let config = cluster.config(member);
+    let survivors = survivors(&config, &Default::default()).await;
+    let forcing = tokio::task::spawn_blocking(move || force_new_cluster_with(&config, &survivors));
+    forcing.await.unwrap().map_err(|error| error.to_string())
+}
+
+// Guarantee (shards): A forced member keeps the members that run, and with them all keys.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forced_member_keeps_the_members_that_have_the_other_keys() {
+    let mut cluster = stopped().await;
+    assert!(force(&cluster, 0).await.unwrap_err().contains("the keys of shard 2 would be lost"));
+    cluster.restart(1).await;
+    // Either member may have stopped after the other, with one more entry.
+    let forced = match force(&cluster, 0).await {
+        Ok(_) => 0,
+        Err(error) => {
+            assert!(error.contains("has changes that this member lacks"), "{error}");
+            cluster.stop(1).await;
+            cluster.restart(0).await;
+            force(&cluster, 1).await.map(|_| 1).unwrap()
+        }
+    };
+    cluster.restart(forced).await;
+    for member in [0, 1] {
+        let values = [cluster.value(member, "a").await.unwrap(), cluster.value(member, "z").await.unwrap()];
+        assert_eq!(values, ["first", "second"]);
+    }
+    wait_until("two voters", async || cluster.figure(0, "synod_cluster_voters").await == 2.0).await;
+    let members = ok(cluster.membership(1).await.member_list(pb::MemberListRequest::default())).await;
+    assert_eq!(members.members.len(), 2);
+    cluster.put(0, "z", "third").await;
+    assert_eq!(cluster.value(1, "z").await.unwrap(), "third");
 }

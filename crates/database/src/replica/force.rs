@@ -1,0 +1,195 @@
+//! Makes a member that is down the only voter of its cluster, after the majority was lost.
+//!
+//! In a whole keyspace it gives up all other members. In a divided one they have the other keys, so
+//! the [`Survivor`]s stay as observers, and get the free votes once they have the log. Only members
+//! that are known to fit this member's log stay: one that has applied other entries would answer
+//! with keys that the cluster never had.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_machine::NodeId;
+use synod_protocols::consensus::raft::{self, Entry, EntryId, Index, Payload, Term};
+use synod_storage::kv::{Kv, Reader, Span};
+use synod_storage::mvcc::{StoreError, View};
+
+use super::metadata::{self, META_POINT};
+use super::{Replica, held_keys_of};
+use crate::auth::{AuthChange, Caller};
+use crate::codec::{Codec, record};
+use crate::proposal::{Change, Envelope};
+use crate::session::INTERNAL;
+use crate::shard_map::{Shard, ShardMap, SpanSet};
+use crate::{ListedMember, MembershipAction, MembershipChange, Observed, Write};
+
+/// The state of a member of a divided keyspace that runs without a leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Survivor {
+    term: Term,
+    /// The last entry that it knows to be committed.
+    committed: EntryId,
+    /// The last entry that it has applied, and the keys that it holds there.
+    applied: Index,
+    held: SpanSet,
+}
+
+record!(Survivor { term, committed, applied, held });
+
+impl Survivor {
+    /// The state of the member that has this view, term and last committed entry; `None` while its
+    /// keyspace is whole.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn of<S: Reader>(
+        view: &View<S>,
+        term: Term,
+        committed: EntryId,
+    ) -> Result<Option<Survivor>, StoreError> {
+        let point = view.meta(META_POINT)?.and_then(metadata::decode_point);
+        Ok(point.zip(held_keys_of(view)?).map(|((point, _), held)| {
+            // After a snapshot of the shared state, the store is ahead of the log.
+            let committed = if point.index > committed.index { point.last_included() } else { committed };
+            Survivor { term, committed, applied: point.index, held }
+        }))
+    }
+
+    /// The binary form.
+    pub fn encoded(&self) -> Vec<u8> {
+        self.to_bytes().into()
+    }
+
+    /// Reads the binary form; `None` for anything else.
+    pub fn decoded(bytes: Vec<u8>) -> Option<Survivor> {
+        Survivor::from_bytes(bytes.into())
+    }
+}
+
+/// Why a member of a divided keyspace is not forced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ForceRefusal {
+    /// The survivors are most of the voters, and may elect a leader at any moment.
+    MajorityRuns,
+    /// This survivor has committed entries that the member's log lacks.
+    Behind(NodeId),
+    /// Neither the member nor a survivor has the keys of a shard.
+    ShardMissing {
+        /// The number of the shard, from 1.
+        shard: usize,
+        /// Its replicas.
+        replicas: BTreeSet<NodeId>,
+    },
+}
+
+/// The writes for the log, and their last entry, which counts as committed.
+type Forced = (Vec<Write>, EntryId);
+
+impl<K: Kv> Replica<K> {
+    /// The writes that make this member the only one of its cluster, when they are appended to its
+    /// log `saved` while it is down. Also returns their last entry, which counts as committed.
+    /// `members` are the members that it knows, itself included.
+    ///
+    /// All entries of the log stay, committed or not, so that nothing is lost which this member
+    /// has. If the keyspace may be divided, use [`Replica::force_with`].
+    pub fn force(&self, saved: &[Write], members: BTreeMap<NodeId, ListedMember>) -> (Vec<Write>, EntryId) {
+        self.forcing_writes(saved, members, &BTreeMap::new())
+    }
+
+    /// The same, but the `survivors` of a divided keyspace stay as observers.
+    ///
+    /// # Errors
+    /// When keys or committed changes would be lost, or when two clusters could arise.
+    pub fn force_with(
+        &self,
+        saved: &[Write],
+        members: BTreeMap<NodeId, ListedMember>,
+        survivors: &BTreeMap<NodeId, Survivor>,
+    ) -> Result<Forced, ForceRefusal> {
+        let tail = self.entries_behind_store(saved);
+        let voters = &self.point.configuration.voters;
+        if voters.iter().filter(|voter| survivors.contains_key(voter)).count() > voters.len() / 2 {
+            return Err(ForceRefusal::MajorityRuns);
+        }
+        let has = |id: EntryId| id.index <= self.point.index || tail.iter().any(|entry| entry.id() == id);
+        let ahead = survivors.iter().filter(|(_, survivor)| !has(survivor.committed));
+        if let Some((id, _)) = ahead.max_by_key(|(_, survivor)| survivor.committed.index) {
+            return Err(ForceRefusal::Behind(*id));
+        }
+        let map = self.map_after(&tail, &members.keys().copied().collect());
+        // A replica that lacks entries which have left the log can only copy them from another.
+        let base = if self.is_ahead_of(self.log_end(saved).0) { self.point.index } else { map.truncation };
+        let holds = |member: &NodeId, span: &Span| match survivors.get(member) {
+            Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
+            None => *member == self.config.me && self.held_keys().covers(span),
+        };
+        let is_missing = |(span, shard): (Span, &Shard)| !shard.replicas.iter().any(|id| holds(id, &span));
+        match map.iter().position(is_missing).filter(|_| map.is_divided()) {
+            Some(rank) => Err(ForceRefusal::ShardMissing {
+                shard: rank + 1,
+                replicas: map.shards[rank].replicas.clone(),
+            }),
+            None => Ok(self.forcing_writes(saved, members, survivors)),
+        }
+    }
+
+    /// The shard map after further entries.
+    fn map_after(&self, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
+        let mut map = self.shard_map().clone();
+        for entry in entries {
+            if let Some(Change::Auth(_, AuthChange::Shards(change))) = Envelope::of(entry).map(|it| it.change)
+            {
+                // A change that does not fit has no effect when it is applied, either.
+                _ = map.change(entry.index, change, members);
+            }
+        }
+        map
+    }
+
+    /// The last entry of a log, and the last term that the member has seen.
+    fn log_end(&self, saved: &[Write]) -> (EntryId, Term) {
+        let (mut last, mut term) = (EntryId::default(), self.point.term);
+        for write in self.own_writes(saved) {
+            match write {
+                raft::Write::Vote { term: voted, .. } => term = term.max(*voted),
+                raft::Write::Append(entries) => last = entries.last().map_or(last, Entry::id),
+                raft::Write::Base(point) if point.index <= last.index => {}
+                raft::Write::Base(point) | raft::Write::Reset(point) => last = point.last_included(),
+            }
+        }
+        (last, term.max(last.term))
+    }
+
+    /// Whether the store has entries that a log with this end lacks, or has in place of older ones.
+    fn is_ahead_of(&self, last: EntryId) -> bool {
+        self.point.last_included() > last || self.point.index > last.index
+    }
+
+    fn forcing_writes(
+        &self,
+        saved: &[Write],
+        members: BTreeMap<NodeId, ListedMember>,
+        survivors: &BTreeMap<NodeId, Survivor>,
+    ) -> Forced {
+        let ((mut last, term), mut writes) = (self.log_end(saved), Vec::new());
+        if self.is_ahead_of(last) {
+            last = self.point.last_included();
+            writes.push(raft::Write::Reset(self.point.clone()));
+        }
+        let term = Term(survivors.values().map(|survivor| survivor.term).fold(term, Ord::max).0 + 1);
+        let (me, staying) = (self.config.me, survivors.keys().copied().collect::<BTreeSet<_>>());
+        let configuration =
+            raft::Configuration { learners: staying.clone(), ..raft::Configuration::of([me]) };
+        let observed = Observed { in_touch: staying, ..Observed::default() };
+        let change = MembershipChange { founders: members, observed, action: MembershipAction::Retain(me) };
+        let change = Change::Auth(Caller::Member, AuthChange::Membership(change));
+        let envelope = Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, change };
+        let payloads = [Payload::Configuration(configuration), Payload::Command(envelope.encode())];
+        let indexed = payloads.into_iter().zip(last.index.0 + 1..);
+        let entries: Vec<Entry> =
+            indexed.map(|(payload, index)| Entry { term, index: Index(index), payload }).collect();
+        let last = entries[1].id();
+        writes.extend([raft::Write::Vote { term, vote: None }, raft::Write::Append(entries)]);
+        let group = self.config.group;
+        (writes.into_iter().map(|write| Write::Raft { group, write }).collect(), last)
+    }
+}
