@@ -163,6 +163,11 @@ impl Envelope {
         matches!(bytes.get(1), Some(&(STORE | GUARDED)))
     }
 
+    /// Whether an encoded envelope has a put without a caller.
+    pub(crate) fn is_put(bytes: &[u8]) -> bool {
+        bytes.get(1) == Some(&STORE) && bytes.get(HEADER_BYTES..).is_some_and(Operation::is_encoded_put)
+    }
+
     /// The identity in an encoded envelope, without decoding the change.
     pub fn peek_name(mut bytes: &[u8]) -> Option<ChangeName> {
         if bytes.len() < HEADER_BYTES {

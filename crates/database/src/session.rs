@@ -5,7 +5,7 @@
 //! limited by the number of changes that a node may have pending. The table is part of the
 //! replicated state and of snapshots; without it, old copies would take effect again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
@@ -27,8 +27,9 @@ pub struct Sessions {
 struct Session {
     boot: u64,
     floor: u64,
-    /// The applied sequence numbers at or above the floor.
-    applied: BTreeSet<u64>,
+    /// The applied sequence numbers at or above the floor, ascending. They mostly come in order, and
+    /// all of them are encoded after each batch, so a queue is faster than a tree.
+    applied: VecDeque<u64>,
 }
 
 record!(Sessions { sessions });
@@ -42,7 +43,21 @@ impl Codec for Session {
 
     fn decode(bytes: &mut Bytes) -> Option<Session> {
         let (boot, floor, count): (_, _, u64) = (decode(bytes)?, decode(bytes)?, decode(bytes)?);
-        Some(Session { boot, floor, applied: (0..count).map(|_| decode(bytes)).collect::<Option<_>>()? })
+        let applied: VecDeque<u64> = (0..count).map(|_| decode(bytes)).collect::<Option<_>>()?;
+        applied.iter().is_sorted_by(|one, next| one < next).then_some(Session { boot, floor, applied })
+    }
+}
+
+impl Session {
+    /// The place of a sequence number among the applied ones; `None` if it is not new.
+    fn place_of(&self, sequence: u64) -> Option<usize> {
+        if sequence < self.floor {
+            None
+        } else if self.applied.back() < Some(&sequence) {
+            Some(self.applied.len())
+        } else {
+            self.applied.binary_search(&sequence).err()
+        }
     }
 }
 
@@ -58,14 +73,13 @@ impl Sessions {
             return false;
         }
         if envelope.boot > session.boot {
-            *session = Session { boot: envelope.boot, floor: 0, applied: BTreeSet::new() };
+            *session = Session { boot: envelope.boot, floor: 0, applied: VecDeque::new() };
         }
-        if envelope.sequence < session.floor || !session.applied.insert(envelope.sequence) {
-            return false;
-        }
+        let Some(place) = session.place_of(envelope.sequence) else { return false };
+        session.applied.insert(place, envelope.sequence);
         if envelope.floor > session.floor {
             session.floor = envelope.floor;
-            session.applied = session.applied.split_off(&envelope.floor);
+            session.applied.drain(..session.applied.partition_point(|sequence| *sequence < envelope.floor));
         }
         true
     }
@@ -73,8 +87,7 @@ impl Sessions {
     /// Whether [`Sessions::admit`] would let a change take effect.
     pub(crate) fn is_new(&self, envelope: &Envelope) -> bool {
         self.sessions.get(&envelope.origin).is_none_or(|session| {
-            let is_new_in_boot =
-                envelope.sequence >= session.floor && !session.applied.contains(&envelope.sequence);
+            let is_new_in_boot = session.place_of(envelope.sequence).is_some();
             envelope.boot > session.boot || (envelope.boot == session.boot && is_new_in_boot)
         })
     }
@@ -85,7 +98,8 @@ impl Sessions {
             let session = table.sessions.get(&node).filter(|session| session.boot == boot);
             session.map(|session| session.applied.clone()).unwrap_or_default()
         };
-        of(self).difference(&of(earlier)).copied().collect()
+        let before = of(earlier);
+        of(self).into_iter().filter(|sequence| before.binary_search(sequence).is_err()).collect()
     }
 
     /// The newest boot of a node from which a change was applied.
@@ -95,7 +109,10 @@ impl Sessions {
 
     /// The binary form, as it is in the store.
     pub fn encode(&self) -> Bytes {
-        self.to_bytes()
+        let numbers: usize = self.sessions.values().map(|session| 4 + session.applied.len()).sum();
+        let mut out = Vec::with_capacity((numbers + 1) * size_of::<u64>());
+        Codec::encode(self, &mut out);
+        out.into()
     }
 
     /// Decodes what [`Sessions::encode`] wrote; `None` for anything else.
@@ -106,6 +123,8 @@ impl Sessions {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -184,7 +203,7 @@ mod tests {
                 // A snapshot or a restart at any moment changes nothing.
                 sessions = Sessions::decode(sessions.encode()).expect("it was encoded just now");
                 for session in sessions.sessions.values() {
-                    prop_assert!(session.applied.first().is_none_or(|first| *first >= session.floor));
+                    prop_assert!(session.applied.front().is_none_or(|first| *first >= session.floor));
                 }
             }
         }

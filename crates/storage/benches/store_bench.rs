@@ -107,7 +107,7 @@ fn copy_and_clear(source: &Store<FjallKv>, keys: u64) -> Result<(), StoreError> 
     })?;
     timed("clear them there", keys, || {
         let mut cursor = ClearCursor::default();
-        while store.clear_step(&Span::ALL, &mut cursor, 1_000)? == Sweep::Unfinished {}
+        while store.clear_step(&[Span::ALL], &mut cursor, 1_000)? == Sweep::Unfinished {}
         Ok(())
     })
 }

@@ -73,8 +73,11 @@ impl Batch {
     pub(crate) fn try_write(&mut self, socket: &TcpStream) -> io::Result<usize> {
         self.close_segment();
         let mut writes = 0;
-        while !self.segments.is_empty() {
-            match socket.try_write_vectored(&self.slices()) {
+        while let Some(first) = self.segments.front() {
+            // Most batches are one segment, and the kernel would check each of the empty slices.
+            let is_single = self.segments.len() == 1;
+            match if is_single { socket.try_write(first) } else { socket.try_write_vectored(&self.slices()) }
+            {
                 Ok(written_bytes) => self.advance(written_bytes)?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),

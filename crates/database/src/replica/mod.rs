@@ -7,6 +7,7 @@
 //!
 //! Clients, watchers and the node are notified of a change only after readers can see it.
 
+mod force;
 mod guard;
 mod leases;
 mod members;
@@ -30,8 +31,8 @@ use synod_storage::mvcc::{
 
 use crate::auth::{AuthChange, AuthState, Caller};
 use crate::level::{exit_with, too_new};
-use crate::proposal::{Change, Envelope};
-use crate::routing::{ROUTER, ToReplica};
+use crate::proposal::{Change, ChangeName, Envelope};
+use crate::routing::{ROUTER, ToNode, ToReplica};
 use crate::session::{INTERNAL, Sessions};
 use crate::watch::{Hub, HubOutput, WatchControl};
 use crate::{
@@ -43,6 +44,7 @@ use self::leases::seconds;
 use self::metadata::{META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
 use crate::codec::{decode_stored, unknown_version};
 
+pub use self::force::{ForceRefusal, Survivor};
 pub use self::metadata::{member_list_of, members_of};
 pub use self::recovery::Replayed;
 pub use self::restore::{Founding, Importing, Restored, Restoring};
@@ -164,6 +166,8 @@ struct Batch {
     applied: Applied,
     revisions: Vec<(Revision, RevisionEvents)>,
     replies: Vec<(RequestId, Reply)>,
+    /// The transactions on a divided keyspace whose callers lacked a permission.
+    denied: Vec<ChangeName>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -433,7 +437,8 @@ impl<K: Kv> Replica<K> {
     }
 
     fn apply_command(&mut self, index: Index, bytes: Bytes, batch: &mut Batch) {
-        self.unpersisted.bytes += bytes.len();
+        let size = bytes.len();
+        self.unpersisted.bytes += size;
         let level = Envelope::peek_level(&bytes);
         if level > Level::NEWEST {
             exit_with(too_new(&format!("the entry at {index}"), level));
@@ -445,7 +450,7 @@ impl<K: Kv> Replica<K> {
             self.unpersisted.entries = self.config.persist_entries;
         }
         if self.is_divisible(&envelope) {
-            return self.apply_divided(index, envelope, batch);
+            return self.apply_divided(index, size, envelope, batch);
         }
         if !self.sessions.admit(&envelope) {
             return;
@@ -466,6 +471,9 @@ impl<K: Kv> Replica<K> {
         }
         if self.is_divided() {
             self.sort_watches(batch.published);
+            for (origin, boot, sequence) in batch.denied {
+                out.done(ToNode::Denied { origin, boot, sequence }.into_done());
+            }
         }
         let mut outputs = HubOutput::new();
         for (revision, events) in &batch.revisions {

@@ -239,10 +239,8 @@ impl<K: Kv> Founding<K> {
         let own = division.keys_of(member);
         let lacked = own.without(&self.held);
         assert!(lacked.spans().is_empty(), "expected all of the member's keys, found none of {lacked:?}");
-        for span in self.held.without(&own).spans() {
-            let mut cursor = ClearCursor::default();
-            while self.store.clear_step(span, &mut cursor, CLEAR_ENTRIES_MAX)? == Sweep::Unfinished {}
-        }
+        let (foreign, mut cursor) = (self.held.without(&own), ClearCursor::default());
+        while self.store.clear_step(foreign.spans(), &mut cursor, CLEAR_ENTRIES_MAX)? == Sweep::Unfinished {}
         (self.held, self.division) = (own, Some(division));
         Ok(())
     }

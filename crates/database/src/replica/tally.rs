@@ -94,7 +94,7 @@ impl Tally {
     }
 
     fn put(&mut self, put: &PutRequest) {
-        self.ranges += u64::from(put.prev_kv || put.ignore_value || put.ignore_lease);
+        self.ranges += u64::from(!put.is_blind());
         self.puts += 1;
         self.put_bytes += (put.key.len() + put.value.len()) as u64;
     }

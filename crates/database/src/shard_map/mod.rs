@@ -23,7 +23,7 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::{Reader, Span};
-use synod_storage::mvcc::{StoreError, View};
+use synod_storage::mvcc::{Operation, StoreError, View};
 
 use crate::codec::{decode_stored, record, variants};
 
@@ -185,6 +185,16 @@ impl ShardMap {
         } else {
             self.rank(&span.start)..self.shards.partition_point(is_before_end)
         }
+    }
+
+    /// The rank of the shard of an operation that names single keys of one shard, as most do.
+    pub fn only_rank(&self, operation: &Operation) -> Option<usize> {
+        let mut only = None;
+        let is_within = operation.all_keys(&mut |key| {
+            let rank = self.rank(key);
+            *only.get_or_insert(rank) == rank
+        });
+        only.filter(|_| is_within)
     }
 
     /// The keys of a shard.

@@ -18,8 +18,8 @@ const SHARDS_PER_MEMBER: usize = 8;
 /// A smaller shard counts as this large, so that empty shards are spread by their number.
 const WEIGHT_MIN: u64 = 64 << 10;
 /// For each other member, the leader's work for the log equals the work of storing this part of the
-/// keys: one in 30.
-const LOG_WORK_DIVISOR: i128 = 30;
+/// keys: one in 15, as measured with values of 256 bytes.
+const LOG_WORK_DIVISOR: i128 = 15;
 /// The number of samples that [`cut`] should get for each piece.
 pub const SAMPLES_PER_PIECE: usize = 16;
 

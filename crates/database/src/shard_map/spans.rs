@@ -26,6 +26,12 @@ impl SpanSet {
         span.is_empty() || self.0[..after].last().is_some_and(|own| own.covers(span))
     }
 
+    /// Whether it has this key.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let after = self.0.partition_point(|own| own.start[..] <= *key);
+        self.0[..after].last().is_some_and(|own| own.contains(key))
+    }
+
     /// Whether it has some key of a span.
     pub fn overlaps(&self, span: &Span) -> bool {
         let before = self.0.partition_point(|own| own.end.as_ref().is_some_and(|end| *end <= span.start));
@@ -97,6 +103,7 @@ mod tests {
                 let has = |spans: &[Span]| spans.iter().any(|span| span.contains(&[key]));
                 let single = Span { start: vec![key].into(), end: Some(vec![key, 0].into()) };
                 prop_assert_eq!(left.covers(&single), has(&first) && !has(&second));
+                prop_assert_eq!(left.contains(&[key]), left.covers(&single));
                 prop_assert_eq!(left.overlaps(&single), left.covers(&single));
             }
             prop_assert!(left.spans().is_sorted_by(|a, b| a.end.as_ref().is_some_and(|end| *end < b.start)));

@@ -11,7 +11,7 @@ use synod_database::proposal::{Envelope, command_of};
 use synod_database::routing::{self, ROUTER};
 use synod_database::{Done, GroupId, Job, Level, Query, Replicas, raft};
 use synod_machine::{Mono, Output, Worker as _};
-use synod_storage::mvcc::{Operation, RequestOp, TxnRequest};
+use synod_storage::mvcc::Operation;
 
 use self::meter::Meter;
 use super::clients::ClientResponse;
@@ -73,7 +73,7 @@ pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
 fn is_quick_routing(job: &Job, has_large_reads: bool) -> bool {
     match job {
         Job::Read { query: Query::Range(request), .. } => request.range.is_single(),
-        Job::Read { query: Query::Txn(txn), .. } => has_single_keys(txn),
+        Job::Read { query: Query::Txn(txn), .. } => txn.all_keys(&mut |_| true),
         job => !has_large_reads && routing::is_quick(job),
     }
 }
@@ -84,19 +84,9 @@ fn is_quick_entry(entry: &raft::Entry) -> bool {
     match envelope.as_ref().and_then(|envelope| envelope.change.operation()) {
         Some(Operation::Put(_) | Operation::LeaseGrant { .. }) => true,
         Some(Operation::Delete(delete)) => delete.range.is_single(),
-        Some(Operation::Txn(txn)) => has_single_keys(txn),
+        Some(Operation::Txn(txn)) => txn.all_keys(&mut |_| true),
         _ => false,
     }
-}
-
-fn has_single_keys(txn: &TxnRequest) -> bool {
-    txn.compare.iter().all(|compare| compare.range.is_single())
-        && txn.success.iter().chain(&txn.failure).all(|op| match op {
-            RequestOp::Put(_) => true,
-            RequestOp::Range(range) => range.range.is_single(),
-            RequestOp::Delete(delete) => delete.range.is_single(),
-            RequestOp::Txn(txn) => has_single_keys(txn),
-        })
 }
 
 impl Applier {
@@ -280,7 +270,7 @@ fn deliver(out: &mut Output<synod_database::Node>, shared: &Shared) {
 mod tests {
     use synod_database::proposal::Change;
     use synod_machine::NodeId;
-    use synod_storage::mvcc::{DeleteRequest, KeyRange, PutRequest, RangeRequest};
+    use synod_storage::mvcc::{DeleteRequest, KeyRange, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
     use super::*;
 

@@ -1,9 +1,9 @@
-//! Removes a span that the store has given up, with all its history, in small steps.
+//! Removes the spans that the store has given up, with all their history, in small steps.
 //!
-//! Range tombstones over the span are expanded first. Then the span's changes leave the log of
-//! changes, with the superseded versions that they point to. They go from the newest to the oldest,
-//! so that a hash of the whole store never meets a pointer to nothing. The milestones and the
-//! newest versions, with their attachments, go last. Sweeps may run between the steps.
+//! Range tombstones over them are expanded first. Then their changes leave the log of changes in
+//! one pass, with the superseded versions that they point to. They go from the newest to the
+//! oldest, so that a hash of the whole store never meets a pointer to nothing. The milestones and
+//! the newest versions, with their attachments, go last. Sweeps may run between the steps.
 //!
 //! Each step only removes what it finds, so after a crash the steps can begin again.
 
@@ -20,7 +20,7 @@ const SPACES: [Space; 3] = [Space::Log, Space::Milestone, Space::Current];
 /// The approximate number of bytes that a step reads.
 const STEP_BYTES_MAX: usize = 8 << 20;
 
-/// How far a span has been cleared. The default is the start.
+/// How far some spans have been cleared. The default is the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClearCursor {
     /// The number of spaces that are done.
@@ -30,32 +30,36 @@ pub struct ClearCursor {
 }
 
 impl<K: Kv> Store<K> {
-    /// Removes a part of `span`, by visiting up to `entries_max` entries. Then flushes. From the
-    /// first step on the span must not be read, and it can be copied again after the last one.
+    /// Removes a part of `spans`, which ascend, by visiting up to `entries_max` entries. Then
+    /// flushes. From the first step on the spans must not be read, and they can be copied again
+    /// after the last one.
     ///
     /// # Errors
     /// A fatal one of the engine.
     pub fn clear_step(
         &mut self,
-        span: &Span,
+        spans: &[Span],
         cursor: &mut ClearCursor,
         entries_max: usize,
     ) -> Result<Sweep, StoreError> {
-        let Some(&space) = SPACES.get(cursor.spaces).filter(|_| !span.is_empty()) else {
+        let Some(&space) = SPACES.get(cursor.spaces).filter(|_| !spans.iter().all(Span::is_empty)) else {
             return Ok(Sweep::Done);
         };
-        if self.overlay.tombstones.first_overlapping(span, 0).is_some() {
+        if spans.iter().any(|span| self.overlay.tombstones.first_overlapping(span, 0).is_some()) {
             return self.compact_step(entries_max);
         }
         self.flush()?;
         let engine = self.overlay.engine.snapshot();
-        let (entries, is_last) = match space {
-            Space::Log => take(engine.scan(space, cursor.rest.clone(), Direction::Backward), entries_max),
-            Space::Milestone => take(
-                engine.scan_uncached(space, milestone_span(span).intersection(&cursor.rest)),
+        let (entries, is_last) = if space == Space::Log {
+            take(engine.scan(space, cursor.rest.clone(), Direction::Backward), entries_max)
+        } else {
+            let stored =
+                |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
+            let left = spans.iter().map(|span| stored(span).intersection(&cursor.rest));
+            take(
+                left.filter(|span| !span.is_empty()).flat_map(|span| engine.scan_uncached(space, span)),
                 entries_max,
-            ),
-            _ => take(engine.scan_uncached(space, span.intersection(&cursor.rest)), entries_max),
+            )
         }?;
         match entries.last().filter(|_| !is_last) {
             Some((key, _)) if space == Space::Log => cursor.rest.end = Some(Bytes::copy_from_slice(key)),
@@ -68,7 +72,8 @@ impl<K: Kv> Store<K> {
             let key = Bytes::copy_from_slice(&key);
             if space == Space::Log {
                 let change = LoggedChange::decode((key.clone(), value)).map_err(damaged(space))?;
-                if !span.contains(&change.key) {
+                let after = spans.partition_point(|span| span.start <= change.key);
+                if !spans[..after].last().is_some_and(|span| span.contains(&change.key)) {
                     continue;
                 }
                 if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {

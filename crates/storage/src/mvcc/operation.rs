@@ -69,6 +69,11 @@ impl Operation {
         }
     }
 
+    /// Whether these bytes begin like the binary form of a put.
+    pub fn is_encoded_put(bytes: &[u8]) -> bool {
+        bytes.starts_with(&[VERSION, 0])
+    }
+
     /// Decodes the binary form. Keys and values are slices of `bytes`.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         const WHAT: &str = "operation";

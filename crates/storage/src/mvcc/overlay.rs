@@ -110,7 +110,11 @@ impl<K> Overlay<K> {
         self.undo = None;
         let mut batch = Batch::default();
         for space in Space::ALL {
-            for (key, value) in std::mem::take(&mut self.changes[space as usize]) {
+            let changes = &mut self.changes[space as usize];
+            if changes.is_empty() {
+                continue;
+            }
+            for (key, value) in std::mem::take(changes) {
                 if space == Space::Current {
                     self.cache.update(&key, value.as_ref());
                 }

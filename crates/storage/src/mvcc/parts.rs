@@ -6,8 +6,8 @@
 //! position thus depends neither on the spans nor on the keys of other stores.
 
 use super::{
-    Decision, DeleteRequest, Event, Events, KeyRange, LeaseId, Operation, RangeRequest, RangeResponse,
-    Revision, Step, Store, StoreError,
+    Decision, DeleteRequest, Event, Events, KeyRange, Operation, RangeRequest, RangeResponse, Revision, Step,
+    Store, StoreError,
     check::{TXN_NESTING_MAX, check_key, check_txn},
     execute::{Execution, check_lease, compare_holds},
     state::Window,
@@ -21,6 +21,7 @@ pub struct Part {
     /// As [`Decision::path`].
     pub path: Vec<bool>,
     /// One for each step: the keys that it read or replaced, and how many it counted or deleted.
+    /// Empty results at the end may be left out.
     pub results: Vec<RangeResponse>,
 }
 
@@ -60,9 +61,16 @@ impl<K: Kv> Store<K> {
         self.overlay.begin(false);
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
-        applied.parts = match operation {
-            Operation::LeaseRevoke { id } => self.revoke_parts(*id, spans, events, &mut applied),
-            _ if spans.is_empty() => Ok(Vec::new()),
+        applied.parts = match (operation, spans) {
+            (Operation::LeaseRevoke { id }, _) => {
+                let is_held = |key: &[u8]| spans.iter().any(|span| span.contains(key));
+                let revoked = self.run_alone(events, &mut applied, |it| it.revoke(*id, is_held));
+                revoked.map(|()| vec![Part::default(); spans.len()])
+            }
+            (_, []) => Ok(Vec::new()),
+            (Operation::Put(put), [span]) if put.is_blind() && span.contains(&put.key) => self
+                .run_alone(events, &mut applied, |it| it.put(put).map(drop))
+                .map(|()| vec![Part::default()]),
             _ => self.run_parts(operation, decision, spans, events, &mut applied),
         };
         self.state.revision = revision;
@@ -72,20 +80,19 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    fn revoke_parts(
+    /// Runs an operation that has one step and no results.
+    fn run_alone(
         &mut self,
-        id: LeaseId,
-        spans: &[Span],
         events: Events,
         applied: &mut AppliedParts,
-    ) -> Result<Vec<Part>, StoreError> {
+        run: impl FnOnce(&mut Execution<'_, K>) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
         let mut execution = Execution::new(&mut self.overlay, self.state, events == Events::Collect);
         execution.begin_step(0);
-        execution.revoke(id, |key| spans.iter().any(|span| span.contains(key)))?;
+        run(&mut execution)?;
         let (_, events, created_or_deleted) = execution.finish();
-        self.counts.update(&mut self.overlay, &created_or_deleted)?;
         applied.events = events;
-        Ok(vec![Part::default(); spans.len()])
+        self.counts.update(&mut self.overlay, &created_or_deleted)
     }
 
     fn run_parts(

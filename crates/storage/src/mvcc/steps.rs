@@ -50,6 +50,13 @@ impl Step<'_> {
     }
 }
 
+impl PutRequest {
+    /// Whether neither its effect nor its answer depends on the key's previous version.
+    pub fn is_blind(&self) -> bool {
+        !(self.prev_kv || self.ignore_value || self.ignore_lease)
+    }
+}
+
 /// The facts about the keys before an operation that determine its course.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Decision {
@@ -126,6 +133,16 @@ impl Operation {
         }
     }
 
+    /// Whether it names only single keys, and `accepts` each of them. Allocates nothing.
+    pub fn all_keys(&self, accepts: &mut impl FnMut(&Bytes) -> bool) -> bool {
+        match self {
+            Operation::Put(put) => accepts(&put.key),
+            Operation::Delete(delete) => delete.range.is_single() && accepts(&delete.range.key),
+            Operation::Txn(txn) => txn.all_keys(accepts),
+            _ => true,
+        }
+    }
+
     /// The reads from which [`Decision::of`] can decide; none if the course is known beforehand.
     pub fn conditions(&self) -> Vec<RangeRequest> {
         let mut reads = Vec::new();
@@ -158,6 +175,19 @@ impl Operation {
             &Operation::LeaseGrant { id, ttl_seconds } => Outcome::LeaseGrant { id, ttl_seconds },
             Operation::LeaseRevoke { .. } => Outcome::LeaseRevoke,
         }
+    }
+}
+
+impl TxnRequest {
+    /// As [`Operation::all_keys`].
+    pub fn all_keys(&self, accepts: &mut impl FnMut(&Bytes) -> bool) -> bool {
+        self.compare.iter().all(|Compare { range, .. }| range.is_single() && accepts(&range.key))
+            && self.success.iter().chain(&self.failure).all(|op| match op {
+                RequestOp::Put(put) => accepts(&put.key),
+                RequestOp::Range(RangeRequest { range, .. })
+                | RequestOp::Delete(DeleteRequest { range, .. }) => range.is_single() && accepts(&range.key),
+                RequestOp::Txn(nested) => nested.all_keys(accepts),
+            })
     }
 }
 

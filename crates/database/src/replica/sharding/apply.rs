@@ -15,6 +15,10 @@ use crate::routing::NO_KEYS;
 use crate::session::INTERNAL;
 use crate::{Replica, Reply};
 
+/// This number of entries of other shards counts as one towards the next persist. The log cannot
+/// drop them before it, so they have to count.
+const FOREIGN_ENTRIES_PER_OWN: u64 = 4;
+
 impl<K: Kv> Replica<K> {
     /// Whether an envelope takes a revision in a divided keyspace, unless it is refused.
     pub(in crate::replica) fn is_divisible(&self, envelope: &Envelope) -> bool {
@@ -24,8 +28,14 @@ impl<K: Kv> Replica<K> {
         self.is_divided() && envelope.change.operation().is_some_and(|operation| !is_shared(operation))
     }
 
-    /// Applies such an envelope, and answers this node's client now or later.
-    pub(in crate::replica) fn apply_divided(&mut self, index: Index, envelope: Envelope, batch: &mut Batch) {
+    /// Applies such an envelope of `size` bytes, and answers this node's client now or later.
+    pub(in crate::replica) fn apply_divided(
+        &mut self,
+        index: Index,
+        size: usize,
+        envelope: Envelope,
+        batch: &mut Batch,
+    ) {
         let (caller, decided) = match &envelope.change {
             Change::Auth(caller, AuthChange::Decided(decided)) => (caller, Some(decided)),
             Change::Guarded(caller, _) => (caller, None),
@@ -43,10 +53,17 @@ impl<K: Kv> Replica<K> {
         // The keys of leases are left to the decision.
         let permitted =
             if keeps_permission { Ok(()) } else { self.check_with(caller, operation, &|_| Vec::new()) };
-        if permitted.is_ok() && own.is_none() && decided.is_none() && self.is_foreign_put(operation) {
-            // In a large cluster most entries are of this kind. They only take a revision here.
+        if permitted.is_ok()
+            && own.is_none()
+            && decided.is_none()
+            && !self.needs_lease_check(caller, operation)
+            && let Some(spans) = self.spans_without_results(operation)
+        {
             self.sessions.admit(&envelope);
-            return drop(self.apply_parts(index, operation, None, &[], batch));
+            if spans.is_empty() {
+                self.discount_foreign_entry(index, size);
+            }
+            return drop(self.apply_parts(index, operation, None, spans, batch));
         }
         let ranks = self.ranks_of(operation, decided.map(|decided| &decided.decision));
         let is_open =
@@ -65,6 +82,7 @@ impl<K: Kv> Replica<K> {
         let is_denied = decided.is_some_and(|decided| decided.may_use_leases == Some(false));
         if let Err(error) = permitted.and(if is_denied { Err(AuthError::Denied) } else { Ok(()) }) {
             self.tally.count(operation, None, 0);
+            batch.denied.extend(matches!(operation, Operation::Txn(_)).then(|| envelope.name()));
             return batch
                 .replies
                 .extend(own.map(|sequence| (synod_machine::RequestId(sequence), Reply::Denied(error))));
@@ -127,15 +145,36 @@ impl<K: Kv> Replica<K> {
         applied.parts
     }
 
-    /// Whether an operation is a put that needs no decision, into a shard that this member lacks.
-    fn is_foreign_put(&self, operation: &Operation) -> bool {
-        matches!(operation, Operation::Put(put) if put.lease == 0
-            && !has_results(operation)
-            && !self.held_keys().spans().iter().any(|span| span.contains(&put.key)))
+    /// Counts an entry of other shards only in part towards the next persist. Each persist writes a
+    /// table, and small tables cost more to write and to merge.
+    fn discount_foreign_entry(&mut self, index: Index, size: usize) {
+        let unpersisted = &mut self.unpersisted;
+        if !index.0.is_multiple_of(FOREIGN_ENTRIES_PER_OWN)
+            && unpersisted.entries < self.config.persist_entries
+        {
+            unpersisted.entries -= 1;
+        }
+        unpersisted.bytes -= size - size / FOREIGN_ENTRIES_PER_OWN as usize;
+    }
+
+    /// The spans to which another member's operation is applied, if it concerns one shard and this
+    /// member has no results to keep. In a large cluster most entries are of this kind.
+    fn spans_without_results(&self, operation: &Operation) -> Option<&'static [Span]> {
+        static ALL: [Span; 1] = [Span::ALL];
+        let is_held = match operation {
+            Operation::Put(put) => self.held_keys().contains(&put.key),
+            _ => self
+                .held_keys()
+                .contains(&self.sharding.map.shards[self.sharding.map.only_rank(operation)?].start),
+        };
+        if is_held { (!has_results(operation)).then_some(&ALL) } else { Some(&[]) }
     }
 
     /// The shards that an operation concerns: on the path of its decision, or in any way.
     fn ranks_of(&self, operation: &Operation, decision: Option<&Decision>) -> BTreeSet<usize> {
+        if let Some(rank) = self.sharding.map.only_rank(operation) {
+            return [rank].into();
+        }
         let steps = operation.steps(decision.map(|decision| &decision.path[..]));
         let conditions = if decision.is_none() { operation.conditions() } else { Vec::new() };
         let spans =
@@ -157,7 +196,7 @@ impl<K: Kv> Replica<K> {
 /// Whether the answer to an operation depends on keys.
 fn has_results(operation: &Operation) -> bool {
     match operation {
-        Operation::Put(put) => put.prev_kv || put.ignore_value || put.ignore_lease,
+        Operation::Put(put) => !put.is_blind(),
         Operation::LeaseRevoke { .. } => false,
         _ => true,
     }

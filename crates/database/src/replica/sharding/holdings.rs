@@ -45,8 +45,8 @@ pub(super) struct Holdings {
     /// Disjoint spans. A span may reach over several shards, and a shard may have several spans.
     partial: Vec<(Span, CopyCursor)>,
     dropped: SpanSet,
-    /// The dropped span that is being cleared.
-    clearing: Option<(Span, ClearCursor)>,
+    /// The dropped spans that are being cleared.
+    clearing: Option<(SpanSet, ClearCursor)>,
     /// The last durable entry, and the keys that were held there.
     pub persisted: (Index, SpanSet),
     /// The keys that were held when the engine last began to persist.
@@ -183,14 +183,14 @@ impl<K: Kv> Replica<K> {
         self.is_clearing() && self.persisting.is_none()
     }
 
-    /// Removes some keys of a dropped span. Like the sweep, it waits for the engine now and then.
+    /// Removes some dropped keys. Like the sweep, it waits for the engine now and then.
     pub(in crate::replica) fn clear_step(&mut self, out: &mut Output<Node>) {
         let holdings = &mut self.sharding.holdings;
-        let Some(first) = holdings.dropped.spans().first() else { return };
-        let (span, cursor) = holdings.clearing.get_or_insert_with(|| (first.clone(), ClearCursor::default()));
-        if expect_engine(self.store.clear_step(span, cursor, self.config.compact_step_changes)) == Sweep::Done
-        {
-            holdings.dropped = holdings.dropped.without(&SpanSet::from_iter([span.clone()]));
+        let (keys, cursor) =
+            holdings.clearing.get_or_insert_with(|| (holdings.dropped.clone(), ClearCursor::default()));
+        let sweep = self.store.clear_step(keys.spans(), cursor, self.config.compact_step_changes);
+        if expect_engine(sweep) == Sweep::Done {
+            holdings.dropped = holdings.dropped.without(keys);
             holdings.clearing = None;
             self.store_unheld();
             expect_engine(self.store.flush());

@@ -247,3 +247,21 @@ fn a_replica_stays_until_its_successor_has_the_shard() {
         assert_eq!(world.stored_keys(1), left);
     }
 }
+
+/// The truncation point passes the new copy while the leader does not hear of it.
+#[test]
+fn a_move_ends_although_the_cluster_comes_to_rest() {
+    for keys in 1..5 {
+        let mut world = World::divided(1, SPREAD, |_| ());
+        world.elect(2);
+        world.fill("a", 3);
+        assert_eq!(world.plan(MOVED), Reply::Completed);
+        world.cluster.cut.insert((NodeId(5), NodeId(2)));
+        world.run_until("a durable copy", |world| !world.replica(5).persisted_keys().1.spans().is_empty());
+        world.fill("d", keys);
+        (1..=4).for_each(|id| _ = world.ask(id, Command::Persist));
+        world.run(1_500);
+        world.cluster.cut.clear();
+        world.settle();
+    }
+}

@@ -26,6 +26,9 @@ use super::{Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 /// so that an idle node finishes, too.
 const FREED_MIN: usize = 16;
 const FREED_SHARE: usize = 64;
+/// A compaction moves the entries that stay to new memory if it removes this multiple of them, or
+/// if the log has this multiple of the memory that it needs.
+const SHRINK_RATIO: usize = 4;
 
 /// The log of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -164,7 +167,10 @@ impl Log {
             bytes = bytes.saturating_add(entry.bytes());
             before == 0 || bytes <= bytes_max
         };
-        self.entries.range(skip.min(self.entries.len())..).take_while(fits).cloned().collect()
+        let rest = self.entries.range(skip.min(self.entries.len())..);
+        // With a known length, the vector is allocated once.
+        let count = rest.clone().take_while(fits).count();
+        rest.take(count).cloned().collect()
     }
 
     /// The entries after `after` up to and including `last`.
@@ -321,10 +327,16 @@ impl Log {
         let Some(term) = self.term(index) else {
             panic!("expected to compact within the log {:?}..={:?}, found {index}", self.base, self.last());
         };
-        // The entries that stay are few, so they are moved instead of the others.
-        let stay = self.entries.split_off((index.0 - self.base.index.0) as usize);
-        let mut gone = core::mem::replace(&mut self.entries, stay);
-        self.bytes -= gone.iter().map(Entry::bytes).sum::<usize>();
+        let count = (index.0 - self.base.index.0) as usize;
+        self.bytes -= self.entries.range(..count).map(Entry::bytes).sum::<usize>();
+        // The log keeps its memory for the next entries, unless it has been unusually long.
+        let is_oversized = self.entries.capacity() / SHRINK_RATIO > self.entries.len();
+        let mut gone = if is_oversized || count / SHRINK_RATIO > self.entries.len() - count {
+            let stay = self.entries.split_off(count);
+            core::mem::replace(&mut self.entries, stay)
+        } else {
+            self.entries.drain(..count).collect()
+        };
         if self.freed.0.is_empty() {
             self.freed.0 = gone;
         } else {

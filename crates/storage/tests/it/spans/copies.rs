@@ -151,3 +151,25 @@ fn the_shared_state_replaces_everything_but_keys_and_local_entries() {
     assert_eq!((view.leases(), view.applied_index()), (Ok(vec![(2, 2)]), 4));
     assert_eq!(view.span_size(&ALL).unwrap().keys, 2);
 }
+
+/// A deletion from before the division has another key in the log of a copy than in the original.
+#[test]
+fn a_cursor_of_events_means_the_same_at_a_copy() {
+    let mut pair = Pair::with_keys(3);
+    let delete = |key| RequestOp::Delete(DeleteRequest { range: KeyRange::key(key), prev_kv: false });
+    let success = vec![delete("000"), delete("001"), delete("002")];
+    let txn = Operation::Txn(TxnRequest { success, ..TxnRequest::default() });
+    apply(&mut pair.source, &txn);
+    pair.receiver.apply_parts(pair.source.applied_index(), &txn, None, &[], Events::Skip).unwrap();
+    let mut cursor = CopyCursor::after(1);
+    while cursor.complete_up_to() != Some(5) {
+        cursor = pair.copy(&cursor).unwrap();
+    }
+    let (mut cursor, mut keys) = (EventCursor::at(5), Vec::new());
+    for store in [&pair.receiver, &pair.source, &pair.receiver] {
+        let page = store.view().event_page(&[Span::ALL], &cursor, 5, false, 1).unwrap();
+        keys.extend(page.events.into_iter().map(|(_, event)| event.kv.key));
+        cursor = page.next;
+    }
+    assert_eq!(keys, ["000", "001", "002"]);
+}

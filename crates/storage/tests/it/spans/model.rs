@@ -93,10 +93,12 @@ impl<K: Kv> Member<K> {
         let next = match self.holdings[at].clone() {
             Holding::Held => return false,
             Holding::Absent => Holding::Copying(CopyCursor::new(self.store.compacted())),
-            Holding::Clearing(mut cursor) => match self.store.clear_step(span, &mut cursor, size).unwrap() {
-                Sweep::Done => Holding::Absent,
-                Sweep::Unfinished => Holding::Clearing(cursor),
-            },
+            Holding::Clearing(mut cursor) => {
+                match self.store.clear_step(std::slice::from_ref(span), &mut cursor, size).unwrap() {
+                    Sweep::Done => Holding::Absent,
+                    Sweep::Unfinished => Holding::Clearing(cursor),
+                }
+            }
             Holding::Copying(cursor) => match source.copy_page(span, &cursor, until, size * 20) {
                 Ok(page) => match self.store.import_page(span, &cursor, &page).unwrap() {
                     cursor if cursor.complete_up_to() == Some(until) => Holding::Held,
@@ -268,8 +270,11 @@ impl<K: Kv> World<K> {
             while second.holdings[at] != Holding::Held {
                 second.gain(at, span, &first.store.view(), 5);
             }
+        }
+        for parity in 0..2 {
+            let spans: Vec<Span> = self.spans.iter().skip(parity).step_by(2).cloned().collect();
             let mut cursor = ClearCursor::default();
-            while third.store.clear_step(span, &mut cursor, 3).unwrap() == Sweep::Unfinished {}
+            while third.store.clear_step(&spans, &mut cursor, 3).unwrap() == Sweep::Unfinished {}
         }
         second.store.flush().unwrap();
         assert_eq!(second.store.view().hash_kv(0), Ok(hash));
