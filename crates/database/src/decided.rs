@@ -54,6 +54,19 @@ record!(Decided { read_at, keys, leases, may_use_leases, is_outdated, decision, 
 record!(Decision { path, missing });
 
 impl Decided {
+    /// Stands for a decision that is yet to be made from these keys.
+    pub(crate) fn awaited(operation: Operation, keys: Vec<KeyRange>) -> Decided {
+        Decided {
+            read_at: Index(0),
+            keys,
+            leases: BTreeSet::new(),
+            may_use_leases: None,
+            is_outdated: false,
+            decision: Decision::default(),
+            operation,
+        }
+    }
+
     /// Whether a later change may make this decision of `caller`'s wrong.
     pub(crate) fn conflicts_with(&self, caller: &Caller, later: &Change) -> bool {
         let (writer, path) = match later {

@@ -17,7 +17,7 @@ use crate::auth::Caller;
 use crate::codec::{Codec, record, variants};
 use crate::decided::Decided;
 use crate::replica::are_quick;
-use crate::shard_map::Settlement;
+use crate::shard_map::ShardChange;
 use crate::{Consistency, Done, GroupId, Job, Message, Query};
 
 /// The group id of this traffic. In a [`Job::Read`] it marks a serializable read.
@@ -50,6 +50,8 @@ pub(crate) enum ToReplica {
     /// The interval of [`Status::tick`] has passed.
     Tick {
         leader: Option<NodeId>,
+        /// Whether the log has grown to a large share of its bound.
+        is_log_large: bool,
     },
     /// A peer's replica has sent these encoded messages.
     Receive {
@@ -81,9 +83,15 @@ pub(crate) enum ToNode {
         messages: Bytes,
     },
     /// Propose this as the leader.
-    Settle(Settlement),
+    Propose(ShardChange),
     /// A call waits for this entry, which the leader may be holding back.
     Awaits(Index),
+    /// No decision will follow this transaction, because its caller lacks a permission.
+    Denied {
+        origin: NodeId,
+        boot: u64,
+        sequence: u64,
+    },
     /// Replace a pending proposal.
     Decided {
         sequence: u64,
@@ -109,6 +117,8 @@ pub(crate) struct Status {
     pub truncation: Index,
     /// See [`ShardingConfig::log_bytes_max`](crate::ShardingConfig::log_bytes_max).
     pub log_bytes_max: u64,
+    /// The first keys of the shards.
+    pub starts: Vec<Bytes>,
     /// The shards that take no changes, with their replicas that are in touch and all of them.
     pub unavailable: Vec<(Span, (u8, u8))>,
     /// A known bug: the leader takes decisions unchecked.
@@ -119,7 +129,7 @@ pub(crate) struct Status {
 
 variants!(ToReplica {
     15 => Copy { id, span, cursor, compacted, until },
-    0 => Tick { leader },
+    0 => Tick { leader, is_log_large },
     1 => Receive { from, messages },
     2 => Link { peer, up },
     9 => Page { id, span, revision, limit, keys_only, is_serializable },
@@ -127,12 +137,22 @@ variants!(ToReplica {
 variants!(ToNode {
     0 => Status(status),
     1 => Send { to, messages },
-    2 => Settle(settlement),
+    2 => Propose(change),
     3 => Decided { sequence, caller, decided },
     7 => Observers { version, observers },
     20 => Awaits(index),
+    21 => Denied { origin, boot, sequence },
 });
-record!(Status { tick, divided, truncation, log_bytes_max, unavailable, skips_validation, ignores_users });
+record!(Status {
+    tick,
+    divided,
+    truncation,
+    log_bytes_max,
+    starts,
+    unavailable,
+    skips_validation,
+    ignores_users
+});
 
 impl ToReplica {
     pub fn into_job(self) -> Job {
@@ -218,21 +238,13 @@ pub fn decided_sequence(done: &Done) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use synod_storage::mvcc::{Decision, Operation};
+    use synod_storage::mvcc::Operation;
 
     use super::*;
 
     #[test]
     fn only_decisions_have_a_sequence_number() {
-        let decided = Box::new(Decided {
-            read_at: Index(1),
-            keys: Vec::new(),
-            leases: Default::default(),
-            may_use_leases: None,
-            is_outdated: false,
-            decision: Decision::default(),
-            operation: Operation::LeaseRevoke { id: 1 },
-        });
+        let decided = Box::new(Decided::awaited(Operation::LeaseRevoke { id: 1 }, Vec::new()));
         let decided = ToNode::Decided { sequence: 7, caller: Caller::Nobody, decided };
         assert_eq!(decided_sequence(&decided.into_done()), Some(7));
         let message = ToNode::Send { to: NodeId(7), messages: Bytes::new() };

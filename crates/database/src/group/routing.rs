@@ -9,7 +9,7 @@ use super::{Fx, Group, RaftRequest};
 use crate::auth::{AuthChange, AuthError, Caller};
 use crate::proposal::{Change, Envelope};
 use crate::routing::{ROUTER, Status, ToNode, ToReplica, carrier};
-use crate::shard_map::{ShardChange, ShardError};
+use crate::shard_map::ShardError;
 use crate::{GroupTimer, Message, Timer};
 
 impl Group {
@@ -29,11 +29,12 @@ impl Group {
                 }
             }
             ToNode::Send { to, messages } => fx.send(to, carrier(messages)),
-            ToNode::Settle(settlement) if self.established.is_some() => {
-                let change = AuthChange::Shards(ShardChange::Settle(settlement));
+            ToNode::Propose(change) if self.established.is_some() => {
+                let change = AuthChange::Shards(change);
                 self.propose_internal(RaftRequest::Untracked, Change::Auth(Caller::Member, change));
             }
-            ToNode::Settle(_) => {}
+            ToNode::Propose(_) => {}
+            ToNode::Denied { origin, boot, sequence } => self.release_reservation((origin, boot, sequence)),
             ToNode::Observers { version, observers } => {
                 (self.votes.version, self.votes.observers) = (version, observers)
             }
@@ -70,7 +71,7 @@ impl Group {
     pub(crate) fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         let Some(Status { tick, .. }) = self.divided else { return };
         fx.arm(Timer::Shard(ROUTER, GroupTimer::Resend), tick..=tick);
-        fx.work(ToReplica::Tick { leader: self.leader }.into_job());
+        fx.work(ToReplica::Tick { leader: self.leader, is_log_large: self.is_log_large() }.into_job());
         self.expire_reservations(cx);
         if self.is_log_full() {
             self.truncate(self.applied);

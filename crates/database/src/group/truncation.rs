@@ -13,6 +13,9 @@ use synod_protocols::consensus::raft::{self, Index, Mode, SnapshotMeta};
 
 use super::{Group, RaftRequest};
 
+/// The log is large from its bound divided by this. The rest of it is the time for the copies.
+const LARGE_LOG_DIVISOR: u64 = 4;
+
 impl Group {
     /// The number of entries that the log keeps.
     pub fn kept_entries(&self) -> u64 {
@@ -23,6 +26,12 @@ impl Group {
     /// refused. That happens while most replicas of some shard are away or far behind.
     pub fn is_log_full(&self) -> bool {
         self.divided.as_ref().is_some_and(|status| self.raft.log().bytes() as u64 > status.log_bytes_max)
+    }
+
+    /// Whether it is time to replace the replicas for which the log is kept.
+    pub(super) fn is_log_large(&self) -> bool {
+        let bytes = self.raft.log().bytes() as u64;
+        self.divided.as_ref().is_some_and(|status| bytes > status.log_bytes_max / LARGE_LOG_DIVISOR)
     }
 
     /// Compacts the log up to an entry that is durable in the store, as far as the shards allow.

@@ -1,23 +1,26 @@
 //! The leader's check of decisions ([`decided`](crate::decided)).
 //!
-//! A decision about a key that changes all the time would be outdated at every attempt. So after
-//! an outdated one the leader *reserves* its keys: proposals that conflict with it wait until the
-//! next attempt has arrived, for at most [`RESERVED_FOR`]. Older reservations come first. Safety
-//! does not rest on them.
+//! A decision about a key that changes all the time would be outdated at every attempt. So the
+//! leader *reserves* the keys when it appends an operation that needs a decision, or an outdated
+//! one: proposals that conflict with it wait until the next attempt has arrived, for at most
+//! [`RESERVED_FOR`]. So a transaction over several shards keeps its place among the changes of its
+//! keys. Older reservations come first. Safety does not rest on them.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono};
 use synod_protocols::consensus::raft::{self, Role};
+use synod_storage::mvcc::{KeyRange, Operation, Step};
 
 use super::{Fx, Group, RaftRequest};
 use crate::Level;
 use crate::auth::{AuthChange, Caller};
 use crate::decided::Decided;
 use crate::proposal::{Change, ChangeName, Envelope};
+use crate::shard_map::SpanSet;
 
-/// The longest time for which the keys of an outdated decision are reserved.
+/// The longest time for which the keys of a decision are reserved.
 const RESERVED_FOR: Duration = Duration::from_millis(250);
 /// The most reservations. Each is compared with every proposal.
 const RESERVATIONS_MAX: usize = 64;
@@ -45,8 +48,11 @@ impl Group {
     /// Marks the outdated decisions of a batch, and takes out the proposals that have to wait. Raft
     /// must get the batch next, so that the log is the one that was checked.
     pub(super) fn validate(&mut self, cx: &Context<'_>, batch: &mut Vec<Bytes>, fx: &mut Fx<'_, '_>) {
-        let may_be_decided = |bytes: &Bytes| Envelope::peek_level(bytes) == Level::SHARDS;
-        if (self.reservations.held.is_empty() && !batch.iter().any(may_be_decided))
+        let is_divided = self.is_divided();
+        let matters = |bytes: &Bytes| {
+            Envelope::peek_level(bytes) == Level::SHARDS || (is_divided && !Envelope::is_put(bytes))
+        };
+        if (self.reservations.held.is_empty() && !batch.iter().any(matters))
             || self.raft.role() != Role::Leader
         {
             return;
@@ -63,7 +69,7 @@ impl Group {
             }
             if let Change::Auth(caller, AuthChange::Decided(decided)) = &mut envelope.change {
                 if self.is_current(name, caller, decided, &taken) {
-                    self.end_reservations(|reservation| reservation.name == name);
+                    self.release_reservation(name);
                 } else {
                     fx.note("decision outdated", 1);
                     let until = cx.now + RESERVED_FOR;
@@ -76,10 +82,33 @@ impl Group {
                     decided.is_outdated = true;
                     bytes = envelope.encode();
                 }
+            } else if let Some(reservation) = self.reservation_for(cx, &envelope) {
+                self.reserve(reservation);
             }
             taken.push(envelope);
             batch.push(bytes);
         }
+    }
+
+    /// The reservation for a bare transaction that has conditions and spans several shards.
+    fn reservation_for(&self, cx: &Context<'_>, envelope: &Envelope) -> Option<Reservation> {
+        let operation = envelope.change.operation().filter(|it| matches!(it, Operation::Txn(_)))?;
+        let starts = &self.divided.as_ref().filter(|status| !status.skips_validation)?.starts;
+        let (rank, mut first) = (|key: &Bytes| starts.partition_point(|start| start <= key), None);
+        if operation.all_keys(&mut |key| *first.get_or_insert(rank(key)) == rank(key)) {
+            return None;
+        }
+        let keys: Vec<KeyRange> = operation.conditions().into_iter().map(|read| read.range).collect();
+        let steps = operation.steps(None);
+        let named: SpanSet = steps.iter().map(Step::span).chain(keys.iter().map(KeyRange::span)).collect();
+        let (lowest, highest) = (named.spans().first()?, named.spans().last()?);
+        let next_shard = starts.get(rank(&lowest.start)).filter(|_| !keys.is_empty())?;
+        highest.end.as_ref().is_none_or(|end| next_shard < end).then(|| Reservation {
+            name: envelope.name(),
+            caller: Caller::Nobody,
+            decided: Box::new(Decided::awaited(operation.clone(), keys)),
+            until: cx.now + RESERVED_FOR,
+        })
     }
 
     /// Whether no entry since the reads of a decision conflicts with it, nor one of `earlier`.
@@ -122,6 +151,11 @@ impl Group {
 
     pub(super) fn expire_reservations(&mut self, cx: &Context<'_>) {
         self.end_reservations(|reservation| reservation.until <= cx.now);
+    }
+
+    /// Ends the reservation of an operation, if it has one.
+    pub(super) fn release_reservation(&mut self, name: ChangeName) {
+        self.end_reservations(|reservation| reservation.name == name);
     }
 
     /// Ends some reservations, and proposes the waiting changes again.

@@ -1,11 +1,11 @@
-//! The changes of the map that follow from a change of the cluster's members.
+//! The changes of the map that follow from a change of the cluster's members, or from their loss.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::Index;
 
-use super::{Shard, ShardError, ShardMap};
+use super::{Plan, Shard, ShardError, ShardMap};
 use crate::MemberList;
 
 impl ShardMap {
@@ -25,18 +25,50 @@ impl ShardMap {
     /// few. `list` is that of the entry at `index`. Returns whether the map has changed.
     pub(crate) fn follow_members(&mut self, index: Index, list: &MemberList) -> bool {
         let (before, is_member) = (self.shards.clone(), |id: &NodeId| list.members.contains_key(id));
-        let voting = list.members.iter().filter(|(_, member)| !member.is_learner);
-        let mut loads: BTreeMap<NodeId, usize> = voting.map(|(id, _)| (*id, 0)).collect();
         for shard in &mut self.shards {
             shard.target.retain(is_member);
-            shard.target.iter().for_each(|id| _ = loads.entry(*id).and_modify(|load| *load += 1));
             // A shard without replicas would look like one of a whole keyspace.
             if shard.replicas.iter().any(is_member) {
                 shard.replicas.retain(is_member);
                 shard.complete.retain(is_member);
             }
         }
-        for shard in &mut self.shards {
+        let serving = list.members.iter().filter(|(_, member)| !member.is_learner).map(|(id, _)| *id);
+        self.fill_targets(0..self.shards.len(), serving);
+        let has_changed = self.shards != before;
+        if has_changed {
+            (self.version, self.planned) = (index, index);
+            self.zones.retain(|id, _| is_member(id));
+        }
+        has_changed
+    }
+
+    /// The plan that replaces the absent replicas of each shard that has lost half of them or more,
+    /// but not all. `present` are the members that can take a shard.
+    pub(crate) fn repair(&self, present: &BTreeSet<NodeId>) -> Option<Plan> {
+        let (mut repaired, mut ranks) = (self.clone(), Vec::new());
+        for (rank, shard) in repaired.shards.iter_mut().enumerate() {
+            let left = shard.replicas.intersection(present).count();
+            if (1..=shard.replicas.len() / 2).contains(&left) && !shard.target.is_subset(present) {
+                shard.target.retain(|member| present.contains(member));
+                ranks.push(rank);
+            }
+        }
+        repaired.fill_targets(ranks, present.iter().copied());
+        (repaired != *self).then(|| repaired.unchanged())
+    }
+
+    /// Adds `members` to the targets of some shards, up to the number of copies. It prefers further
+    /// zones, then members that have the shard, and then those with the fewest shards.
+    fn fill_targets(
+        &mut self,
+        ranks: impl IntoIterator<Item = usize>,
+        members: impl Iterator<Item = NodeId>,
+    ) {
+        let load = |id| self.shards.iter().filter(|shard| shard.target.contains(&id)).count();
+        let mut loads: BTreeMap<NodeId, usize> = members.map(|id| (id, load(id))).collect();
+        for rank in ranks {
+            let shard = &mut self.shards[rank];
             while shard.target.len() < self.copies as usize {
                 let shares_zone = |id: &NodeId| {
                     let zone = self.zones.get(id).filter(|zone| !zone.is_empty());
@@ -49,11 +81,5 @@ impl ShardMap {
                 *load += 1;
             }
         }
-        let has_changed = self.shards != before;
-        if has_changed {
-            (self.version, self.planned) = (index, index);
-            self.zones.retain(|id, _| is_member(id));
-        }
-        has_changed
     }
 }

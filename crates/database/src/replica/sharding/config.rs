@@ -26,8 +26,9 @@ pub struct ShardingConfig {
     /// The most bytes of shards that a member copies from others in a second.
     pub copy_bytes_per_second: u64,
     /// The most bytes of entries that the log keeps in memory for replicas that are away or behind.
-    /// Beyond it clients' changes are refused as overloaded.
-    /// It must be above the bytes that Raft retains by itself, or the refusals never end.
+    /// At a quarter of it the leader replaces the replicas that it waits for, if it can. Beyond it
+    /// clients' changes are refused as overloaded. It must be well above the bytes that Raft
+    /// retains by itself, or the refusals never end.
     pub log_bytes_max: usize,
     /// A known bug, switched on by tests.
     #[doc(hidden)]

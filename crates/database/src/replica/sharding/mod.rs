@@ -143,13 +143,13 @@ impl<K: Kv> Replica<K> {
 
     pub(super) fn routed(&mut self, input: ToReplica, out: &mut Output<Node>) {
         match input {
-            ToReplica::Tick { leader } => {
+            ToReplica::Tick { leader, is_log_large } => {
                 self.sharding.now += self.sharding.config.tick;
                 self.sharding.leader = leader;
                 self.persist_holdings(out);
                 self.tick_copies();
                 self.tick_pins();
-                self.tick_reports(out);
+                self.tick_reports(is_log_large, out);
                 self.tick_calls(out);
                 self.tick_reads(out);
                 self.tick_results(out);

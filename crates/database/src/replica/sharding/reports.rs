@@ -12,7 +12,7 @@ use synod_storage::kv::Kv;
 use super::ShardFlaw;
 use super::messages::ShardMessage;
 use crate::routing::{Status, ToNode};
-use crate::shard_map::Report;
+use crate::shard_map::{Plan, Report, ShardChange};
 use crate::{Node, Replica};
 
 #[derive(Default)]
@@ -107,7 +107,7 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    pub(super) fn tick_reports(&mut self, out: &mut Output<Node>) {
+    pub(super) fn tick_reports(&mut self, is_log_large: bool, out: &mut Output<Node>) {
         let (me, now, own) = (self.config.me, self.sharding.now, self.report());
         let next = now + self.sharding.config.report_every;
         self.sharding.reports.status_of = None;
@@ -120,11 +120,22 @@ impl<K: Kv> Replica<K> {
             let peers = self.sharding.reports.peers.iter().filter(|(id, _)| self.is_in_touch(**id));
             let reports = peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?)));
             let reports = reports.chain([(me, &own)]).filter(|(id, _)| !self.is_corrupt(*id)).collect();
-            if let Some(settlement) = self.sharding.map.settlement(&reports, self.sharding.config.flaw) {
+            let repair = is_log_large.then(|| self.repair()).flatten().map(ShardChange::Plan);
+            let settle = || self.sharding.map.settlement(&reports, self.sharding.config.flaw);
+            if let Some(change) = repair.or_else(|| settle().map(ShardChange::Settle)) {
                 self.sharding.reports.settles_at = next;
-                out.done(ToNode::Settle(settlement).into_done());
+                out.done(ToNode::Propose(change).into_done());
             }
         }
+    }
+
+    /// The plan that frees the log from replicas that are away. Otherwise it would reach its bound,
+    /// and the changes of all shards would be refused.
+    fn repair(&self) -> Option<Plan> {
+        let is_learner =
+            |id| self.list.as_ref().is_some_and(|list| list.members.get(&id).is_none_or(|it| it.is_learner));
+        let members = self.point.configuration.members();
+        self.sharding.map.repair(&members.filter(|id| self.is_in_touch(*id) && !is_learner(*id)).collect())
     }
 
     /// Sends this member's report at the next tick.
@@ -158,6 +169,7 @@ impl<K: Kv> Replica<K> {
             divided: map.divided.unwrap_or_default(),
             truncation: map.truncation.min(self.sharding.holdings.persisted.0),
             log_bytes_max: self.sharding.config.log_bytes_max as u64,
+            starts: map.shards.iter().map(|shard| shard.start.clone()).collect(),
             unavailable: unavailable.collect(),
             skips_validation: self.sharding.has(ShardFlaw::DecisionUnchecked),
             ignores_users: self.sharding.has(ShardFlaw::DecisionKeepsPermission),

@@ -31,25 +31,35 @@ fn of_two_transactions_that_exclude_each_other_one_writes() {
     assert_eq!(keys_after_write_skew(Some(ShardFlaw::DecisionUnchecked)), 2);
 }
 
-// Guarantee (shards): A transaction over several shards finishes although the keys of its
-// conditions change all the time.
-#[test]
-fn a_decision_about_a_busy_key_does_not_starve() {
+/// The outdated decisions about a transaction whose key changes all the time. Its origin gets
+/// its entry late.
+fn outdated_decisions(late_millis: u64) -> u64 {
     let mut world = World::divided(2, SPREAD, |_| ());
     world.change(1, put("a", 0));
-    let leader = world.leader();
+    world.elect(1);
     world.cluster.delay = synod_sim::Delay::Constant(Duration::from_millis(1));
+    let late = synod_sim::Delay::Constant(Duration::from_millis(late_millis));
+    world.cluster.delays.insert((NodeId(1), NodeId(5)), late);
     let txn = world.send(5, Command::Propose(put_if("a", CompareResult::Greater, "g")));
+    world.run(late_millis);
+    world.cluster.delays.clear();
     let mut puts = Vec::new();
     while world.cluster.reply(txn).is_none() {
-        puts.push(world.send(leader, Command::Propose(put("a", 0))));
+        puts.push(world.send(1, Command::Propose(put("a", 0))));
         world.cluster.run(Duration::from_micros(300), |_| ());
     }
-    assert!(world.cluster.notes["decision outdated"] > 0);
     for id in puts.into_iter().chain([txn]) {
         assert!(matches!(world.wait(id), Reply::Applied { outcome: Ok(_), .. }));
     }
     assert_eq!(world.list(5, KeyRange::key("g")).kvs[0].version, 1);
+    world.cluster.notes.get("decision outdated").copied().unwrap_or(0)
+}
+
+// Guarantee (shards): A transaction over several shards keeps its place among the changes of its
+// keys. If its decision is late, it still finishes although these keys change all the time.
+#[test]
+fn a_decision_about_a_busy_key_does_not_starve() {
+    assert_eq!((outdated_decisions(0), outdated_decisions(280)), (0, 1));
 }
 
 #[test]
@@ -90,4 +100,10 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     assert!(!is_done("u", put("b", 7)) && !is_done("u", Operation::LeaseRevoke { id: 7 }));
     assert!(is_done(ROOT, put("g", 0)) && is_done("u", Operation::LeaseRevoke { id: 7 }));
     assert_eq!(world.list(5, KeyRange::all()).count, 1);
+
+    // A transaction without permission holds up no change of its keys.
+    let (began, leader) = (world.cluster.now, world.leader());
+    world.send(leader, Command::ProposeFor(Caller::certified("u"), put_if("g", CompareResult::Equal, "a")));
+    world.ask(leader, Command::ProposeFor(Caller::certified(ROOT), put("g", 0)));
+    assert!(world.cluster.now.since(began) < Duration::from_millis(100));
 }

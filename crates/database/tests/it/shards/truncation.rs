@@ -15,7 +15,7 @@ impl World {
     }
 
     /// Writes to the second shard until the members that hear the leader have compacted their logs.
-    fn outrun(&mut self) {
+    pub(super) fn outrun(&mut self) {
         let leader = self.leader();
         let last = self.replica(leader).point().index;
         while self
@@ -99,16 +99,39 @@ fn a_cluster_at_rest_writes_no_entries() {
     assert_eq!(world.replica(1).point().index, last);
 }
 
-// Guarantee (shards): A full log refuses clients' changes, and still takes a plan that mends it.
+// Guarantee (shards): While one replica of a shard is left, the other shards go on for any time,
+// because the leader replaces the lost replicas before the log is full.
 #[test]
-fn a_full_log_refuses_changes_until_the_shards_are_mended() {
-    let mut world = World::divided(3, THREE_COPIES, |config| config.log_bytes_max = 10_000);
+fn lost_replicas_are_replaced_before_the_log_is_full() {
+    let mut world = World::divided(3, THREE_COPIES, |config| config.log_bytes_max = 20_000);
+    world.fill("a", 3);
+    world.crash(1);
+    world.crash(2);
+    world.run(10_000);
+    assert!(world.replica(3).shard_map().shards[0].target.contains(&NodeId(1)), "they may return");
+    for _ in 0..100 {
+        world.fill("d", 10);
+        world.run(300);
+    }
+    assert_eq!(world.replica(3).shard_map().shards[0].replicas, [3, 4, 5].map(NodeId).into());
+    world.change(4, put("b", 0));
+    world.start(1);
+    world.run(5_000);
+    world.assert_replicas_agree();
+    assert_eq!((world.list(1, KeyRange::all()).count, world.stored_keys(1)), (14, 0));
+}
+
+// Guarantee (shards): A full log refuses clients' changes until a replica of each shard is back.
+#[test]
+fn a_full_log_refuses_changes_until_a_replica_is_back() {
+    let mut world =
+        World::divided(3, &[("", &[1, 2]), ("c", &[3, 4, 5])], |config| config.log_bytes_max = 10_000);
     world.crash(1);
     world.crash(2);
     let refusal = (0..500).map(|_| world.ask(4, Command::Propose(put("d", 0))));
     let refusal = refusal.into_iter().find(|reply| !matches!(reply, Reply::Applied { .. }));
     assert_eq!(refusal, Some(Reply::Refused(Refusal::Overloaded)));
-    assert_eq!(world.plan(&[("", &[3, 4, 5]), ("c", &[3, 4, 5])]), Reply::Completed);
+    world.start(1);
     world.run_until("room in the log", |world| !world.group(4).is_log_full());
     world.change(4, put("a", 0));
 }
