@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use synod_harness::{Cluster, Program, ServerKind};
 
 use crate::compare_etcd::Server;
@@ -19,10 +19,19 @@ use crate::shards::{COPIES, Shards};
 
 const KEYS: u32 = 100_000;
 const CONNECTIONS_PER_MEMBER: usize = 4;
-/// The time for the work that a load leaves behind, such as the merging of tables.
-const AFTERMATH: Duration = Duration::from_secs(1);
-/// How long a load runs before it is measured, in seconds.
-const WARM_UP_SECONDS: u32 = 2;
+/// How often to check for the end of the work that a load leaves behind, such as merging tables.
+const AFTERMATH: Duration = Duration::from_millis(250);
+/// The operations before a measurement. The first change of a key costs twice as much as later
+/// ones, and merges take longer in a larger store. So all clusters get the same number.
+const WARM_UP_OPERATIONS: u32 = 3 * KEYS;
+/// Gets of held keys are measured in this multiple of the operations.
+const QUICK_GETS_FACTOR: u32 = 4;
+/// A load runs in slices of this number of seconds, until it has its operations.
+const SLICE_SECONDS: u32 = 2;
+/// A cluster is at rest when it takes less than this share of one core.
+const REST_CORES_MAX: f64 = 0.3;
+/// The most periods of [`AFTERMATH`] for which a cluster may be busy without a load.
+const AFTERMATHS_MAX: usize = 240;
 
 /// Measure how many more puts and gets six and nine members can take than three
 #[derive(clap::Args)]
@@ -39,9 +48,9 @@ pub struct Scale {
     /// Number of rounds, in each of which all sizes are measured
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=99))]
     rounds: u32,
-    /// Seconds of each measurement
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=600))]
-    seconds: u32,
+    /// The least number of operations in each measurement
+    #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u32).range(1..))]
+    operations: u32,
 }
 
 /// A measured load.
@@ -81,6 +90,13 @@ struct Cost {
     mean: f64,
 }
 
+/// The operations of a cluster so far, and its members' CPU times for them.
+struct Usage {
+    answers: f64,
+    seconds: Vec<f64>,
+    leader: usize,
+}
+
 /// The costs in each round, by load and number of members.
 type Costs = BTreeMap<(Load, usize), Vec<Cost>>;
 
@@ -89,19 +105,15 @@ impl Scale {
         let program = Program::find(ServerKind::Synod, self.program.clone())?;
         let mut costs = Costs::new();
         for round in 1..=self.rounds {
-            for members in [COPIES].into_iter().chain(self.members.iter().map(|&members| members.into())) {
-                eprintln!("round {round} of {}: {members} members", self.rounds);
-                for (load, cost) in self.measure_cluster(&program, members).await? {
-                    costs.entry((load, members)).or_default().push(cost);
-                }
-            }
+            eprintln!("round {round} of {}", self.rounds);
+            self.measure_round(&program, &mut costs).await?;
         }
-        let Self { in_flight, seconds, rounds, .. } = self;
+        let Self { in_flight, operations, rounds, .. } = self;
         println!(
             "{}\n\
              The times are a member's user and system time for one operation of the whole cluster.\n\
              Every member, the leader too, has {in_flight} requests in flight over {CONNECTIONS_PER_MEMBER} \
-             connections, for {seconds} s.\n\
+             connections, for at least {operations} operations.\n\
              There are {KEYS} keys, chosen evenly, with values of 256 bytes. `synod shard rebalance` has\n\
              placed the copies. A ratio compares the busiest members of one round. Each cell is the\n\
              median of {rounds} rounds.",
@@ -110,47 +122,102 @@ impl Scale {
         Ok(())
     }
 
-    async fn measure_cluster(&self, program: &Program, members: usize) -> anyhow::Result<[(Load, Cost); 3]> {
-        let mut server = Server::start(Cluster::temporary(program, members)?, &program.path)?;
-        server.bench_report(&format!("get --keys {KEYS} --keep-keys --seconds 1")).await?;
-        let gets = self.measure(&mut server, "get").await?;
-        if members > COPIES {
+    async fn measure_round(&self, program: &Program, costs: &mut Costs) -> anyhow::Result<()> {
+        let mut servers = Vec::new();
+        for members in [COPIES].into_iter().chain(self.members.iter().map(|&members| members.into())) {
+            let server = Server::start(Cluster::temporary(program, members)?, &program.path)?;
+            server.bench_report(&format!("get --keys {KEYS} --keep-keys --seconds 1")).await?;
+            servers.push(server);
+        }
+        self.measure(&mut servers, Load::Gets, costs).await?;
+        for server in &mut servers[1..] {
             let shards = Shards::new(program, Shared::new(server.cluster.endpoints()));
             shards.change_and_wait("rebalance").await?;
+            await_rest(server).await?;
         }
-        let puts = self.measure(&mut server, "put").await?;
-        let gets_on_shards = self.measure(&mut server, "get").await?;
-        Ok([(Load::Gets, gets), (Load::PutsOnShards, puts), (Load::GetsOnShards, gets_on_shards)])
+        self.measure(&mut servers, Load::PutsOnShards, costs).await?;
+        self.measure(&mut servers, Load::GetsOnShards, costs).await
     }
 
-    async fn measure(&self, server: &mut Server, workload: &str) -> anyhow::Result<Cost> {
+    async fn measure(&self, servers: &mut [Server], load: Load, costs: &mut Costs) -> anyhow::Result<()> {
+        let workload = if load == Load::PutsOnShards { "put" } else { "get" };
+        // These are so quick that a cluster would get only one or two turns.
+        let operations =
+            self.operations.saturating_mul(if load == Load::Gets { QUICK_GETS_FACTOR } else { 1 });
+        self.run_load(servers, workload, WARM_UP_OPERATIONS).await?;
+        for Usage { answers, seconds, leader } in self.run_load(servers, workload, operations).await? {
+            let each: Vec<f64> = seconds.iter().map(|seconds| seconds * 1e6 / answers).collect();
+            eprintln!(
+                "  {answers} {workload}s; m{} leads; microseconds at each member: {each:.2?}",
+                leader + 1
+            );
+            let (busiest, sum) = (each.iter().copied().fold(0.0, f64::max), each.iter().sum::<f64>());
+            let cost = Cost { busiest, leader: each[leader], mean: sum / each.len() as f64 };
+            costs.entry((load, each.len())).or_default().push(cost);
+        }
+        Ok(())
+    }
+
+    /// Gives each cluster at least this number of operations. The clusters take turns, because the
+    /// speed of a shared machine drifts by more than they differ.
+    async fn run_load(
+        &self,
+        servers: &mut [Server],
+        workload: &str,
+        operations: u32,
+    ) -> anyhow::Result<Vec<Usage>> {
+        let mut usages = Vec::new();
+        for server in &*servers {
+            let seconds = vec![0.0; server.cluster.members.len()];
+            usages.push(Usage { answers: 0.0, seconds, leader: server.leader().await? });
+        }
+        while let Some((server, usage)) = (servers.iter_mut().zip(&mut usages))
+            .filter(|(_, usage)| usage.answers < f64::from(operations))
+            .min_by(|(_, one), (_, other)| one.answers.total_cmp(&other.answers))
+        {
+            self.run_slice(server, workload, usage).await?;
+        }
+        Ok(usages)
+    }
+
+    /// Runs a load for a moment, and counts the time until the cluster is at rest.
+    async fn run_slice(&self, server: &mut Server, workload: &str, usage: &mut Usage) -> anyhow::Result<()> {
         let members = server.cluster.members.len();
         let (in_flight, connections) =
             (usize::from(self.in_flight) * members, CONNECTIONS_PER_MEMBER * members);
         let load =
             format!("{workload} --no-fill --keys {KEYS} --in-flight {in_flight} --connections {connections}");
-        server.bench_report(&format!("{load} --seconds {WARM_UP_SECONDS}")).await?;
-        tokio::time::sleep(AFTERMATH).await;
-
-        let (leader, before) = (server.leader().await?, server.cpu_seconds_of_each()?);
-        let report = server.bench_report(&format!("{load} --seconds {}", self.seconds)).await?;
-        tokio::time::sleep(AFTERMATH).await;
-        server.cluster.check_alive()?;
-        let after = server.cpu_seconds_of_each()?;
+        let before = server.cpu_seconds_of_each()?;
+        let report = server.bench_report(&format!("{load} --seconds {SLICE_SECONDS}")).await?;
         ensure!(
             report["errors"] == 0,
             "expected every {workload} to succeed, found {}",
             report["first_error"]
         );
-        ensure!(server.leader().await? == leader, "the leader has changed; measure on an idle machine");
-
-        let answers = report["answers"].as_f64().context("synod bench gave no number of answers")?;
-        let each: Vec<f64> =
-            after.iter().zip(before).map(|(after, before)| (after - before) * 1e6 / answers).collect();
-        eprintln!("  {answers} {workload}s; m{} leads; microseconds at each member: {each:.2?}", leader + 1);
-        let (busiest, sum) = (each.iter().copied().fold(0.0, f64::max), each.iter().sum::<f64>());
-        Ok(Cost { busiest, leader: each[leader], mean: sum / members as f64 })
+        let answers = report["answers"].as_f64().filter(|answers| *answers > 0.0);
+        usage.answers += answers.context("expected answers from synod bench, found none")?;
+        await_rest(server).await?;
+        for ((seconds, after), before) in
+            usage.seconds.iter_mut().zip(server.cpu_seconds_of_each()?).zip(before)
+        {
+            *seconds += after - before;
+        }
+        ensure!(server.leader().await? == usage.leader, "the leader has changed; measure on an idle machine");
+        Ok(())
     }
+}
+
+async fn await_rest(server: &mut Server) -> anyhow::Result<()> {
+    for _ in 0..AFTERMATHS_MAX {
+        let before: f64 = server.cpu_seconds_of_each()?.iter().sum();
+        tokio::time::sleep(AFTERMATH).await;
+        server.cluster.check_alive()?;
+        let took = server.cpu_seconds_of_each()?.iter().sum::<f64>() - before;
+        if took < REST_CORES_MAX * AFTERMATH.as_secs_f64() {
+            return Ok(());
+        }
+    }
+    bail!("expected a cluster without a load to come to rest, found it busy for a minute")
 }
 
 /// The results as a Markdown table.
