@@ -328,7 +328,10 @@ impl Debug for Done {
                 Some(ToNode::Status(status)) => write!(f, "{} shards unavailable", status.unavailable.len()),
                 Some(ToNode::Send { to, messages }) => write!(f, "for {to}: {}", describe(messages).0),
                 Some(ToNode::Observers { observers, .. }) => write!(f, "{} observers", observers.len()),
-                Some(ToNode::Propose(_)) => f.write_str("change of shards"),
+                Some(ToNode::Propose(crate::shard_map::ShardChange::Settle(_))) => {
+                    f.write_str("settle shards")
+                }
+                Some(ToNode::Propose(_)) => f.write_str("repair shards"),
                 Some(ToNode::Denied { .. }) => f.write_str("transaction denied"),
                 Some(ToNode::Awaits(index)) => write!(f, "a call waits for {index:?}"),
                 Some(ToNode::Decided { decided, .. }) => {

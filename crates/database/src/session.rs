@@ -27,8 +27,8 @@ pub struct Sessions {
 struct Session {
     boot: u64,
     floor: u64,
-    /// The applied sequence numbers at or above the floor, ascending. They mostly come in order, and
-    /// all of them are encoded after each batch, so a queue is faster than a tree.
+    /// The applied sequence numbers at or above the floor, ascending. They mostly come in order,
+    /// and all of them are encoded after each batch, so a queue is faster than a tree.
     applied: VecDeque<u64>,
 }
 
