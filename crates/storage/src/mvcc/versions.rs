@@ -259,6 +259,10 @@ fn follow_pointers<R: Reader>(
         // A version in `Past` is the key's first one: the other reason to be there is that it was
         // compacted, and then it is not after `revision`.
         pointer = if before.in_past { None } else { read_change(reader, before.position)?.previous };
+        // In a damaged history the pointers may form a circle, which must not hang the reader.
+        if pointer.is_some_and(|next| next.position >= before.position) {
+            return Err(missing("predecessor of the version", before.position));
+        }
     }
     Ok(None)
 }
