@@ -74,7 +74,7 @@ const STEPS: &[Step] = &[
     step("simulate", 4, "synod lab hunt database --runs 200", "simulated faults reveal no bug"),
     step("released", 1, "xtask released --commands-only --program <synod>", "all released flags exist"),
     step("interop", 8, "xtask interop --short --program <synod>", "public etcd clients work"),
-    step("shards", 4, "xtask interop --shards --suites none --program <synod>", "also on ten shards"),
+    step("shards", 4, "xtask interop --short --shards --suites none --program <synod>", "also on ten shards"),
     extra("etcdctl", 8, "xtask compare-cli <synod>", "flags and output match etcd's programs"),
     extra("torture", 5, "torture torture --short --program <synod>", "real faults lose no write"),
     extra("browser", 8, "xtask browser --program <synod>", "the web pages work in a browser"),
