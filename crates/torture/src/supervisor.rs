@@ -135,13 +135,16 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits until all members run and are ready.
+    /// Waits until all members run and are ready. A member that has received SIGTERM serves for a
+    /// few more seconds, and counts only after its restart.
     pub async fn wait_until_ready(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
         let began = Instant::now();
         loop {
             self.reap(cluster)?;
             self.restart(cluster)?;
-            if cluster.present().into_iter().all(|index| cluster.members[index].is_ready()) {
+            let is_ready =
+                |index| self.record(index).terminated.is_none() && cluster.members[index].is_ready();
+            if cluster.present().into_iter().all(is_ready) {
                 return Ok(());
             }
             ensure!(
