@@ -80,13 +80,11 @@ impl Campaign {
         let login = login(&self.plan.kinds, users::APPLICATION);
         for Member { name, place, .. } in self.present() {
             let mut pauses = 0;
-            // Such a member gets the keys of others through a proxy that may be very slow.
-            let has_slow_link = self.nemesis.reshaper.is_some() && place.advertised_peer.is_some();
             for _ in 0..LARGE_ANSWERS {
                 let read = longest_pause(place.client, login, ANSWER_MAX).await;
                 let (pause, bytes) = read.with_context(|| format!("{name} did not send all keys"))?;
                 self.shared.journal().raise("MB in the largest answer", bytes as u64 >> 20);
-                pauses += usize::from(pause > USUAL_PAUSE_MAX && !has_slow_link);
+                pauses += usize::from(pause > USUAL_PAUSE_MAX);
                 anyhow::ensure!(
                     pause <= PAUSE_MAX && pauses * 2 <= LARGE_ANSWERS,
                     "{name} paused for {pause:.1?} in an answer of {bytes} bytes, though it had no fault."

@@ -13,9 +13,10 @@ use synod_machine::{NodeId, Output};
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Kv;
 
-use super::ShardFlaw;
 use super::messages::{CallName, Request, Response, ShardMessage, decode_all};
+use super::page_sizes::{Asked, PageSizes};
 use super::watches::LaneKey;
+use super::{ShardFlaw, Sharding};
 use crate::codec::Codec;
 use crate::routing::ToNode;
 use crate::{Node, Replica};
@@ -57,6 +58,7 @@ pub(super) struct Calls {
     local: VecDeque<ShardMessage>,
     /// Encoded messages that leave at the end of the job, in frames.
     outgoing: BTreeMap<NodeId, Vec<Vec<u8>>>,
+    page_sizes: PageSizes,
 }
 
 struct Call {
@@ -65,6 +67,7 @@ struct Call {
     request: Request,
     /// The member that was asked last, and then the remaining ones.
     members: VecDeque<NodeId>,
+    asked: Asked,
     deadline: Duration,
     /// The response that the owner gets if no further member has a better one.
     fallback: Option<Response>,
@@ -76,6 +79,7 @@ struct Parked {
     from: NodeId,
     call: CallName,
     request: Request,
+    page_bytes: u64,
     deadline: Duration,
 }
 
@@ -107,6 +111,7 @@ impl<K: Kv> Replica<K> {
                 index,
                 request,
                 members: members.into(),
+                asked: Asked::default(),
                 deadline: Duration::ZERO,
                 fallback: None,
                 pieces: ((NodeId(0), 0), Vec::new()),
@@ -117,12 +122,16 @@ impl<K: Kv> Replica<K> {
 
     /// Asks the first member of a call. A call without one fails at the next tick.
     fn ask(&mut self, number: u64) {
-        let Some(call) = self.sharding.calls.open.get_mut(&number) else { return };
+        let Sharding { calls, config, now, .. } = &mut *self.sharding;
+        let Some(call) = calls.open.get_mut(&number) else { return };
         let Some(&member) = call.members.front() else { return };
         let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS } else { 1 };
-        call.deadline = self.sharding.now + self.sharding.config.call_timeout * timeouts;
-        let (index, request) = (call.index, call.request.clone());
-        self.send(member, ShardMessage::Request { call: (self.boot, number), index, request });
+        call.deadline = *now + config.call_timeout * timeouts;
+        let bytes =
+            if member == self.config.me { config.page_bytes } else { calls.page_sizes.of(member, config) };
+        call.asked = Asked { member, at: *now, bytes };
+        let (index, page_bytes, request) = (call.index, bytes as u64, call.request.clone());
+        self.send(member, ShardMessage::Request { call: (self.boot, number), index, page_bytes, request });
     }
 
     fn ask_next(&mut self, number: u64, out: &mut Output<Node>) {
@@ -144,20 +153,21 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    fn serve(&mut self, request: Request) -> Response {
+    fn serve(&mut self, request: Request, page_bytes: u64) -> Response {
+        let bytes = page_bytes.min(self.sharding.config.page_bytes as u64).max(1) as usize;
         match request {
             _ if self.is_corrupt(self.config.me) => Response::Lacking,
-            Request::Page(request) => self.serve_page(request),
-            Request::LeaseKeys { lease, span } => self.serve_lease_keys(lease, &span),
-            Request::Result { entry, start, offset } => self.serve_result(entry, start, offset),
-            Request::Copy { span, cursor, until } => self.serve_copy(&span, &cursor, until),
+            Request::Page(request) => self.serve_page(request, bytes),
+            Request::LeaseKeys { lease, span } => self.serve_lease_keys(lease, &span, bytes),
+            Request::Result { entry, start, offset } => self.serve_result(entry, start, offset, bytes),
+            Request::Copy { span, cursor, until } => self.serve_copy(&span, &cursor, until, bytes),
             Request::CopySize { span } => self.serve_copy_size(&span),
-            Request::Events(request) => self.serve_events(&request),
+            Request::Events(request) => self.serve_events(&request, bytes),
         }
     }
 
     fn respond(&mut self, to: NodeId, call: CallName, response: Response) {
-        if to == self.config.me || response.value_bytes() <= PIECE_BYTES {
+        if to == self.config.me || response.bytes() <= PIECE_BYTES {
             return self.send(to, ShardMessage::Response { call, response });
         }
         self.sharding.calls.last += 1;
@@ -190,7 +200,7 @@ impl<K: Kv> Replica<K> {
     fn handle(&mut self, from: NodeId, message: ShardMessage, out: &mut Output<Node>) {
         let (now, calls) = (self.sharding.now, &mut self.sharding.calls);
         match message {
-            ShardMessage::Request { call, index, request } if calls.parked.len() < PARKED_MAX => {
+            ShardMessage::Request { call, index, page_bytes, request } if calls.parked.len() < PARKED_MAX => {
                 calls.last += 1;
                 let index = if self.sharding.config.flaw == Some(ShardFlaw::ReadSkipsReplica) {
                     Index(0)
@@ -198,7 +208,9 @@ impl<K: Kv> Replica<K> {
                     index
                 };
                 let deadline = now + self.sharding.config.call_timeout * 2 * LAST_TIMEOUTS;
-                calls.parked.insert((index, calls.last), Parked { from, call, request, deadline });
+                calls
+                    .parked
+                    .insert((index, calls.last), Parked { from, call, request, page_bytes, deadline });
             }
             ShardMessage::Request { call, .. } => {
                 self.send(from, ShardMessage::Response { call, response: Response::Lacking })
@@ -207,6 +219,12 @@ impl<K: Kv> Replica<K> {
             ShardMessage::Response { call: (_, number), response } => {
                 let Some(call) = calls.open.get_mut(&number) else { return };
                 let Some(response) = call.assemble(from, response) else { return };
+                if from == call.asked.member {
+                    // A page of a copy may be full of the changes of other keys, which are left out.
+                    let is_full =
+                        matches!(response, Response::Copy(_)) || response.bytes() >= call.asked.bytes / 2;
+                    calls.page_sizes.note_response(call.asked, is_full, now, &self.sharding.config);
+                }
                 match (&call.request, &response) {
                     (_, Response::Lacking) => {}
                     // Another replica may have more history: a new one has the least.
@@ -233,8 +251,8 @@ impl<K: Kv> Replica<K> {
             } else if let Some(first) =
                 calls.parked.first_entry().filter(|first| first.key().0 <= self.point.index)
             {
-                let Parked { from, call, request, .. } = first.remove();
-                let response = self.serve(request);
+                let Parked { from, call, request, page_bytes, .. } = first.remove();
+                let response = self.serve(request, page_bytes);
                 self.respond(from, call, response);
             } else {
                 break;
@@ -254,8 +272,10 @@ impl<K: Kv> Replica<K> {
     }
 
     pub(super) fn tick_calls(&mut self, out: &mut Output<Node>) {
-        let now = self.sharding.now;
-        self.sharding.calls.parked.retain(|_, parked| parked.deadline >= now);
+        let (now, calls) = (self.sharding.now, &mut self.sharding.calls);
+        calls.parked.retain(|_, parked| parked.deadline >= now);
+        let late = calls.open.values().filter(|call| call.deadline < now && !call.members.is_empty());
+        late.for_each(|call| calls.page_sizes.note_timeout(call.asked));
         self.pass_on(|call| call.deadline < now, out);
     }
 

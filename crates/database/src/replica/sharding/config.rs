@@ -19,7 +19,7 @@ pub struct ShardingConfig {
     /// Compacted history is removed after this time, so that watches at other members can fetch
     /// the events from just before a compaction.
     pub sweep_delay: Duration,
-    /// The approximate size of an answer to a call, in bytes.
+    /// The approximate size of an answer to a call, in bytes. Answers over a slow link are smaller.
     pub page_bytes: usize,
     /// The most bytes of results that are kept for other members.
     pub results_bytes_max: usize,

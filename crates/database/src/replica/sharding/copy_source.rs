@@ -25,14 +25,20 @@ pub(super) struct Pins(BTreeMap<Revision, Duration>);
 
 impl<K: Kv> Replica<K> {
     /// The page of a span at a cursor, without changes after `until`.
-    pub(super) fn serve_copy(&mut self, span: &Span, cursor: &CopyCursor, until: Revision) -> Response {
+    pub(super) fn serve_copy(
+        &mut self,
+        span: &Span,
+        cursor: &CopyCursor,
+        until: Revision,
+        bytes_max: usize,
+    ) -> Response {
         if !self.may_give(span) {
             return Response::Lacking;
         }
         // Even a late pin helps: the receiver's next attempt begins at a later revision.
         self.pin(cursor.oldest_needed());
         let until = if self.sharding.has(ShardFlaw::CopyTooNew) { self.store.revision() } else { until };
-        match self.store.view().copy_page(span, cursor, until, self.sharding.config.page_bytes) {
+        match self.store.view().copy_page(span, cursor, until, bytes_max) {
             Ok(page) => Response::Copy(page),
             Err(StoreError::Compacted { compacted, .. }) => Response::Compacted(compacted),
             Err(error) if error.is_fatal() => expect_engine(Err(error)),

@@ -22,12 +22,12 @@ pub(super) struct SweepDelay {
 }
 
 impl<K: Kv> Replica<K> {
-    pub(super) fn serve_events(&self, request: &EventsRequest) -> Response {
+    pub(super) fn serve_events(&self, request: &EventsRequest, page_bytes: usize) -> Response {
         let EventsRequest { spans, from, to, prev_kv, bytes_max } = request;
         if !spans.spans().iter().all(|span| self.held_keys().covers(span)) {
             return Response::Lacking;
         }
-        let bytes_max = (*bytes_max).min(self.sharding.config.page_bytes as u64) as usize;
+        let bytes_max = (*bytes_max).min(page_bytes as u64) as usize;
         match self.store.view().event_page(spans.spans(), from, *to, *prev_kv, bytes_max) {
             Ok(page) => Response::Events(page),
             Err(StoreError::Compacted { compacted, .. }) => Response::Compacted(compacted),

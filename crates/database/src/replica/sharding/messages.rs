@@ -8,6 +8,7 @@ use synod_storage::mvcc::{
     Revision,
 };
 
+use super::scan::bytes_of;
 use crate::codec::{Codec, record, variants};
 use crate::shard_map::{Report, SpanSet};
 
@@ -20,6 +21,8 @@ pub(super) enum ShardMessage {
     Request {
         call: CallName,
         index: Index,
+        /// The approximate size of the response, if it is a page.
+        page_bytes: u64,
         request: Request,
     },
     Response {
@@ -98,7 +101,7 @@ pub(super) enum Response {
 }
 
 variants!(ShardMessage {
-    0 => Request { call, index, request },
+    0 => Request { call, index, page_bytes, request },
     1 => Response { call, response },
     2 => Report(report),
     15 => Pin(revision),
@@ -177,17 +180,16 @@ impl Request {
 }
 
 impl Response {
-    /// The bytes of the stored values in it. The rest is about one page at most.
-    pub fn value_bytes(&self) -> usize {
-        let bytes = |kv: &KeyValue| kv.value.len();
+    /// The approximate size, in bytes.
+    pub fn bytes(&self) -> usize {
         match self {
-            Response::Page(page) => page.kvs.iter().map(bytes).sum(),
-            Response::Copy(page) => page.len(),
+            Response::Page(page) => page.kvs.iter().map(bytes_of).sum(),
+            Response::Copy(bytes) | Response::Result { bytes, .. } => bytes.len(),
             Response::Events(page) => page
                 .events
                 .iter()
                 .flat_map(|(_, event)| event.prev_kv.iter().chain([&event.kv]))
-                .map(bytes)
+                .map(bytes_of)
                 .sum(),
             _ => 0,
         }

@@ -2,6 +2,7 @@
 //!
 //! - [`apply`]: of each entry, the parts that concern the held shards;
 //! - [`calls`]: requests to other replicas, which keep no state about them;
+//! - [`page_sizes`]: how much a request asks for, by the speed of the link;
 //! - [`reads`]: reads, and decisions about operations, from the keys of several members;
 //! - [`results`]: the results of this node's changes, from the members that have applied them;
 //! - [`watches`], [`history`]: the events of watches, from the members that hold their keys;
@@ -21,6 +22,7 @@ mod copy_source;
 mod history;
 mod holdings;
 mod messages;
+mod page_sizes;
 mod reads;
 mod reports;
 mod results;

@@ -141,12 +141,12 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    pub(super) fn serve_result(&self, entry: Index, start: Bytes, offset: u64) -> Response {
+    pub(super) fn serve_result(&self, entry: Index, start: Bytes, offset: u64, bytes_max: usize) -> Response {
         let Some((kept, _)) = self.sharding.results.kept.get(&(entry, start)) else {
             return Response::Lacking;
         };
         let from = usize::try_from(offset).unwrap_or(usize::MAX).min(kept.len());
-        let to = kept.len().min(from + self.sharding.config.page_bytes);
+        let to = kept.len().min(from + bytes_max);
         Response::Result { bytes: kept.slice(from..to), is_last: to == kept.len() }
     }
 

@@ -170,14 +170,14 @@ impl Scan {
 }
 
 impl<K: Kv> Replica<K> {
-    pub(super) fn serve_page(&self, mut asked: PageRequest) -> Response {
+    pub(super) fn serve_page(&self, mut asked: PageRequest, bytes_max: usize) -> Response {
         if self.sharding.has(ShardFlaw::ReadSkipsReplica) {
             asked.revision = asked.revision.min(self.store.revision());
         }
         if !self.held_keys().covers(&asked.span) {
             return Response::Lacking;
         }
-        match self.read_page(asked) {
+        match self.read_page(asked, bytes_max) {
             Ok(page) => Response::Page(page),
             Err(StoreError::Compacted { compacted, .. }) => Response::Compacted(compacted),
             Err(error) if error.is_fatal() => expect_engine(Err(error)),
@@ -185,10 +185,9 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    fn read_page(&self, asked: PageRequest) -> Result<RangeResponse, StoreError> {
+    fn read_page(&self, asked: PageRequest, bytes_max: usize) -> Result<RangeResponse, StoreError> {
         let PageRequest { span, revision, limit, keys_only, backward, counts } = asked;
         let view = self.store.view().with_count_cache(self.sharding.holdings.counts.clone());
-        let bytes_max = self.sharding.config.page_bytes;
         let mut request = RangeRequest { range: span.into(), revision, keys_only, ..RangeRequest::default() };
         if limit == 0 || request.range.is_single() {
             return view.range(&RangeRequest { count_only: limit == 0, ..request });
@@ -207,13 +206,13 @@ impl<K: Kv> Replica<K> {
         Ok(RangeResponse { kvs: page.kvs, more: !is_whole, count })
     }
 
-    pub(super) fn serve_lease_keys(&self, lease: LeaseId, span: &Span) -> Response {
+    pub(super) fn serve_lease_keys(&self, lease: LeaseId, span: &Span, bytes_max: usize) -> Response {
         if !self.held_keys().covers(span) {
             return Response::Lacking;
         }
         let keys = expect_engine(self.store.lease_keys(lease)).into_iter().filter(|key| span.contains(key));
         let mut kvs = keys.map(|key: Bytes| KeyValue { key, lease, ..KeyValue::default() }).collect();
-        let more = cut(&mut kvs, self.sharding.config.page_bytes);
+        let more = cut(&mut kvs, bytes_max);
         Response::Page(RangeResponse { kvs, more, count: 0 })
     }
 }
@@ -229,6 +228,6 @@ fn cut(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
     kvs.drain(kept..).len() > 0
 }
 
-fn bytes_of(kv: &KeyValue) -> usize {
+pub(super) fn bytes_of(kv: &KeyValue) -> usize {
     kv.key.len() + kv.value.len() + size_of::<KeyValue>()
 }

@@ -265,3 +265,52 @@ fn a_move_ends_although_the_cluster_comes_to_rest() {
         world.settle();
     }
 }
+
+impl World {
+    /// Runs until a condition holds, while the messages to member 5 share a link of 200 kB/s.
+    #[track_caller]
+    fn run_on_slow_link(&mut self, expected: &str, holds: impl Fn(&World) -> bool) {
+        let deadline = self.cluster.now + Duration::from_secs(60);
+        let (mut newest, mut busy_until) = (None, self.cluster.now);
+        while !holds(self) {
+            assert!(self.cluster.now < deadline, "expected within a minute: {expected}");
+            for sent in self.cluster.network.iter_mut().filter(|sent| sent.to == NodeId(5)) {
+                if newest < Some(sent.id) {
+                    let bytes = match &sent.message {
+                        Message::Forward { envelopes, .. } => envelopes.iter().map(|it| it.len()).sum(),
+                        _ => 0,
+                    };
+                    busy_until = busy_until.max(sent.arrives) + Duration::from_micros(5 * bytes as u64);
+                    (newest, sent.arrives) = (Some(sent.id), busy_until);
+                }
+            }
+            self.cluster.advance();
+        }
+    }
+}
+
+// Guarantee (shards): Lists and copies finish on a link that is too slow for whole pages.
+#[test]
+fn pages_shrink_to_fit_a_slow_link() {
+    let mut world = World::divided(1, SPREAD, |_| ());
+    world.elect(4);
+    for key in 0..300 {
+        let Operation::Put(mut request) = put(format!("a{key}"), 0) else { unreachable!("it is a put") };
+        request.value = vec![0; 8_000].into();
+        world.change(4, Operation::Put(request));
+    }
+    assert_eq!(world.list(5, KeyRange::all()).kvs.len(), 300, "pages grow while the link is fast");
+
+    // The first lists fail, because the large pages are still on their way.
+    let is_listed = |_| {
+        let query = Query::Range(RangeRequest { range: KeyRange::all(), ..RangeRequest::default() });
+        let list = world.send(5, Command::Read { query, consistency: Consistency::Serializable });
+        let later = world.cluster.now + Duration::from_secs(20);
+        world.run_on_slow_link("time to pass", |world| world.cluster.now > later);
+        matches!(world.cluster.reply(list), Some(Reply::Read { answer: Ok(_), .. }))
+    };
+    assert!((0..3).any(is_listed));
+    assert_eq!(world.plan(MOVED), Reply::Completed);
+    world.run_on_slow_link("a copy", |world| *world.replica(5).held_keys() != SpanSet::default());
+    world.assert_replicas_agree();
+}
