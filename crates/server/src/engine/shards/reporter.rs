@@ -44,6 +44,8 @@ pub struct Reporter {
     lacked: SpanSet,
     /// The keys whose shards take no changes.
     unavailable: SpanSet,
+    /// Those of them whose absent replicas are being replaced.
+    repaired: SpanSet,
 }
 
 impl Reporter {
@@ -58,6 +60,7 @@ impl Reporter {
             held: replica.held_keys().clone(),
             lacked: SpanSet::default(),
             unavailable: SpanSet::default(),
+            repaired: SpanSet::default(),
         };
         shared.shards.set_may_be_divided(replica.is_divided());
         reporter.examine(replica, shared);
@@ -123,7 +126,7 @@ impl Reporter {
         let members = map.shards.iter().flat_map(|shard| shard.replicas.union(&shard.target));
         let mut in_touch: BTreeSet<_> = members.copied().collect();
         in_touch.retain(|member| replica.is_in_touch(*member));
-        let (mut lacked, mut unavailable, mut holds) = (Vec::new(), Vec::new(), 0);
+        let (mut lacked, mut unavailable, mut repaired, mut holds) = (Vec::new(), Vec::new(), Vec::new(), 0);
         for (span, shard) in map.iter() {
             let (keys, answering) = (|| describe(&span), shard.replicas.intersection(&in_touch).count());
             let lacks = shard.names(me) && !held.covers(&span);
@@ -148,6 +151,11 @@ impl Reporter {
                 (true, false) => tracing::info!("the shard {} takes changes again", keys()),
                 _ => {}
             }
+            let is_repaired = is_unavailable && answering > 0 && shard.target.is_subset(&in_touch);
+            if is_repaired && !self.repaired.covers(&span) {
+                tracing::info!("other members replace the absent replicas of the shard {}", keys());
+            }
+            repaired.extend(is_repaired.then(|| span.clone()));
             holds += u64::from(held.covers(&span));
             lacked.extend(lacks.then(|| span.clone()));
             unavailable.extend(is_unavailable.then_some(span));
@@ -157,6 +165,7 @@ impl Reporter {
         replicas("copying").set(signed(lacked.len() as u64));
         shared.metrics.shards_unavailable.set(signed(unavailable.len() as u64));
         (self.lacked, self.unavailable) = (lacked.into_iter().collect(), unavailable.into_iter().collect());
+        self.repaired = repaired.into_iter().collect();
         if self.held != *held {
             self.has_dropped |= !self.held.without(held).spans().is_empty();
             self.held.clone_from(held);
