@@ -42,7 +42,7 @@ pub struct Scale {
     /// The sizes of the clusters to compare with three members
     #[arg(long, value_delimiter = ',', default_value = "6,9", value_parser = clap::value_parser!(u8).range(4..=64))]
     members: Vec<u8>,
-    /// Concurrent requests at each member
+    /// Concurrent requests for each member
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u16).range(1..=1_024))]
     in_flight: u16,
     /// Number of rounds, in each of which all sizes are measured
@@ -112,8 +112,8 @@ impl Scale {
         println!(
             "{}\n\
              The times are a member's user and system time for one operation of the whole cluster.\n\
-             Every member, the leader too, has {in_flight} requests in flight over {CONNECTIONS_PER_MEMBER} \
-             connections, for at least {operations} operations.\n\
+             For each member there are {in_flight} requests in flight and {CONNECTIONS_PER_MEMBER} connections. \
+             Clients take them in turn, for at least {operations} operations.\n\
              There are {KEYS} keys, chosen evenly, with values of 256 bytes. `synod shard rebalance` has\n\
              placed the copies. A ratio compares the busiest members of one round. Each cell is the\n\
              median of {rounds} rounds.",
@@ -185,8 +185,9 @@ impl Scale {
         let members = server.cluster.members.len();
         let (in_flight, connections) =
             (usize::from(self.in_flight) * members, CONNECTIONS_PER_MEMBER * members);
-        let load =
-            format!("{workload} --no-fill --keys {KEYS} --in-flight {in_flight} --connections {connections}");
+        let load = format!(
+            "{workload} --round-robin --no-fill --keys {KEYS} --in-flight {in_flight} --connections {connections}"
+        );
         let before = server.cpu_seconds_of_each()?;
         let report = server.bench_report(&format!("{load} --seconds {SLICE_SECONDS}")).await?;
         ensure!(

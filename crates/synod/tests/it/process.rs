@@ -32,6 +32,8 @@ fn a_wrong_command_line_is_64() {
         "txn",
         "check",
         "bench list --history h.jsonl",
+        "bench put --round-robin --history h.jsonl",
+        "bench watch --round-robin",
         "check - --time-limit soon",
         "dev --nodes 0",
         // Empty standard input is neither a value nor a command.

@@ -55,6 +55,23 @@ fn bench_measures_with_both_kinds_of_clients_and_their_histories_are_linearizabl
 }
 
 #[test]
+fn bench_gives_all_endpoints_equal_shares_in_round_robin() {
+    let machine = Machine::new();
+    let _first = machine.serve("", "");
+    let second = serve("b", "http://127.0.0.1:$CLIENT2", "http://127.0.0.1:$PEER2", "");
+    let mut second = machine.start(&second);
+    second.wait_until_ready();
+    let endpoints = "--endpoints 127.0.0.1:$CLIENT,127.0.0.1:$CLIENT2";
+    machine.ok(&format!("synod bench put {endpoints} --round-robin --in-flight 2 --keep-keys --seconds 1"));
+    let puts = ["CLIENT", "CLIENT2"].map(|port| {
+        let metrics = machine.http(port, "GET /metrics", "");
+        let count = metrics.lines().find_map(|line| line.strip_prefix("etcd_mvcc_put_total "));
+        count.expect("the metric").parse::<u64>().expect("a number")
+    });
+    assert!(puts[0] > 0 && puts[0].abs_diff(puts[1]) <= 2, "{puts:?}");
+}
+
+#[test]
 fn a_snapshot_in_etcds_format_makes_a_member() {
     let machine = Machine::new();
     let _member = machine.serve("", "");

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use super::request_loop::{self, Caller};
 use super::run::{Measurement, Plan};
-use super::{plain, watch};
+use super::{plain, ring, watch};
 use crate::client::{self, Dialer, Options};
 use crate::commands::progress::show_while;
 use crate::failure::Failure;
@@ -28,6 +28,8 @@ pub struct Sending {
     pub connections: Option<u32>,
     /// Whether requests go through tonic.
     pub is_plain: bool,
+    /// Whether clients take the connections in turn.
+    pub is_round_robin: bool,
 }
 
 /// Connects and measures.
@@ -53,8 +55,16 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
         } else if sending.is_plain {
             return Ok(plain::run(tonic_client, &channels, clients(0, 1), &plan).await);
         }
+        let mut places = ring::places(if sending.is_round_robin { count } else { 0 }).into_iter();
         let loops = callers.into_iter().enumerate().map(|(number, caller)| {
-            request_loop::run(dialer.clone(), number, caller, clients(number, count), plan.clone())
+            request_loop::run(
+                dialer.clone(),
+                number,
+                caller,
+                clients(number, count),
+                plan.clone(),
+                places.next(),
+            )
         });
         Ok(Measurement::sum(loops.collect::<JoinSet<_>>().join_all().await))
     };

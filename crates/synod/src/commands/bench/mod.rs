@@ -10,6 +10,7 @@ mod measure;
 mod plain;
 mod report;
 mod request_loop;
+mod ring;
 mod run;
 mod watch;
 
@@ -58,6 +59,10 @@ pub struct Arguments {
     /// How requests are sent. Watchers always use the lean client
     #[arg(long, value_enum, default_value_t = ClientKind::Lean)]
     client: ClientKind,
+    /// Send each request of a client over the next connection, as etcd's Go client does. All
+    /// endpoints then get equal shares
+    #[arg(long, conflicts_with_all = ["history", "client"])]
+    round_robin: bool,
     /// Size of each value, in bytes
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     value_bytes: u32,
@@ -148,6 +153,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             arguments.name()
         )));
     }
+    if arguments.round_robin && workload == Workload::Watch {
+        return Err(Failure::usage("--round-robin does not work with the workload watch".to_owned()));
+    }
     let mut threads = match arguments.threads {
         1 => tokio::runtime::Builder::new_current_thread(),
         _ => tokio::runtime::Builder::new_multi_thread(),
@@ -162,7 +170,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         note!("Writing {} keys first", arguments.keys);
         runtime.block_on(fill(&options, &load))?;
     }
-    let sending = Sending { time, rate, connections, is_plain: arguments.client == ClientKind::Plain };
+    let (is_plain, is_round_robin) = (arguments.client == ClientKind::Plain, arguments.round_robin);
+    let sending = Sending { time, rate, connections, is_plain, is_round_robin };
     let mut measurement = runtime.block_on(measure(&options, &load, &sending))?;
     let prefix = &load.keys.prefix;
     if !arguments.keep_keys

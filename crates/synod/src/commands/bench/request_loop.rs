@@ -4,13 +4,13 @@
 //! client then sends its next request, and all requests leave in one write. So the load generator
 //! batches as the server does, to save CPU time. The clock is read once per batch.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use synod_grpc::{CallHead, Connection, Event, Messages, StreamId};
 use synod_load::{Call, Client};
 
+use super::ring::Place;
 use super::run::{Measurement, PAUSE_AFTER_ERROR, Plan};
 use crate::client::{ClientConnection, Dialer};
 use crate::failure::Failure;
@@ -51,17 +51,20 @@ impl Caller {
     }
 }
 
-/// Sends requests until the plan ends. Reconnects when the connection is lost.
+/// Sends requests until the plan ends. Reconnects when the connection is lost. With a place in a
+/// ring, it passes each client on after an answer.
 pub async fn run(
     dialer: Dialer,
     number: usize,
     caller: Caller,
     clients: Vec<Client>,
     plan: Plan,
+    place: Option<Place<Vec<Client>>>,
 ) -> Measurement {
-    let mut requests = RequestLoop::new(clients, plan);
+    let mut requests = RequestLoop::new(clients, plan, place);
     let mut dialed = Ok::<_, Failure>(caller);
     loop {
+        requests.set_connected(dialed.is_ok());
         match dialed {
             Ok(mut caller) => match requests.run_over(&mut caller).await {
                 Ok(()) => break,
@@ -77,7 +80,8 @@ pub async fn run(
         }
         dialed = Caller::dial(&dialer, number).await;
     }
-    let histories = requests.clients.into_iter().filter_map(Client::into_history).collect();
+    let waiting = requests.ready.into_iter().chain(requests.later.into_values()).map(|(client, _)| client);
+    let histories = waiting.chain(requests.finished).filter_map(Client::into_history).collect();
     Measurement { histories, ..requests.measurement }
 }
 
@@ -104,70 +108,87 @@ pub fn call_end(event: &Event, http: &mut Connection) -> Option<Result<(), Strin
 
 struct RequestLoop {
     plan: Plan,
-    clients: Vec<Client>,
+    place: Option<Place<Vec<Client>>>,
     in_flight: BTreeMap<StreamId, InFlight>,
     /// Clients that may send a request now, with its intended time.
-    ready: VecDeque<(usize, Instant)>,
-    /// Clients that wait: until when, and the intended time of the next request.
-    later: BinaryHeap<Reverse<(Instant, usize, Instant)>>,
+    ready: VecDeque<(Client, Instant)>,
+    /// Clients that wait, by the end of the wait and a serial number.
+    later: BTreeMap<(Instant, u64), (Client, Instant)>,
+    waits: u64,
+    finished: Vec<Client>,
     measurement: Measurement,
 }
 
 struct InFlight {
-    client: usize,
+    client: Client,
     intended: Instant,
     messages: Messages,
 }
 
 impl RequestLoop {
-    fn new(clients: Vec<Client>, plan: Plan) -> Self {
-        let now = Instant::now();
+    fn new(clients: Vec<Client>, plan: Plan, place: Option<Place<Vec<Client>>>) -> Self {
         let mut requests = RequestLoop {
             plan,
+            place,
             in_flight: BTreeMap::new(),
             ready: VecDeque::new(),
-            later: BinaryHeap::new(),
+            later: BTreeMap::new(),
+            waits: 0,
+            finished: Vec::new(),
             measurement: Measurement::new(),
-            clients,
         };
-        for client in 0..requests.clients.len() {
-            requests.plan_next(client, now);
-        }
+        requests.plan_next(clients, Instant::now());
         requests
     }
 
     async fn run_over(&mut self, caller: &mut Caller) -> std::io::Result<()> {
         loop {
             let now = Instant::now();
-            while let Some(Reverse((at, client, intended))) = self.later.peek().copied()
-                && at <= now
-            {
-                self.later.pop();
-                self.ready.push_back((client, intended));
+            while let Some(first) = self.later.first_entry().filter(|first| first.key().0 <= now) {
+                self.ready.push_back(first.remove());
             }
-            while let Some((client, intended)) = self.ready.pop_front() {
+            while let Some((mut client, intended)) = self.ready.pop_front() {
                 if now >= self.plan.until || intended >= self.plan.until {
+                    self.finished.push(client);
                     continue;
                 }
-                let next = caller.connection.http().may_open().then(|| self.clients[client].next_call());
+                let next = caller.connection.http().may_open().then(|| client.next_call());
                 let Some(stream) = next.and_then(|call| caller.send(&call)) else {
                     self.ready.push_front((client, intended));
                     break;
                 };
                 self.in_flight.insert(stream, InFlight { client, intended, messages: Messages::default() });
             }
-            if self.in_flight.is_empty() && self.later.is_empty() && self.ready.is_empty() {
-                return Ok(());
+            let due = self.later.first_key_value().map(|((at, _), _)| *at);
+            match self.place.as_mut().filter(|_| now < self.plan.until) {
+                Some(place) => tokio::select! {
+                    biased;
+                    turned = caller.connection.turn(due.or(Some(self.plan.until))) => turned?,
+                    Some(clients) = place.arrivals.recv() => self.plan_next(clients, Instant::now()),
+                },
+                None if self.in_flight.is_empty() && due.is_none() && self.ready.is_empty() => return Ok(()),
+                None => caller.connection.turn(due).await?,
             }
-            caller.connection.turn(self.later.peek().map(|Reverse((at, ..))| *at)).await?;
             self.take(&mut caller.connection);
+        }
+    }
+
+    /// A connection that is down gives its clients to the rest of the ring.
+    fn set_connected(&mut self, is_connected: bool) {
+        let Some(place) = &mut self.place else { return };
+        place.set_connected(is_connected);
+        if !is_connected {
+            let waiting = self.ready.drain(..).chain(std::mem::take(&mut self.later).into_values());
+            let arrived = std::iter::from_fn(|| place.arrivals.try_recv().ok()).flatten();
+            let clients = waiting.map(|(client, _)| client).chain(arrived).collect();
+            place.pass_on(clients);
         }
     }
 
     /// Handles the received events.
     fn take(&mut self, connection: &mut ClientConnection) {
         let now = Instant::now();
-        let mut answers = 0;
+        let mut answered = Vec::new();
         while let Some(event) = connection.next_event() {
             let stream = match &event {
                 Event::Data { stream, data, .. } => {
@@ -188,17 +209,19 @@ impl RequestLoop {
                 Ok(None) => Err("the answer has no message".to_owned()),
                 Err(error) => Err(error.to_string()),
             });
-            let client = &mut self.clients[call.client];
-            match answer.and_then(|message| client.complete(Some(message))) {
+            match answer.and_then(|message| call.client.complete(Some(message))) {
                 Ok(()) => {
                     self.measurement.answered(now.saturating_duration_since(call.intended));
-                    answers += 1;
-                    self.plan_next(call.client, now);
+                    answered.push(call.client);
                 }
                 Err(reason) => self.failed(call.client, &reason, now),
             }
         }
-        self.plan.count(answers);
+        self.plan.count(answered.len() as u64);
+        match &self.place {
+            Some(place) if !answered.is_empty() => place.pass_on(answered),
+            _ => self.plan_next(answered, now),
+        }
     }
 
     /// Fails all requests in flight.
@@ -209,20 +232,27 @@ impl RequestLoop {
         }
     }
 
-    fn failed(&mut self, client: usize, reason: &str, now: Instant) {
+    fn failed(&mut self, mut client: Client, reason: &str, now: Instant) {
         // For an answer that could not be parsed the client has recorded the failure already.
-        let _ = self.clients[client].complete(None);
+        let _ = client.complete(None);
         self.measurement.failed(reason);
         let intended = self.plan.next_start(now + PAUSE_AFTER_ERROR);
-        self.later.push(Reverse((intended.max(now + PAUSE_AFTER_ERROR), client, intended)));
+        self.wait(client, intended.max(now + PAUSE_AFTER_ERROR), intended);
     }
 
-    fn plan_next(&mut self, client: usize, now: Instant) {
-        let intended = self.plan.next_start(now);
-        if intended <= now {
-            self.ready.push_back((client, intended));
-        } else {
-            self.later.push(Reverse((intended.min(self.plan.until), client, intended)));
+    fn plan_next(&mut self, clients: Vec<Client>, now: Instant) {
+        for client in clients {
+            let intended = self.plan.next_start(now);
+            if intended <= now {
+                self.ready.push_back((client, intended));
+            } else {
+                self.wait(client, intended.min(self.plan.until), intended);
+            }
         }
+    }
+
+    fn wait(&mut self, client: Client, until: Instant, intended: Instant) {
+        self.waits += 1;
+        self.later.insert((until, self.waits), (client, intended));
     }
 }

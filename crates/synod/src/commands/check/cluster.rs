@@ -95,7 +95,13 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
                 Size::L => (8_000, 500),
                 Size::Xl => (15_000, 1_000),
             };
-            let sending = Sending { time: PERF_TIME, rate: Some(rate), connections: None, is_plain: false };
+            let sending = Sending {
+                time: PERF_TIME,
+                rate: Some(rate),
+                connections: None,
+                is_plain: false,
+                is_round_robin: false,
+            };
             let measured = block_on(async {
                 demand_no_keys(&client, prefix).await?;
                 let measured = bench::measure(&options, &writes(prefix, PERF_KEYS, clients), &sending).await;

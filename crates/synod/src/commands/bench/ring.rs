@@ -1,0 +1,56 @@
+//! `--round-robin`: after each answer a client moves on to the next connection.
+//!
+//! A client that stays with one connection sends more requests to a member that answers sooner,
+//! such as the leader. etcd's Go client takes its endpoints in turn, which loads them evenly.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+/// A connection's place in the ring. The number of clients bounds the queues.
+pub struct Place<T> {
+    number: usize,
+    all: Arc<[(UnboundedSender<T>, AtomicBool)]>,
+    pub arrivals: UnboundedReceiver<T>,
+}
+
+/// The places of a ring of `count` connections.
+pub fn places<T>(count: usize) -> Vec<Place<T>> {
+    let (senders, receivers): (Vec<_>, Vec<_>) = (0..count).map(|_| unbounded_channel()).unzip();
+    let all: Arc<[_]> = senders.into_iter().map(|sender| (sender, AtomicBool::new(true))).collect();
+    let place = |(number, arrivals)| Place { number, all: Arc::clone(&all), arrivals };
+    receivers.into_iter().enumerate().map(place).collect()
+}
+
+impl<T> Place<T> {
+    /// The ring skips a place while its connection is down.
+    pub fn set_connected(&self, is_connected: bool) {
+        self.all[self.number].1.store(is_connected, Ordering::Relaxed);
+    }
+
+    /// Hands clients to the next place with a connection, or else to this one.
+    pub fn pass_on(&self, clients: T) {
+        let mut following = (1..self.all.len()).map(|step| &self.all[(self.number + step) % self.all.len()]);
+        let next = following.find(|(_, is_connected)| is_connected.load(Ordering::Relaxed));
+        // A place is gone only after the end of the run.
+        let _ = next.unwrap_or(&self.all[self.number]).0.send(clients);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_go_to_the_next_place_with_a_connection() {
+        let mut places = places(3);
+        places[2].pass_on("wraps");
+        places[1].set_connected(false);
+        places[0].pass_on("skips");
+        places[2].set_connected(false);
+        places[0].pass_on("stays");
+        let mut arrived = |number: usize| places[number].arrivals.try_recv().ok();
+        assert_eq!([0, 0, 1, 2].map(&mut arrived), [Some("wraps"), Some("stays"), None, Some("skips")]);
+    }
+}
