@@ -15,11 +15,12 @@ use crate::supervisor::probe;
 pub const REFUSAL_MAX: Duration = Duration::from_secs(40);
 
 /// Why a member refuses to start, in the words of Synod and of etcd.
-pub const LOST_ITS_DATA: [&str; 4] = [
+pub const LOST_ITS_DATA: [&str; 5] = [
     "another data directory",
     "has already been bootstrapped",
     // Its first flags do not fit any more, since it has moved.
     "make them equal",
+    "no member at this member's peer URLs",
     // The others have moved, too, so that its flags reach no member.
     "none of the other members in --initial-cluster answers",
 ];
