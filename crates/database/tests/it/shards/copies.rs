@@ -289,7 +289,8 @@ impl World {
     }
 }
 
-// Guarantee (shards): Lists and copies finish on a link that is too slow for whole pages.
+// Guarantee (shards): After a link has become too slow for whole pages, the first lists may fail.
+// Later lists and copies finish.
 #[test]
 fn pages_shrink_to_fit_a_slow_link() {
     let mut world = World::divided(1, SPREAD, |_| ());
@@ -299,7 +300,8 @@ fn pages_shrink_to_fit_a_slow_link() {
         request.value = vec![0; 8_000].into();
         world.change(4, Operation::Put(request));
     }
-    assert_eq!(world.list(5, KeyRange::all()).kvs.len(), 300, "pages grow while the link is fast");
+    // The pages grow while the link is fast.
+    assert_eq!(world.list(5, KeyRange::all()).kvs.len(), 300);
 
     // The first lists fail, because the large pages are still on their way.
     let is_listed = |_| {
