@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -32,15 +33,25 @@ export function folder() {
   return path;
 }
 
-/** The first of `count` consecutive free ports, below those of outgoing connections. */
+/**
+ * The first of `count` consecutive free ports, below those of outgoing connections. Their blocks
+ * stay claimed while this process runs, as in `crates/testing`.
+ */
 export async function freePorts(count) {
+  const BLOCK = 20;
+  const claim = (port) => new Promise((resolve) => {
+    const socket = createSocket("udp4").on("error", () => (socket.close(), resolve(false)));
+    socket.bind(port, "127.0.0.1", () => (socket.unref(), resolve(true)));
+  });
   const isFree = (port) => new Promise((resolve) => {
     const server = createServer().on("error", () => resolve(false));
     server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
   });
+  const all = async (ports, check) => (await Promise.all(ports.map(check))).every(Boolean);
   for (;;) {
-    const first = 15_000 + Math.floor(Math.random() * 16_000);
-    if ((await Promise.all(Array.from({ length: count }, (_, i) => isFree(first + i)))).every(Boolean)) return first;
+    const first = 15_000 + BLOCK * Math.floor(Math.random() * (16_000 / BLOCK));
+    const ports = Array.from({ length: count }, (_, i) => first + i);
+    if ((await all(ports.filter((port) => port % BLOCK === 0), claim)) && (await all(ports, isFree))) return first;
   }
 }
 

@@ -16,8 +16,7 @@ fn client(endpoints: &[&str], command_timeout: Duration) -> Client {
 
 /// A port that nobody listens on.
 fn dead_endpoint() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("an address").to_string()
+    format!("127.0.0.1:{}", synod_testing::free_ports(1).expect("a free port")[0])
 }
 
 async fn read(client: &Client) -> Result<(), Failure> {

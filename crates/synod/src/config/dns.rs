@@ -164,7 +164,9 @@ mod tests {
 
     #[test]
     fn what_does_not_fit_into_a_datagram_is_asked_for_by_tcp() {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        // An odd port is not used to claim a block, so it is free for UDP too.
+        let port = synod_testing::free_ports(2).expect("ports")[1];
+        let listener = TcpListener::bind(("127.0.0.1", port)).expect("a port");
         let address = listener.local_addr().expect("an address");
         let socket = UdpSocket::bind(address).expect("the same port");
         thread::spawn(move || {

@@ -149,6 +149,12 @@ pub fn config(member: u64) -> Config {
     Config::new(CLUSTER, member, loopback())
 }
 
+/// For a node whose port nobody else may get after its end.
+pub fn config_with_own_port(member: u64) -> Config {
+    let port = synod_testing::free_ports(1).unwrap()[0];
+    Config::new(CLUSTER, member, vec![([127, 0, 0, 1], port).into()])
+}
+
 pub fn peer(id: u64, address: SocketAddr) -> PeerAddresses {
     PeerAddresses { id, addresses: vec![address.into()] }
 }

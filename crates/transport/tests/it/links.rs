@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::time::Duration;
 
-use crate::common::{Node, cluster, config, loopback, peer, runtime, until};
+use crate::common::{Node, cluster, config, config_with_own_port, loopback, peer, runtime, until};
 use bytes::Bytes;
 use synod_transport::{Credit, Introduction, NotSent, Payload, Timeouts, ask_introduction};
 
@@ -62,7 +62,7 @@ fn a_hundred_thousand_frames_arrive_in_order_both_ways() {
 #[test]
 fn a_peer_that_restarts_is_reported_down_at_once_and_linked_again() {
     let runtime = runtime();
-    let mut nodes = cluster(&runtime, vec![config(1), config(2), config(3)]);
+    let mut nodes = cluster(&runtime, vec![config(1), config_with_own_port(2), config(3)]);
     let old = nodes.remove(&2).unwrap();
     let address = old.address;
     runtime.block_on(old.transport.shutdown());
@@ -189,7 +189,7 @@ fn a_peer_that_answers_no_ping_is_reported_down() {
 #[test]
 fn shutdown_closes_the_port_and_silences() {
     let runtime = runtime();
-    let mut nodes = cluster(&runtime, vec![config(1), config(2)]);
+    let mut nodes = cluster(&runtime, vec![config_with_own_port(1), config(2)]);
     let one = nodes.remove(&1).unwrap();
     let (inbox, address) = (one.inbox, one.address);
     runtime.block_on(one.transport.shutdown());
