@@ -17,7 +17,7 @@ use crate::auth::Caller;
 use crate::codec::{Codec, record, variants};
 use crate::decided::Decided;
 use crate::replica::are_quick;
-use crate::shard_map::ShardChange;
+use crate::shard_map::{Holders, ShardChange};
 use crate::{Consistency, Done, GroupId, Job, Message, Query};
 
 /// The group id of this traffic. In a [`Job::Read`] it marks a serializable read.
@@ -121,6 +121,10 @@ pub(crate) struct Status {
     pub starts: Vec<Bytes>,
     /// The shards that take no changes, with their replicas that are in touch and all of them.
     pub unavailable: Vec<(Span, (u8, u8))>,
+    /// The holders of the shards, without repetitions.
+    pub holders: Vec<Holders>,
+    /// Whether the members' reports confirm the complete replicas among them.
+    pub are_holders_confirmed: bool,
     /// A known bug: the leader takes decisions unchecked.
     pub skips_validation: bool,
     /// A known bug: the leader's check of decisions ignores changes of users.
@@ -150,6 +154,8 @@ record!(Status {
     log_bytes_max,
     starts,
     unavailable,
+    holders,
+    are_holders_confirmed,
     skips_validation,
     ignores_users
 });

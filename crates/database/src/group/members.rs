@@ -87,7 +87,8 @@ impl Group {
     /// Proposes the changes whose members have answered or were waited for long enough.
     pub(super) fn conclude_inquiries(&mut self, cx: &Context<'_>, fx: &Fx<'_, '_>) {
         for inquiry in std::mem::take(&mut self.inquiries) {
-            let Some(observed) = self.observe(cx, &inquiry) else {
+            let observed = self.observe(cx, &inquiry);
+            let Some(observed) = observed.filter(|it| self.is_map_ready_for(&inquiry.action, it)) else {
                 self.inquiries.push(inquiry);
                 continue;
             };

@@ -6,7 +6,7 @@
 //! - [`members`]: the configuration of consensus follows the replicated list of members;
 //! - [`votes`]: observers get the votes of silent members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
-//! - [`routing`], [`validation`] and [`truncation`]: the work for a divided keyspace;
+//! - [`routing`], [`validation`], [`removals`] and [`truncation`]: the work for a divided keyspace;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
 //!
 //! The number of pending requests is limited ([`GroupConfig`]); further ones are refused at once.
@@ -20,6 +20,7 @@ mod leases;
 mod members;
 mod proposals;
 mod reads;
+mod removals;
 mod routing;
 mod scope;
 mod timers;

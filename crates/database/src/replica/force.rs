@@ -19,7 +19,7 @@ use crate::codec::{Codec, record};
 use crate::proposal::{Change, Envelope};
 use crate::session::INTERNAL;
 use crate::shard_map::{Shard, ShardMap, SpanSet};
-use crate::{ListedMember, MembershipAction, MembershipChange, Observed, Write};
+use crate::{Level, ListedMember, MemberList, MembershipAction, MembershipChange, Observed, Write};
 
 /// The state of a member of a divided keyspace that runs without a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,14 +132,22 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    /// The shard map after further entries.
+    /// The shard map after further entries. A change that does not fit has no effect here, as when
+    /// it is applied.
     fn map_after(&self, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
-        let mut map = self.shard_map().clone();
-        for entry in entries {
-            if let Some(Change::Auth(_, AuthChange::Shards(change))) = Envelope::of(entry).map(|it| it.change)
-            {
-                // A change that does not fit has no effect when it is applied, either.
-                _ = map.change(entry.index, change, members);
+        let (mut map, mut list) = (self.shard_map().clone(), self.list.clone());
+        for (index, envelope) in entries.iter().filter_map(|it| Some((it.index, Envelope::of(it)?))) {
+            match envelope.change.without_caller() {
+                Change::Auth(_, AuthChange::Shards(change)) => _ = map.change(index, change, members),
+                // A member that is about to be removed gives its shards up, although it still runs.
+                Change::Membership(change) if map.is_divided() && map.check(&change.action).is_ok() => {
+                    let has_started = |id| self.members.contains_key(&id);
+                    let after = MemberList::changed(list.as_ref(), index, change, Level::SHARDS, has_started);
+                    if let Ok(after) = after {
+                        map.follow_members(index, list.insert(after));
+                    }
+                }
+                _ => {}
             }
         }
         map

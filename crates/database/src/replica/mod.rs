@@ -471,6 +471,8 @@ impl<K: Kv> Replica<K> {
         }
         if self.is_divided() {
             self.sort_watches(batch.published);
+            // A leader judges removals by the map that it has when the entry is applied.
+            self.report_status(out);
             for (origin, boot, sequence) in batch.denied {
                 out.done(ToNode::Denied { origin, boot, sequence }.into_done());
             }

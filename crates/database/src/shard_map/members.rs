@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_machine::NodeId;
 use synod_protocols::consensus::raft::Index;
 
-use super::{Plan, Shard, ShardError, ShardMap};
-use crate::MemberList;
+use super::{Holders, Plan, ShardError, ShardMap};
+use crate::{MemberList, MembershipAction};
 
 impl ShardMap {
     /// Checks that no keys would be lost with a member.
@@ -14,11 +14,19 @@ impl ShardMap {
     /// # Errors
     /// When no other replica of some shard is known to have all that has left the log.
     pub fn check_removal(&self, member: NodeId) -> Result<(), ShardError> {
-        let needs = |shard: &Shard| {
-            shard.replicas.contains(&member) && shard.complete.iter().all(|other| *other == member)
-        };
-        let needed = self.shards.iter().position(needs);
+        let needed = self.shards.iter().position(|shard| is_last(member, &shard.replicas, &shard.complete));
         needed.map_or(Ok(()), |rank| Err(ShardError::OnlyReplica { shard: rank as u16 + 1 }))
+    }
+
+    /// The same for any change of the members.
+    pub(crate) fn check(&self, action: &MembershipAction) -> Result<(), ShardError> {
+        if let MembershipAction::Remove(member) = action { self.check_removal(*member) } else { Ok(()) }
+    }
+
+    /// The holders of the shards, without repetitions.
+    pub(crate) fn holders(&self) -> Vec<Holders> {
+        let distinct: BTreeSet<_> = self.shards.iter().map(|it| (&it.replicas, &it.complete)).collect();
+        distinct.into_iter().map(|it| Holders { replicas: it.0.clone(), complete: it.1.clone() }).collect()
     }
 
     /// Takes former members out of the map, and names further members for the shards that have too
@@ -82,4 +90,15 @@ impl ShardMap {
             }
         }
     }
+}
+
+impl Holders {
+    /// Whether [`ShardMap::check_removal`] keeps a member for a shard with these holders.
+    pub fn depend_on(&self, member: NodeId) -> bool {
+        is_last(member, &self.replicas, &self.complete)
+    }
+}
+
+fn is_last(member: NodeId, replicas: &BTreeSet<NodeId>, complete: &BTreeSet<NodeId>) -> bool {
+    replicas.contains(&member) && complete.iter().all(|other| *other == member)
 }

@@ -31,6 +31,7 @@ pub(crate) use comparison::META_COMPARISON;
 pub use comparison::ShardComparison;
 pub use division::{Division, KeySample};
 pub use plan::Plan;
+pub(crate) use settlement::Holders;
 pub use settlement::{CopyProgress, Report, Settlement};
 pub use spans::SpanSet;
 pub use synod_storage::mvcc::KEY_BYTES_MAX;
@@ -52,7 +53,8 @@ pub struct Shard {
     pub replicas: BTreeSet<NodeId>,
     /// The members that shall hold it.
     pub target: BTreeSet<NodeId>,
-    /// The replicas that are known to have on disk all that has left the log.
+    /// The replicas that are known to have on disk all that has left the log. One that is silent or
+    /// corrupt leaves this set, because its disk may be gone.
     pub complete: BTreeSet<NodeId>,
 }
 
@@ -123,7 +125,7 @@ pub enum ShardError {
     DifferentReplicas,
     /// A member cannot be removed.
     #[error(
-        "no other member is known to have all keys of shard {shard}; move it with `synod shard move` first"
+        "no other member is known to have all keys of shard {shard} and to be running; start its other replicas, or move it with `synod shard move` first"
     )]
     OnlyReplica {
         /// The number of the shard, from 1.

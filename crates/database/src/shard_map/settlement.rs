@@ -65,8 +65,8 @@ pub struct Settlement {
 /// The fields of a [`Shard`] that the leader changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Holders {
-    replicas: BTreeSet<NodeId>,
-    complete: BTreeSet<NodeId>,
+    pub replicas: BTreeSet<NodeId>,
+    pub complete: BTreeSet<NodeId>,
 }
 
 /// For the members that hold a shard on disk, the last entry that they have there.
@@ -114,21 +114,34 @@ impl ShardMap {
                 Some(ShardFlaw::LogForgetsWhatFormerReplicaHad) => reached_by(most, of_all),
                 _ => reached_by(most, of_replicas),
             });
-            shards.push((shard, replicas, persisted));
+            shards.push((span, shard, replicas, persisted));
         }
         // A settlement is an entry itself, and must not be the only reason for the next one.
         let advances = truncation > self.truncation.next();
         let truncation = if advances { truncation } else { self.truncation };
-        let changed = (0..).zip(shards).filter_map(|(rank, (shard, replicas, persisted))| {
-            let is_complete = |member: &NodeId| {
-                persisted.get(member) >= Some(&truncation) || (!advances && shard.complete.contains(member))
+        let changed = (0..).zip(shards).filter_map(|(rank, (span, shard, replicas, persisted))| {
+            let trusts_absent = flaw == Some(ShardFlaw::AbsentReplicasCount);
+            let stays = |member: &NodeId| {
+                shard.complete.contains(member) && (trusts_absent || self.confirms(reports, *member, &span))
             };
+            let is_complete =
+                |member: &NodeId| persisted.get(member) >= Some(&truncation) || (!advances && stays(member));
             let complete = replicas.iter().copied().filter(is_complete).collect();
             ((&replicas, &complete) != (&shard.replicas, &shard.complete))
                 .then_some((rank, Holders { replicas, complete }))
         });
         let shards: BTreeMap<u32, Holders> = changed.collect();
         (advances || !shards.is_empty()).then_some(Settlement { after: self.version, shards, truncation })
+    }
+
+    /// Whether the reports confirm all replicas that this map has as complete.
+    pub(crate) fn is_confirmed_by(&self, reports: &BTreeMap<NodeId, &Report>) -> bool {
+        self.iter().all(|(span, shard)| shard.complete.iter().all(|id| self.confirms(reports, *id, &span)))
+    }
+
+    /// Whether a member reports that it has a span on disk up to the truncation point.
+    fn confirms(&self, reports: &BTreeMap<NodeId, &Report>, member: NodeId, span: &Span) -> bool {
+        reports.get(&member).and_then(|report| report.persisted_for(span)) >= Some(self.truncation)
     }
 
     pub(super) fn settle(&mut self, settlement: Settlement) -> Result<(), ShardError> {

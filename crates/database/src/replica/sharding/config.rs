@@ -89,4 +89,6 @@ pub enum ShardFlaw {
     SharedStateLacksSessions,
     /// A watch over several shards gets its events up to the revision of the fastest one.
     WatchFollowsFastestPart,
+    /// A member is removed on the word of replicas that have been silent since.
+    AbsentReplicasCount,
 }

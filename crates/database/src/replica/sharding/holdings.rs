@@ -178,9 +178,11 @@ impl<K: Kv> Replica<K> {
         self.store.set_meta(META_UNHELD, Some((partial.clone(), dropped.clone()).to_bytes()));
     }
 
-    /// Whether [`Replica::clear_step`] has something to do now.
+    /// Whether [`Replica::clear_step`] has something to do now. A removed member leaves its keys on
+    /// the disk: whether they are needed any more is the operator's decision.
     pub(in crate::replica) fn may_clear(&self) -> bool {
-        self.is_clearing() && self.persisting.is_none()
+        let is_removed = || self.list.as_ref().is_some_and(|list| list.is_former(self.config.me));
+        self.is_clearing() && self.persisting.is_none() && !is_removed()
     }
 
     /// Removes some dropped keys. Like the sweep, it waits for the engine now and then.

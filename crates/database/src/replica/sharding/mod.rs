@@ -42,7 +42,7 @@ use crate::auth::AuthError;
 use crate::codec::{Codec, decode_stored};
 use crate::routing::{Status, ToReplica};
 use crate::shard_map::{META_SHARDS, ShardChange, ShardMap};
-use crate::{MembershipAction, MembershipChange, Node, Reply};
+use crate::{MembershipChange, Node, Reply};
 
 pub use config::{ShardFlaw, ShardingConfig};
 pub use holdings::held_keys_of;
@@ -115,9 +115,7 @@ impl<K: Kv> Replica<K> {
 
     /// Changes the members, and the shards with them. A removal that could lose keys is refused.
     pub(super) fn change_members(&mut self, index: Index, change: MembershipChange) -> Reply {
-        if let MembershipAction::Remove(member) = change.action
-            && let Err(error) = self.sharding.map.check_removal(member)
-        {
+        if let Err(error) = self.sharding.map.check(&change.action) {
             return Reply::Denied(AuthError::Shards(error));
         }
         let changed = self.change_list(index, change);

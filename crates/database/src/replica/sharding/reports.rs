@@ -117,9 +117,7 @@ impl<K: Kv> Replica<K> {
             peers.into_iter().for_each(|peer| self.send(peer, ShardMessage::Report(own.clone())));
         }
         if self.sharding.leader == Some(me) && self.sharding.reports.settles_at <= now {
-            let peers = self.sharding.reports.peers.iter().filter(|(id, _)| self.is_in_touch(**id));
-            let reports = peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?)));
-            let reports = reports.chain([(me, &own)]).filter(|(id, _)| !self.is_corrupt(*id)).collect();
+            let reports = self.sound_reports(&own);
             let repair = is_log_large.then(|| self.repair()).flatten().map(ShardChange::Plan);
             let settle = || self.sharding.map.settlement(&reports, self.sharding.config.flaw);
             if let Some(change) = repair.or_else(|| settle().map(ShardChange::Settle)) {
@@ -129,13 +127,21 @@ impl<K: Kv> Replica<K> {
         }
     }
 
+    /// The reports of the members that are in touch and not corrupt, with this member's `own`.
+    fn sound_reports<'r>(&'r self, own: &'r Report) -> BTreeMap<NodeId, &'r Report> {
+        let peers = self.sharding.reports.peers.iter().filter(|(id, _)| self.is_in_touch(**id));
+        let reports = peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?)));
+        reports.chain([(self.config.me, own)]).filter(|(id, _)| !self.is_corrupt(*id)).collect()
+    }
+
     /// The plan that frees the log from replicas that are away. Otherwise it would reach its bound,
     /// and the changes of all shards would be refused.
     fn repair(&self) -> Option<Plan> {
         let is_learner =
             |id| self.list.as_ref().is_some_and(|list| list.members.get(&id).is_none_or(|it| it.is_learner));
-        let members = self.point.configuration.members();
-        self.sharding.map.repair(&members.filter(|id| self.is_in_touch(*id) && !is_learner(*id)).collect())
+        // A corrupt member gives no copies, and those that it takes do not count.
+        let is_present = |id: &NodeId| self.is_in_touch(*id) && !is_learner(*id) && !self.is_corrupt(*id);
+        self.sharding.map.repair(&self.point.configuration.members().filter(is_present).collect())
     }
 
     /// Sends this member's report at the next tick.
@@ -164,6 +170,9 @@ impl<K: Kv> Replica<K> {
             (in_touch <= shard.replicas.len() / 2)
                 .then_some((span, (in_touch as u8, shard.replicas.len() as u8)))
         });
+        let (persisted, persisted_held) = self.sharding.holdings.persisted.clone();
+        let own = Report { persisted, persisted_held, ..Report::default() };
+        let trusts_absent = self.sharding.has(ShardFlaw::AbsentReplicasCount);
         let status = Status {
             tick: self.sharding.config.tick,
             divided: map.divided.unwrap_or_default(),
@@ -171,6 +180,8 @@ impl<K: Kv> Replica<K> {
             log_bytes_max: self.sharding.config.log_bytes_max as u64,
             starts: map.shards.iter().map(|shard| shard.start.clone()).collect(),
             unavailable: unavailable.collect(),
+            holders: if trusts_absent { Vec::new() } else { map.holders() },
+            are_holders_confirmed: trusts_absent || map.is_confirmed_by(&self.sound_reports(&own)),
             skips_validation: self.sharding.has(ShardFlaw::DecisionUnchecked),
             ignores_users: self.sharding.has(ShardFlaw::DecisionKeepsPermission),
         };

@@ -82,3 +82,18 @@ fn a_replica_that_the_log_has_left_behind_does_not_count() {
     world.lose_all(&[2, 3, 5]);
     assert!(matches!(world.force(4), Err(ForceRefusal::ShardMissing { shard: 1, .. })));
 }
+
+#[test]
+fn a_replica_whose_removal_is_in_the_log_does_not_count() {
+    let mut world = World::started(3, &[("", &[1, 2, 3]), ("c", &[4, 5])]);
+    world.elect(1);
+    world.run(2_000);
+    let last = world.group(1).raft().last_index();
+    world.request_change(MembershipAction::Remove(NodeId(4)));
+    while world.group(1).raft().last_index() == last {
+        world.cluster.run(Duration::from_micros(100), |_| ());
+    }
+    world.cluster.isolate(NodeId(1));
+    world.lose_all(&[2, 3, 5]);
+    assert_eq!(world.force(1), Err(ForceRefusal::ShardMissing { shard: 2, replicas: [NodeId(5)].into() }));
+}

@@ -4,14 +4,19 @@ use super::*;
 
 impl World {
     fn change_members(&mut self, action: MembershipAction) -> Reply {
+        let id = self.request_change(action);
+        self.wait(id)
+    }
+
+    pub(super) fn request_change(&mut self, action: MembershipAction) -> RequestId {
         let founders = self.members.iter().map(|id| (*id, listed(id.0, false))).collect();
         let change = MembershipChange { founders, observed: Observed::default(), action };
         let leader = self.leader();
-        self.ask(leader, Command::Membership(change))
+        self.send(leader, Command::Membership(change))
     }
 
     /// Like [`World::divided`], with members that have published themselves.
-    fn started(seed: u64, shards: Shards) -> World {
+    pub(super) fn started(seed: u64, shards: Shards) -> World {
         let mut world = World::divided(seed, shards, |_| ());
         for member in world.up() {
             world.ask(member.0, Command::Publish(Attributes { member, ..Attributes::default() }));
@@ -87,6 +92,61 @@ fn the_only_complete_replica_is_not_removed() {
     assert_eq!(world.change_members(remove(3)), ACCEPTED);
     assert_eq!(world.lose(1), ACCEPTED);
     assert_eq!(world.change_members(remove(2)), refused(ShardError::OnlyReplica { shard: 1 }));
+}
+
+// Guarantee (shards): A member is not removed while the other replicas of one of its shards are
+// down, however lately they have failed.
+#[test]
+fn the_last_replica_that_runs_is_not_removed() {
+    for silent_for_millis in [0, 5_000] {
+        let mut world = World::started(5, &[("", &[1, 2, 3]), ("c", &[4, 5])]);
+        world.elect(1);
+        world.fill("d", 3);
+        world.run(2_000);
+        world.crash(5);
+        world.run(silent_for_millis);
+        let remove = || MembershipAction::Remove(NodeId(4));
+        assert_eq!(world.change_members(remove()), refused(ShardError::OnlyReplica { shard: 2 }));
+        world.start(5);
+        world.run(2_000);
+        assert_eq!(world.change_members(remove()), ACCEPTED);
+        world.run(100);
+        assert_eq!(world.stored_keys(4), 3, "a removed member leaves its keys on the disk");
+    }
+}
+
+#[test]
+fn two_removals_at_once_do_not_count_on_each_other() {
+    let mut world = World::started(6, &[("", &[1, 2]), ("c", &[3, 4, 5])]);
+    world.elect(1);
+    world.run(2_000);
+    for id in [1, 2] {
+        world
+            .cluster
+            .environment
+            .0
+            .get_mut(&NodeId(id))
+            .unwrap()
+            .get_mut(GROUP)
+            .unwrap()
+            .suspend_copies(true);
+    }
+    world.crash(5);
+    let requests = [3, 4].map(|id| world.request_change(MembershipAction::Remove(NodeId(id))));
+    let replies = requests.map(|id| world.wait(id));
+    assert_eq!(replies, [ACCEPTED, refused(ShardError::OnlyReplica { shard: 2 })]);
+}
+
+#[test]
+fn a_corrupt_replica_does_not_stand_in_for_a_removed_one() {
+    let mut world = World::started(7, &[("", &[1, 2, 3]), ("c", &[4, 5])]);
+    world.run(2_000);
+    let corrupt = Alarm { member: NodeId(5), kind: AlarmKind::Corrupt };
+    world.ask(1, Command::Member(MemberChange::Raise(corrupt)));
+    world.run(200);
+    let remove = |id| MembershipAction::Remove(NodeId(id));
+    assert_eq!(world.change_members(remove(4)), refused(ShardError::OnlyReplica { shard: 2 }));
+    assert_eq!(world.change_members(remove(5)), ACCEPTED);
 }
 
 #[test]

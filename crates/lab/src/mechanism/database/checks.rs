@@ -52,6 +52,7 @@ impl Database {
         if self.planner.is_some() && !self.driver.has_lost_data(node) {
             self.durability.note(view.replica(node).expect("a node that steps is up"));
         }
+        self.durability.removals.note(step);
         for effect in step.effects {
             match effect {
                 Effect::Work(Job::Apply { entries, .. }) => self.committed(node, now, entries)?,
@@ -138,6 +139,7 @@ impl Database {
         self.oracle
             .shard_map()
             .map_or(Ok(()), |map| self.durability.check(map, &|id| self.oracle.is_former(id)))?;
+        self.durability.removals.check(entries, &self.oracle)?;
         if self.pool.keeps_history {
             let changes = &self.oracle.history().changes[known..];
             changes.iter().for_each(|change| self.pool.windows.changed(change.clone()));

@@ -43,6 +43,7 @@
 //! - every answer is the one of that store, which evaluates conditions and permissions itself;
 //! - each member has exactly that store's versions of the shards that it holds;
 //! - the log forgets only entries that most replicas of each shard have on disk;
+//! - a member is removed only while each of its shards has another replica that runs;
 //! - when the faults are over, every shard has all its copies again, and every member can read and
 //!   write every key.
 //!

@@ -12,6 +12,7 @@ pub const DENSE_REVISIONS: &str = "revisions are dense and increasing";
 pub const UNIQUE_REVISIONS: &str = "no revision is used twice";
 pub const DECISIONS: &str = "shards decide as one store";
 pub const DURABLE_SHARDS: &str = "the log forgets only what most replicas have";
+pub const LAST_REPLICA: &str = "the last running replica is not removed";
 pub const PROGRESS: &str = "a node's state does not go back";
 pub const ADMISSION: &str = "only members that have lost data are refused";
 pub const VOTES: &str = "only an observer with the log gets a vote";
@@ -55,6 +56,8 @@ pub const PROPERTIES: &[Property] = properties![
     new(DECISIONS, "optimistic validation (Kung and Robinson 1981)"),
     /// An entry may leave the log only when most replicas of each shard have it on disk.
     new(DURABLE_SHARDS, "the shard map"),
+    /// Each shard of a removed member has another replica that has run since the request.
+    new(LAST_REPLICA, "the shard map"),
     /// After a restart, a node serves every entry that it had served before and had in its log.
     new(PROGRESS, "etcd API guarantees"),
     /// Peers admit every member that has all its data, however often it has crashed.

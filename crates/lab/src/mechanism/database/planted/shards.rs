@@ -1,13 +1,14 @@
 //! The known bugs of a divided keyspace, with the workloads and faults of their hunts.
 
 use synod_database::ShardFlaw;
-use synod_sim::{Delay, Plan};
+use synod_sim::{Delay, FaultKind, Plan};
 
 use super::Planted;
 use super::focus::{busy_readers, installing, isolated, ms, quiet, repeat_fault};
 use crate::mechanism::database::RunConfig;
 use crate::mechanism::database::properties::{
-    AUTHORIZATION, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LINEARIZABILITY, NO_LOST_WRITE, WATCHES,
+    AUTHORIZATION, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LAST_REPLICA, LINEARIZABILITY, NO_LOST_WRITE,
+    WATCHES,
 };
 use crate::mechanism::database::shards::Layout;
 
@@ -169,6 +170,22 @@ pub const BUGS: &[(ShardFlaw, Planted)] = &[
             breaks: &[WATCHES],
             setting: |setting| (setting.load.streams, setting.load.keys) = (4, 12),
             ..USUAL
+        },
+    ),
+    (
+        ShardFlaw::AbsentReplicasCount,
+        Planted {
+            name: "absent-replicas-count",
+            sentence: "A member is removed because other replicas had its shards when they were last heard.",
+            breaks: &[LAST_REPLICA],
+            space: |space| space.nodes = vec![7],
+            plan: |plan| {
+                // The operator of an even workload adds and removes members.
+                plan.workload &= !1;
+                divided(plan, 2);
+                repeat_fault(plan, ms(700), ms(1_000), FaultKind::Crash);
+            },
+            setting: |setting| setting.load.think = ms(200),
         },
     ),
 ];

@@ -11,6 +11,7 @@ use synod_storage::kv::{MemoryKv, MemorySnapshot, Span};
 use synod_storage::mvcc::{HistoryLimits, KeyRange, RangeRequest, View};
 
 use super::planner::is_full;
+use super::removals::Removals;
 use crate::mechanism::database::nodes::Nodes;
 use crate::mechanism::database::oracle::IN_MEMORY;
 use crate::mechanism::database::properties::DURABLE_SHARDS;
@@ -50,12 +51,14 @@ pub struct Durability {
     members: BTreeMap<NodeId, (Index, SpanSet)>,
     /// The map that was checked last.
     checked: ShardMap,
+    /// The check of removals.
+    pub removals: Removals,
 }
 
 impl Durability {
     /// The state of a cluster that begins with this map, before its members have started.
     pub fn after(map: ShardMap) -> Self {
-        Durability { members: BTreeMap::new(), checked: map }
+        Durability { checked: map, ..Durability::default() }
     }
 
     /// Notes the state of a member that has all its data.

@@ -5,11 +5,13 @@
 //! - [`workload`]: operations that are hard over several shards;
 //! - [`reads`]: compares every read with the oracle's store;
 //! - [`copies`]: compares the keys that a member holds with that store, and checks that the log
-//!   forgets nothing which too few replicas have.
+//!   forgets nothing which too few replicas have;
+//! - [`removals`]: checks that a removed member leaves each shard a replica that runs.
 
 pub mod copies;
 pub mod planner;
 pub mod reads;
+pub mod removals;
 pub mod workload;
 
 use std::time::Duration;
