@@ -3,8 +3,9 @@
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
-//! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails `/health`
-//! and `/readyz`, but not `/livez`: a restart does not repair it.
+//! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails `/health`,
+//! but not `/livez`: a restart does not repair it. Unlike in etcd it fails `/readyz` only on the
+//! members that refuse clients because of it, so that a load balancer keeps the others.
 
 use ::http::{Method, Response, StatusCode, Uri};
 use serde_json::json;
@@ -13,7 +14,7 @@ use tonic::Status;
 
 use super::plain::{self, Body, text};
 use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Edge, VERSION, errors};
-use crate::backend::{AlarmKind, Backend, Consistency};
+use crate::backend::{Alarm, AlarmKind, Backend, Consistency};
 use crate::metrics::{CONTENT_TYPE, Metrics};
 
 /// A check of `/livez` or `/readyz`.
@@ -52,7 +53,11 @@ impl Check {
         match self {
             Check::Progress => check_progress(edge),
             Check::DataCorruption => {
-                let corrupt = edge.backend.alarms().iter().any(|alarm| alarm.kind == AlarmKind::Corrupt);
+                // The alarm of member 0 binds all members.
+                let own = [0, edge.backend.identity().member_id];
+                let binds =
+                    |alarm: &Alarm| alarm.kind == AlarmKind::Corrupt && own.contains(&alarm.member_id);
+                let corrupt = edge.backend.alarms().iter().any(binds);
                 if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
             }
             Check::SerializableRead => read(edge, Consistency::Serializable).await,

@@ -93,7 +93,7 @@ async fn a_member_that_is_full_binds_all_until_it_has_room() {
 }
 
 // Guarantee (node): A member whose data differs from the majority's is detected and stops serving
-// clients.
+// clients. The other members stay ready.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     let mut cluster = Cluster::start(3).await;
@@ -129,6 +129,10 @@ async fn a_member_whose_keys_differ_is_found_and_answers_no_clients() {
     let mut kv = cluster.kv(right).await;
     soon(kv.put(put("c", "3"))).await.expect("the others go on");
     assert_eq!(value(&mut kv, "a").await.unwrap(), "1");
+    for (member, status) in [(wrong, 503), (right, 200)] {
+        let response = cluster.fetch(member, "/readyz").await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "member {member}: {response}");
+    }
 }
 
 // Guarantee (api): A put that would exceed the quota raises the alarm before it is rejected.
