@@ -520,7 +520,7 @@ pub struct Status {
     pub committed_index: u64,
     /// The last log index applied.
     pub applied_index: u64,
-    /// Bytes the store takes on disk.
+    /// The size of the store that the quota counts, in bytes.
     pub store_bytes: u64,
     /// Bytes of those that hold live data.
     pub store_bytes_in_use: u64,

@@ -186,10 +186,14 @@ metrics! {
     backend_commit_seconds: Histogram = "etcd_disk_backend_commit_duration_seconds" | "etcd_snap_fsync_duration_seconds" | "etcd_debugging_snap_save_total_duration_seconds", doubling(0.001, 14);
     /// Seconds of each commit that is not durable yet.
     apply_seconds: Histogram = "synod_server_apply_duration_seconds", doubling(0.0001, 16);
-    /// Bytes the store takes on disk.
+    /// Bytes of keys, history and leases that the quota counts.
     store_bytes: Gauge = "etcd_mvcc_db_total_size_in_bytes" | "etcd_debugging_mvcc_db_total_size_in_bytes";
-    /// Bytes of the store that hold live data.
+    /// The same, because the quota counts no dead data.
     store_bytes_in_use: Gauge = "etcd_mvcc_db_total_size_in_use_in_bytes";
+    /// Bytes the store takes on disk, with dead data and the changes that wait to be written.
+    engine_bytes: Gauge = "synod_store_disk_bytes";
+    /// Estimated bytes of those that a defragmentation would leave.
+    engine_live_bytes: Gauge = "synod_store_disk_live_bytes";
     /// Ranges read in this member's store, also by transactions and their comparisons.
     ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range";
     /// Puts applied to this member's store, also in transactions.

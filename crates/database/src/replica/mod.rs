@@ -58,6 +58,9 @@ const CATCH_UP_OUTPUTS_MAX: usize = 64;
 /// would produce changes faster than the engine writes them, and clients' changes would wait. If it
 /// waited more often, the engine would have to merge many small tables.
 const SWEEP_STEPS_MAX: u32 = 64;
+/// The steps that a sweep takes while the engine makes something durable. Under load it always
+/// does, and a sweep that only waited would let compacted history fill the quota.
+const SWEEP_STEPS_WHILE_PERSISTING: u32 = 16;
 /// A step that expands a range tombstone counts as this number of steps: it writes keys, and
 /// possibly their versions, while other steps only remove entries.
 const EXPANSION_STEPS: u32 = 8;
@@ -273,6 +276,11 @@ impl<K: Kv> Replica<K> {
         self.store.size_bytes()
     }
 
+    /// The size of the store that a quota counts, in bytes: see [`Store::quota_bytes`].
+    pub fn quota_bytes(&self) -> u64 {
+        self.store.quota_bytes()
+    }
+
     /// The number of watches that are behind.
     pub fn watches_behind(&self) -> usize {
         self.hub.behind()
@@ -332,16 +340,17 @@ impl<K: Kv> Replica<K> {
 
     /// Whether [`Replica::idle`] has something to do now.
     pub fn has_idle_work(&self) -> bool {
-        let may_sweep = self.compacting && self.persisting.is_none();
-        may_sweep
+        self.may_sweep()
             || self.may_clear()
+            || self.store.is_counting()
             || !self.awaiting_compaction.is_empty()
             || self.hub.wants_history()
             || self.has_fetches_to_continue()
     }
 
     /// Does work that can wait: feeds watches that are behind, removes compacted changes and
-    /// dropped shards, and checks what has become durable. Returns whether there is more to do.
+    /// dropped shards, counts the store's size, and checks what has become durable. Returns whether
+    /// there is more to do.
     pub fn idle(&mut self, out: &mut Output<Node>) -> bool {
         self.note_persisted(out);
         let mut more = self.is_divided() && self.continue_watches(out);
@@ -351,22 +360,23 @@ impl<K: Kv> Replica<K> {
             more |= self.hub.catch_up(&view, CATCH_UP_OUTPUTS_MAX, &mut outputs);
             reply_to_watches(outputs, out);
         }
-        if self.compacting && self.persisting.is_none() {
+        if self.may_sweep() {
             let had_tombstones = self.store.has_range_tombstones();
             let sweep = expect_engine(self.store.compact_step(self.config.compact_step_changes));
             self.compacting = sweep == Sweep::Unfinished;
             self.sweep_steps += if had_tombstones { EXPANSION_STEPS } else { 1 };
             // Watches may have waited for the events of a range tombstone.
             more |= had_tombstones && self.hub.wants_history();
-            if self.sweep_steps >= SWEEP_STEPS_MAX {
+            if self.sweep_steps >= SWEEP_STEPS_MAX && self.persisting.is_none() {
                 self.begin_persist(out);
             }
-            more |= self.compacting && self.persisting.is_none();
+            more |= self.may_sweep();
         }
         if self.may_clear() {
             self.clear_step(out);
             more |= self.may_clear();
         }
+        more |= expect_engine(self.store.count_step(self.config.compact_step_changes)) == Sweep::Unfinished;
         if !self.compacting {
             let sweepable = self.sweepable();
             for (id, _) in self.awaiting_compaction.extract_if(.., |(_, revision)| *revision <= sweepable) {
@@ -374,6 +384,10 @@ impl<K: Kv> Replica<K> {
             }
         }
         more
+    }
+
+    fn may_sweep(&self) -> bool {
+        self.compacting && (self.persisting.is_none() || self.sweep_steps < SWEEP_STEPS_WHILE_PERSISTING)
     }
 
     /// Answers a query from the current state.

@@ -5,16 +5,19 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use synod_database::Replica;
+use synod_database::proposal::Change;
 use synod_database::raft::{self, Payload};
+use synod_database::{Job, Replica, ReplicaConfig};
+use synod_machine::Output;
 
 use synod_storage::kv::{
     Batch, Direction, Entry, Kv, KvError, MemoryKv, MemorySnapshot, Reader, Space, Span, Staging,
 };
+use synod_storage::mvcc::Operation;
 
 use crate::common::*;
 
-/// An engine that can write beside its content only while there is room.
+/// An engine that can write beside its content, and complete a commit, only while there is room.
 struct SmallDisk(MemoryKv, Rc<Cell<bool>>);
 
 struct Staged(MemorySnapshot, Rc<Cell<bool>>);
@@ -66,7 +69,8 @@ impl Kv for SmallDisk {
     }
 
     fn begin_persist(&mut self) -> Result<u64, KvError> {
-        self.0.begin_persist()
+        // A sequence number that is never reached.
+        if self.1.get() { Ok(u64::MAX) } else { self.0.begin_persist() }
     }
 
     fn persisted(&mut self) -> Result<u64, KvError> {
@@ -84,6 +88,20 @@ impl Kv for SmallDisk {
     fn size_bytes(&self) -> u64 {
         self.0.size_bytes()
     }
+}
+
+/// Under load, one commit follows the other.
+#[test]
+fn compacted_history_leaves_the_quota_while_a_commit_is_pending() {
+    let config = ReplicaConfig { persist_entries: 1, ..config(ME, &[ME]) };
+    let mut replica = Replica::open(config, SmallDisk(MemoryKv::new(), Rc::new(Cell::new(true)))).unwrap();
+    let operations = [put("k", 0), put("k", 0), Operation::Compact { revision: 3 }];
+    let entries = (1..).zip(operations).map(|(index, it)| entry(index, ME, Change::Store(it))).collect();
+    work(&mut replica, Job::Apply { group: GROUP, boot: 1, entries });
+    let before = replica.quota_bytes();
+    while replica.idle(&mut Output::default()) {}
+    assert!(replica.is_persisting());
+    assert_eq!((before, replica.quota_bytes()), (68, 34));
 }
 
 #[test]

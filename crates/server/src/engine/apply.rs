@@ -144,6 +144,7 @@ impl Applier {
     /// to change the store; in a divided keyspace other work may apply entries as well.
     fn publish(&mut self, changes: bool, began: Instant) {
         let Some(replica) = self.replicas.get_mut(GroupId::default()) else { return };
+        self.shared.set_size_bytes(replica.quota_bytes());
         if !changes && !replica.is_divided() {
             return;
         }

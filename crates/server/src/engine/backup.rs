@@ -256,10 +256,10 @@ fn create(
     let configuration = raft::Configuration::of(config.listed().into_keys());
     let (restored, engine) = founding.finish_with_engine(configuration).map_err(StartError::Store)?;
     if divides && has_all_keys {
-        // The keys of the other members would count towards the quota.
+        // Most of the disk space belongs to the keys of the other members.
         engine.views().defragment()?;
     }
-    drop(engine);
+    notes.extend(super::quota::check_new_store(engine, config.quota_bytes).map_err(StartError::Store)?);
     complete(config, fresh, &restored)?;
     Ok(restored)
 }

@@ -57,6 +57,8 @@ pub fn defragment_offline(data_dir: &Path) -> Result<(), StartError> {
     let views = engine.views();
     let mut store = Store::open(engine)?;
     while store.compact_step(STEP_CHANGES)? == Sweep::Unfinished {}
+    while store.count_step(STEP_CHANGES)? == Sweep::Unfinished {}
+    store.flush()?;
     store.persist()?;
     views.defragment().map_err(unusable)
 }

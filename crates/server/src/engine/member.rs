@@ -159,6 +159,7 @@ impl Member {
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind));
         let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
+        shared.set_size_bytes(replica.quota_bytes());
         let reporter = Reporter::new(&replica, &shared, config.quota_bytes);
         shared.update_raft_status(|raft| raft.durable_records = records);
         shared.publish(replica.revision(), replica.compacted());

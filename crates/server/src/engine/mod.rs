@@ -68,6 +68,7 @@ mod membership_changes;
 mod outbox;
 pub(crate) mod peer_url;
 mod placeholder;
+mod quota;
 mod recorder;
 mod requests;
 mod restore_error;

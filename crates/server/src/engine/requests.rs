@@ -43,6 +43,8 @@ use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 
+/// The least size that the status reports.
+const EMPTY_STORE_BYTES: u64 = 4_096;
 /// The bytes that the quota charges for a put beside its key and value, as in etcd.
 const PUT_COST_BYTES: u64 = 256;
 /// The same for a lease.
@@ -268,7 +270,9 @@ impl Backend for MemberBackend {
     }
 
     async fn propose(&self, operation: Operation) -> Result<Applied, BackendError> {
-        let cost = cost_bytes(&operation);
+        let is_exempt =
+            super::quota::is_exempt(&operation, self.shared.size_bytes(), self.config.quota_bytes);
+        let cost = if is_exempt { 0 } else { cost_bytes(&operation) };
         match self.shared.alarms.check_change(cost > 0) {
             Err(BackendError::NoSpace) if !self.fills_full_member(&operation) => {}
             checked => checked?,
@@ -425,11 +429,13 @@ impl Backend for MemberBackend {
 
     async fn status(&self) -> Result<Status, BackendError> {
         let raft = self.shared.raft_status();
+        // Tools divide by the size, and an empty etcd has a few pages too.
+        let store_bytes = self.shared.size_bytes().max(EMPTY_STORE_BYTES);
         Ok(Status {
             committed_index: raft.committed,
             applied_index: raft.applied,
-            store_bytes: self.shared.size_bytes(),
-            store_bytes_in_use: self.shared.live_bytes(),
+            store_bytes,
+            store_bytes_in_use: store_bytes,
             quota_bytes: self.config.quota_bytes,
         })
     }
@@ -501,6 +507,9 @@ impl Backend for MemberBackend {
     }
 
     async fn defragment(&self) -> Result<(), BackendError> {
+        // Scripts compact, defragment and disarm the alarm, and then expect room. If the sweep takes
+        // too long, the defragmentation only frees less.
+        let _ = self.compaction_finished(0).await;
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| BackendError::Stopped)?;
@@ -513,6 +522,8 @@ impl Backend for MemberBackend {
     fn measure(&self, metrics: &Metrics) {
         let compacted = self.shared.compacted();
         metrics.compact_revision.set(if compacted == 0 { -1 } else { compacted });
+        metrics.engine_bytes.set(signed(self.shared.views.size_bytes()));
+        metrics.engine_live_bytes.set(signed(self.shared.views.live_bytes()));
         metrics.auth_revision.set(signed(self.shared.auth.state().version().revision));
         metrics.log_kept.set(signed(self.shared.raft_status().kept_entries));
         metrics.pending_events.set(signed(self.shared.watch_backlogs.total()));

@@ -73,6 +73,7 @@ pub struct Shared {
     published: AtomicU64,
     revision: AtomicI64,
     compacted: AtomicI64,
+    size_bytes: AtomicU64,
     /// The newest view, with the value of `published` before it was taken.
     view: RwLock<Option<(u64, HeldView)>>,
     /// Counts at old revisions, which all views with these held keys share. A count is derived from
@@ -150,6 +151,7 @@ impl Shared {
             published: AtomicU64::new(0),
             revision: AtomicI64::new(0),
             compacted: AtomicI64::new(0),
+            size_bytes: AtomicU64::new(0),
             view: RwLock::default(),
             count_cache: RwLock::default(),
             raft_status: RwLock::default(),
@@ -284,14 +286,13 @@ impl Shared {
         RequestId(u64::MAX - self.own_ids.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Bytes that the store takes, on disk and in memory.
+    /// The size of the store that the quota counts. The engine's own size is in `views`.
     pub fn size_bytes(&self) -> u64 {
-        self.views.size_bytes()
+        self.size_bytes.load(Ordering::Relaxed)
     }
 
-    /// The same without what defragmentation would free.
-    pub fn live_bytes(&self) -> u64 {
-        self.views.live_bytes()
+    pub fn set_size_bytes(&self, bytes: u64) {
+        self.size_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// The work of a defragmentation, for a thread of its own.

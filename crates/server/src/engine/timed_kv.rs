@@ -35,11 +35,13 @@ impl TimedKv {
         &self.progress
     }
 
-    fn timed<T>(&mut self, commit: impl FnOnce(&mut FjallKv) -> T) -> T {
+    /// Runs a commit that waits. It also completes those that were begun before it, and its caller
+    /// will not ask for them again.
+    fn timed(&mut self, commit: impl FnOnce(&mut FjallKv) -> Result<(), KvError>) -> Result<(), KvError> {
         let began = Instant::now();
-        let result = commit(&mut self.engine);
+        commit(&mut self.engine)?;
         self.commit_seconds.observe(began.elapsed().as_secs_f64());
-        result
+        self.persisted().map(drop)
     }
 }
 
@@ -116,5 +118,31 @@ impl Kv for TimedKv {
 
     fn size_bytes(&self) -> u64 {
         self.engine.size_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::kv::FjallOptions;
+
+    use super::*;
+
+    // Guarantee (node): A store that has made everything durable is never reported as stalled.
+    #[test]
+    fn a_commit_that_waits_completes_those_before_it() {
+        let switch = |kv: &mut TimedKv| kv.stage().and_then(|staged| kv.switch(staged));
+        for commit in [TimedKv::persist, switch] {
+            let directory = tempfile::tempdir().unwrap();
+            let engine = FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap();
+            let mut kv = TimedKv::new(engine, Histogram::new([1.0]));
+            let mut batch = Batch::default();
+            batch.push(Space::Current, "k".into(), Some("v".into()));
+            kv.write(batch).unwrap();
+            kv.begin_persist().unwrap();
+            kv.persisted().unwrap();
+            assert!(kv.progress().steps().is_some(), "the watchdog waits for the commit");
+            commit(&mut kv).unwrap();
+            assert_eq!(kv.progress().steps(), None);
+        }
     }
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::{
     Store, StoreError, Sweep,
+    quota::{deletion_bytes, logged_version_bytes, superseded_bytes, version_bytes},
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
 };
 use crate::kv::{Direction, Entry, Kv, Reader as _, Space, Span, successor};
@@ -76,14 +77,13 @@ impl<K: Kv> Store<K> {
                 if !spans[..after].last().is_some_and(|span| span.contains(&change.key)) {
                     continue;
                 }
-                if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {
-                    self.overlay.remove(Space::Past, pointer.position.key());
-                }
+                self.clear_versions_of(&change)?;
             } else if space == Space::Current {
-                let lease = Version::decode_current(value).map_err(damaged(space))?.lease;
-                if lease != 0 {
-                    self.overlay.remove(Space::LeaseKey, attachment_key(lease, &key));
+                let version = Version::decode_current(value).map_err(damaged(space))?;
+                if version.lease != 0 {
+                    self.overlay.remove(Space::LeaseKey, attachment_key(version.lease, &key));
                 }
+                self.overlay.sum_bytes -= version_bytes(&key, &version);
                 deleted.push((key.clone(), false));
             }
             self.overlay.remove(space, key);
@@ -91,6 +91,20 @@ impl<K: Kv> Store<K> {
         self.counts.update(&mut self.overlay, &deleted)?;
         self.flush()?;
         Ok(if cursor.spaces < SPACES.len() { Sweep::Unfinished } else { Sweep::Done })
+    }
+
+    /// Removes the version in `Past` that a change points to, and takes the change off the size.
+    fn clear_versions_of(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
+        if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {
+            self.overlay.sum_bytes -= superseded_bytes(&self.overlay, &change.key, pointer)?;
+            self.overlay.remove(Space::Past, pointer.position.key());
+        }
+        if change.deleted {
+            self.overlay.sum_bytes -= deletion_bytes(&change.key);
+        } else if change.version.is_some() && !self.is_newest(change)? {
+            self.overlay.sum_bytes -= logged_version_bytes(change)?;
+        }
+        Ok(())
     }
 }
 

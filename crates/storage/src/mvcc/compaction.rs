@@ -17,6 +17,7 @@
 
 use super::{
     StoreError,
+    quota::{deletion_bytes, logged_version_bytes, superseded_bytes},
     range_tombstones::RangeTombstone,
     record::{LoggedChange, Position, Version, damaged, milestone_key},
     state::State,
@@ -28,6 +29,8 @@ use crate::kv::{Direction, Kv, Reader as _, Space, Span};
 /// The approximate number of bytes of keys and values that a step expands. They are kept in memory
 /// until the engine has written them.
 const EXPANDED_BYTES_MAX: usize = 1 << 20;
+/// The approximate number of bytes of versions that a step of the sweep reads.
+const SWEPT_BYTES_MAX: usize = 8 << 20;
 
 /// Whether compacted versions are left in the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +53,7 @@ impl<K: Kv> Store<K> {
         }
         let end = self.sweep_end();
         if swept.main >= end {
+            self.set_sweeping(false);
             return Ok(Sweep::Done);
         }
         let mut span = LoggedChange::span(swept, end);
@@ -57,29 +61,51 @@ impl<K: Kv> Store<K> {
         if let Some(next) = self.sweep_from.take() {
             span.start = next;
         }
-        let changes_max = changes_max.max(1);
-        // One more, for the start of the next step.
-        let changes: Vec<LoggedChange> = self
-            .overlay
-            .scan(Space::Log, span, Direction::Forward)
-            .take(changes_max.saturating_add(1))
-            .map(|entry| LoggedChange::decode(entry?).map_err(damaged(Space::Log)))
-            .collect::<Result<_, StoreError>>()?;
-        for change in changes.iter().take(changes_max) {
-            self.forget_before(change)?;
-        }
-        let next = changes.get(changes_max);
+        let (changes, done) = self.sweep_changes(span, changes_max.max(1))?;
+        let next = changes.get(done);
         self.sweep_from = next.map(|change| change.log_key.clone());
         self.state.swept = match next.map(|change| change.position) {
             // The position just before it tells `State::oldest` that this revision is not whole.
-            Some(at) if at.sub == 0 && at.main < compacted && changes[changes_max - 1].position == at => {
+            Some(at) if at.sub == 0 && at.main < compacted && changes[done - 1].position == at => {
                 Position { main: at.main - 1, sub: u32::MAX }
             }
             Some(at) => at,
             None => Position { main: end, sub: 0 },
         };
         self.flush()?;
-        Ok(if self.sweep_from.is_some() { Sweep::Unfinished } else { Sweep::Done })
+        if self.sweep_from.is_some() {
+            return Ok(Sweep::Unfinished);
+        }
+        self.set_sweeping(false);
+        Ok(Sweep::Done)
+    }
+
+    /// Sweeps the first changes of a span of the log. Returns them and their number, followed by at
+    /// least one more change if there is one.
+    fn sweep_changes(
+        &mut self,
+        span: Span,
+        changes_max: usize,
+    ) -> Result<(Vec<LoggedChange>, usize), StoreError> {
+        let (mut changes, mut bytes, mut is_full) = (Vec::new(), 0, false);
+        for entry in self.overlay.scan(Space::Log, span, Direction::Forward) {
+            let entry = entry?;
+            is_full = changes.len() >= changes_max || bytes >= SWEPT_BYTES_MAX;
+            bytes += entry.1.len();
+            changes.push(LoggedChange::decode(entry).map_err(damaged(Space::Log))?);
+            if is_full {
+                break;
+            }
+        }
+        let (before, mut done) = (self.overlay.sum_bytes, 0);
+        // A small change may point to a large version.
+        while done < changes.len() - usize::from(is_full)
+            && before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64
+        {
+            self.forget_before(&changes[done], &changes[..done])?;
+            done += 1;
+        }
+        Ok((changes, done))
     }
 
     /// The number of versions and deletions that sweeps have removed since the last call.
@@ -125,12 +151,18 @@ impl<K: Kv> Store<K> {
     }
 
     /// Removes the version before `change`, and the change itself if it cannot be watched any more.
-    fn forget_before(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
+    /// `earlier` are the changes that this step has read before it.
+    fn forget_before(&mut self, change: &LoggedChange, earlier: &[LoggedChange]) -> Result<(), StoreError> {
         let watchable = change.position.main == self.state.compacted;
         // An earlier change of the compacted revision can still be watched, too.
         if let Some(pointer) = change.previous
             && (!watchable || pointer.position.main < change.position.main)
         {
+            self.overlay.sum_bytes -= match earlier.binary_search_by_key(&pointer.position, |it| it.position)
+            {
+                Ok(at) if !pointer.in_past => logged_version_bytes(&earlier[at])?,
+                _ => superseded_bytes(&self.overlay, &change.key, pointer)?,
+            };
             let space = if pointer.in_past { Space::Past } else { Space::Log };
             self.overlay.remove(space, pointer.position.key());
             self.swept_versions += u64::from(change.position.main != self.formerly_compacted);
@@ -138,7 +170,10 @@ impl<K: Kv> Store<K> {
         if watchable {
             return Ok(());
         }
-        self.swept_versions += u64::from(change.deleted);
+        if change.deleted {
+            self.swept_versions += 1;
+            self.overlay.sum_bytes -= deletion_bytes(&change.key);
+        }
         if change.milestone {
             self.overlay.remove(Space::Milestone, milestone_key(&change.key, change.position));
         }
@@ -149,7 +184,7 @@ impl<K: Kv> Store<K> {
     }
 
     /// Whether a change wrote its key's newest version.
-    fn is_newest(&self, change: &LoggedChange) -> Result<bool, StoreError> {
+    pub(super) fn is_newest(&self, change: &LoggedChange) -> Result<bool, StoreError> {
         let Some(newest) = self.overlay.get_beginning(Space::Current, &change.key)? else { return Ok(false) };
         let position = Version::decode_position(newest).map_err(damaged(Space::Current))?;
         Ok(position == change.position)

@@ -23,6 +23,7 @@ use super::{
     check::check_key,
     copy::{CopiedChange, CopyPage, Place},
     import::COMPACTED_VERSION,
+    quota::{deletion_bytes, version_bytes},
     record::{LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
     state::REVISION_MAX,
     versions::{expand_key, supersede},
@@ -172,7 +173,10 @@ impl<K: Kv> Store<K> {
         if detached != attached && attached != 0 {
             overlay.put(Space::LeaseKey, attachment_key(attached, &key), Bytes::new());
         }
+        let previous_bytes = previous.as_ref().map_or(0, |(previous, _)| version_bytes(&key, previous));
+        overlay.sum_bytes += version.as_ref().map_or(0, |version| version_bytes(&key, version));
         if state.is_swept(position) {
+            overlay.sum_bytes -= previous_bytes;
             return match version {
                 Some(version) => overlay.put(Space::Current, key, version.encode_current()),
                 None => overlay.remove(Space::Current, key),
@@ -182,10 +186,14 @@ impl<K: Kv> Store<K> {
         let pointer = previous
             .filter(|(previous, _)| position >= state.swept || previous.position.main == position.main)
             .map_or(COMPACTED_VERSION, |(previous, value)| supersede(overlay, state, &previous, value));
+        if pointer == COMPACTED_VERSION {
+            overlay.sum_bytes -= previous_bytes;
+        }
         if version.as_ref().is_none_or(Version::leaves_milestone) {
             overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
         }
         let Some(version) = version else {
+            overlay.sum_bytes += deletion_bytes(&key);
             let log_key = LoggedChange::expanded_log_key(position, &key);
             overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
             return overlay.remove(Space::Current, key);

@@ -21,6 +21,7 @@ use super::{
     StoreError, TxnRequest, TxnResponse,
     check::check_key,
     overlay::Overlay,
+    quota::{LEASE_BYTES, deletion_bytes, version_bytes},
     range::range,
     range_tombstones::LiveReader,
     record::{
@@ -124,6 +125,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, &version);
         self.overlay.put(Space::Current, current.0, current.1);
         self.overlay.put(Space::Log, logged.0, logged.1);
+        self.overlay.sum_bytes += version_bytes(key, &version);
         if self.events.is_none() && !request.prev_kv {
             return Ok(PutResponse { prev_kv: None });
         }
@@ -164,6 +166,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             }
         }
         self.overlay.remove(Space::Lease, lease_key(id));
+        self.overlay.sum_bytes -= LEASE_BYTES;
         Ok(())
     }
 
@@ -226,6 +229,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             None => (position.key(), &key[..]),
         };
         self.overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, logged_key));
+        self.overlay.sum_bytes += deletion_bytes(&key);
         if self.events.is_none() && !wanted {
             return Ok(None);
         }

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 use super::{
     CopyCursor, Revision, StoreError, View,
     copy::put_change,
+    quota::SIZE_KEY,
     record::{Position, Version},
     state::{STATE_KEY, Window},
 };
@@ -96,7 +97,7 @@ impl<S: Reader> View<S> {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
                 let (key, value) = entry?;
-                if space != Space::Meta || key != STATE_KEY {
+                if space != Space::Meta || (key != STATE_KEY && key != SIZE_KEY) {
                     hasher.bytes(&key);
                     hasher.bytes(&value);
                 }

@@ -5,7 +5,7 @@
 //! readers. The layout in the engine is described in `record.rs`, the rules for transactions in
 //! `check.rs` and `execute.rs`, those for ranges in `range.rs`. A store of a divided keyspace
 //! applies its part of each operation (`parts.rs`), gains spans by copies (`copy.rs`), and clears
-//! those that it loses (`clear.rs`).
+//! those that it loses (`clear.rs`). The size that a quota counts is defined in `quota.rs`.
 
 mod arena;
 mod changes;
@@ -24,6 +24,7 @@ mod key_counts;
 mod operation;
 mod overlay;
 mod parts;
+mod quota;
 mod range;
 mod range_counts;
 mod range_pages;

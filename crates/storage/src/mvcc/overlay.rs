@@ -28,6 +28,10 @@ pub(super) struct Overlay<K> {
     pub tombstones: RangeTombstones,
     /// Whether the sweep is held, so that range tombstones must keep compacted versions too.
     pub keeps_compacted: bool,
+    /// The size that a quota counts, with these changes (`quota.rs`).
+    pub sum_bytes: i64,
+    /// That size at `begin`.
+    sum_bytes_before: i64,
     /// The former content of `changes` for each change since `begin`, oldest first; `None` if the
     /// operation cannot be rolled back.
     undo: Option<Vec<(Space, Bytes, Option<Option<Bytes>>)>>,
@@ -42,6 +46,8 @@ impl<K> Overlay<K> {
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
             keeps_compacted: false,
+            sum_bytes: 0,
+            sum_bytes_before: 0,
             undo: None,
         }
     }
@@ -49,11 +55,14 @@ impl<K> Overlay<K> {
     /// Begins an operation. Only one that may fail after its first change keeps an undo log.
     pub fn begin(&mut self, may_roll_back: bool) {
         self.undo = may_roll_back.then(Vec::new);
+        self.sum_bytes_before = self.sum_bytes;
     }
 
     /// Undoes the operation that was begun with `may_roll_back`.
     pub fn rollback(&mut self) {
-        for (space, key, before) in self.undo.take().into_iter().flatten().rev() {
+        let Some(undo) = self.undo.take() else { return };
+        self.sum_bytes = self.sum_bytes_before;
+        for (space, key, before) in undo.into_iter().rev() {
             let changes = &mut self.changes[space as usize];
             match before {
                 Some(before) => changes.insert(key, before),

@@ -12,6 +12,7 @@
 //! | Meta      | 0                                       | the store's state and its range tombstones (`state.rs`) |
 //! |           | 1 and a name                            | an entry of the owner                                   |
 //! |           | 3                                       | where the history of copied spans begins (`retention.rs`) |
+//! |           | 4                                       | the size that a quota counts (`quota.rs`)               |
 //! | Count     | 0 and the lowest key of a block         | number of user keys in the block (`key_counts.rs`)      |
 //!
 //! A read of newest versions touches `Current` only, and a page only its own entries. Older

@@ -2,9 +2,10 @@
 //!
 //! # Sending
 //! [`View::snapshot_chunk`] divides a view into chunks. They contain all spaces, with the applied
-//! index and the owner's entries, except for the counts of blocks, which the receiver computes from
-//! the keys. The sender only keeps the view. The position in the transfer is a [`SnapshotCursor`]
-//! of a few bytes, which the receiver can send. A lost chunk is simply made again.
+//! index and the owner's entries, except for the counts of blocks and the size, which the receiver
+//! computes from the keys. The sender only keeps the view. The position in the transfer is a
+//! [`SnapshotCursor`] of a few bytes, which the receiver can send. A lost chunk is simply made
+//! again.
 //!
 //! # Receiving
 //! An [`Installer`] writes the chunks beside the present content, which continues to serve. It
@@ -37,6 +38,7 @@ use super::{
     encoding::{
         CHECKSUM_BYTES, DecodeError, Decoder, put_bytes, put_varint, with_checksum, without_checksum,
     },
+    quota::{LEASE_BYTES, SIZE_KEY},
     range_tombstones::RangeTombstones,
     record::{Position, Version, damaged, meta_key},
     state::{STATE_KEY, State, load_state},
@@ -138,6 +140,9 @@ impl<S: Reader> View<S> {
             let span = span.intersection(&span_after(space, after.as_ref()));
             for entry in self.snapshot.scan(space, span, Direction::Forward) {
                 let (key, value) = entry?;
+                if space == Space::Meta && key == SIZE_KEY {
+                    continue;
+                }
                 self.check_revisions(space, &key, &value)?;
                 // 12: space and lengths. A chunk has at least one entry, or the transfer would not
                 // progress.
@@ -327,10 +332,15 @@ impl<K: Kv> Store<K> {
             let is_shared = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
             let old: Vec<Entry> =
                 self.overlay.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
-            old.into_iter().filter(is_shared).for_each(|(key, _)| self.overlay.remove(space, key));
+            let entry_bytes = if space == Space::Lease { LEASE_BYTES } else { 0 };
+            for (key, _) in old.into_iter().filter(is_shared) {
+                self.overlay.remove(space, key);
+                self.overlay.sum_bytes -= entry_bytes;
+            }
             for entry in installer.staged.scan(space, span, Direction::Forward) {
                 if let Some((key, value)) = Some(entry?).filter(is_shared) {
                     self.overlay.put(space, key, value);
+                    self.overlay.sum_bytes += entry_bytes;
                 }
             }
         }

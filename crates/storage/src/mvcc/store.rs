@@ -27,6 +27,7 @@ use super::{
     execute::{Execution, attached_keys},
     key_counts::{KeyCounts, count},
     overlay::Overlay,
+    quota::{LEASE_BYTES, Sizing},
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key},
     state::{STATE_KEY, State, load_state},
@@ -39,6 +40,7 @@ pub struct Store<K> {
     pub(super) overlay: Overlay<K>,
     pub(super) state: State,
     pub(super) counts: KeyCounts,
+    pub(super) sizing: Sizing,
     /// The state as of the last flush.
     pub(super) flushed: State,
     flushed_tombstones: RangeTombstones,
@@ -100,10 +102,11 @@ impl<K: Kv> Store<K> {
         let mut overlay = Overlay::new(engine);
         overlay.tombstones = tombstones.clone();
         let counts = KeyCounts::load(&mut overlay)?;
-        Ok(Self {
+        let mut store = Self {
             overlay,
             state,
             counts,
+            sizing: Sizing::default(),
             flushed: state,
             flushed_tombstones: tombstones,
             range_tombstone_keys_min: RANGE_TOMBSTONE_KEYS_MIN,
@@ -114,7 +117,9 @@ impl<K: Kv> Store<K> {
             swept_versions: 0,
             persisted_index: state.applied_index,
             persisting: VecDeque::new(),
-        })
+        };
+        store.load_size()?;
+        Ok(store)
     }
 
     /// Index of the last operation applied; 0 before the first.
@@ -216,9 +221,13 @@ impl<K: Kv> Store<K> {
     /// Writes everything since the last flush to the engine as one atomic batch. Later views show
     /// it; it is durable after [`Store::persist`].
     pub fn flush(&mut self) -> Result<(), StoreError> {
-        if self.state != self.flushed || self.overlay.tombstones != self.flushed_tombstones {
+        let has_changed = self.state != self.flushed || self.overlay.tombstones != self.flushed_tombstones;
+        if has_changed || self.has_size_changed() {
             let state = self.state.encode_with(&self.overlay.tombstones);
-            self.overlay.put(Space::Meta, STATE_KEY, state);
+            self.put_size(&state);
+            if has_changed {
+                self.overlay.put(Space::Meta, STATE_KEY, state);
+            }
         }
         let batch = self.overlay.take_batch();
         if !batch.is_empty() {
@@ -276,7 +285,7 @@ impl<K: Kv> Store<K> {
         self.set_range_tombstone_keys_min(keys);
     }
 
-    /// Approximate size in bytes.
+    /// The approximate size of the engine in bytes. A quota counts [`Store::quota_bytes`].
     pub fn size_bytes(&self) -> u64 {
         self.overlay.engine.size_bytes()
     }
@@ -301,7 +310,7 @@ impl<K: Kv> Store<K> {
         self.persisting.clear();
         self.persisted_index = state.applied_index;
         self.counts = KeyCounts::load(&mut self.overlay)?;
-        Ok(())
+        self.load_size()
     }
 
     fn execute(&mut self, operation: &Operation, events: Events) -> Result<Applied, StoreError> {
@@ -389,6 +398,7 @@ impl<K: Kv> Store<K> {
     pub(super) fn raise_compacted(&mut self, revision: Revision) {
         let compacted = std::mem::replace(&mut self.state.compacted, revision);
         self.formerly_compacted = compacted;
+        self.set_sweeping(true);
         self.sweep_from = None;
         // The sweep kept the changes at the former compacted revision, and now has to visit them
         // again.
@@ -401,6 +411,7 @@ impl<K: Kv> Store<K> {
             return Err(StoreError::LeaseExists(id));
         }
         self.overlay.put(Space::Lease, key, Lease { ttl_seconds, remaining_seconds: None }.encode());
+        self.overlay.sum_bytes += LEASE_BYTES;
         Ok(())
     }
 }

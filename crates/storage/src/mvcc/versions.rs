@@ -28,6 +28,7 @@ use bytes::Bytes;
 use super::{
     Revision, StoreError,
     overlay::Overlay,
+    quota::{deletion_bytes, version_bytes},
     range_tombstones::LiveReader,
     record::{
         LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key,
@@ -83,6 +84,10 @@ pub(super) fn expand_key<K>(
     let is_compacted = deletion.main < state.compacted && !overlay.keeps_compacted;
     let pointer =
         if is_compacted { state.pointer_to(&version) } else { supersede(overlay, state, &version, value) };
+    if is_compacted && pointer.in_past {
+        overlay.sum_bytes -= version_bytes(key, &version);
+    }
+    overlay.sum_bytes += deletion_bytes(key);
     overlay.put(Space::Milestone, milestone_key(key, deletion), pointer.encode_milestone());
     let log_key = LoggedChange::expanded_log_key(deletion, key);
     overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));

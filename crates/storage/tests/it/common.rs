@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_storage::{
-    kv::{Kv, Reader},
+    kv::{Batch, Kv, MemoryKv, Reader, Space, Span},
     mvcc::*,
 };
 
@@ -61,6 +61,24 @@ pub fn apply<K: Kv>(store: &mut Store<K>, operation: &Operation) -> Applied {
 /// Removes all compacted versions, in steps of this many changes.
 pub fn sweep<K: Kv>(store: &mut Store<K>, changes: usize) {
     while store.compact_step(changes).unwrap() == Sweep::Unfinished {}
+}
+
+/// The size of a view for the quota, counted from its entries.
+pub fn recount(view: &View<impl Reader>) -> u64 {
+    let mut copy = transfer(view, Store::open(MemoryKv::new()).unwrap(), 1 << 20);
+    while copy.count_step(usize::MAX).unwrap() == Sweep::Unfinished {}
+    copy.quota_bytes()
+}
+
+/// The size that a store has kept for the quota, as a restart would find it.
+pub fn kept_size<K: Kv>(store: &Store<K>) -> u64 {
+    // Without the keys, a count cannot stand in for what was kept.
+    let (mut engine, mut batch) = (MemoryKv::new(), Batch::default());
+    for (key, value) in store.engine().scan_uncached(Space::Meta, Span::ALL).map(Result::unwrap) {
+        batch.push(Space::Meta, key, Some(value));
+    }
+    engine.write(batch).unwrap();
+    Store::open(engine).unwrap().quota_bytes()
 }
 
 /// Replaces the content of a store by a view, which is sent in chunks.

@@ -14,7 +14,7 @@ use synod_storage::{
 };
 
 use crate::{
-    common::{reading, sweep, transfer},
+    common::{kept_size, reading, recount, sweep, transfer},
     strategies::{operation, range_of_keys},
 };
 
@@ -121,6 +121,15 @@ impl Model {
         self.live.values().filter(|kv| kv.lease == id).map(|kv| kv.key.clone()).collect()
     }
 
+    /// The size for the quota: the versions that the compaction has left, and the changes since.
+    fn quota_bytes(&self) -> u64 {
+        let old = self.at(self.compacted, &KeyRange::all());
+        let old = old.iter().filter(|kv| kv.mod_revision < self.compacted);
+        let new = self.changes.iter().map(|event| &event.kv).filter(|kv| kv.mod_revision >= self.compacted);
+        let versions = old.chain(new).map(|kv| 32 + kv.key.len() + kv.value.len());
+        (versions.sum::<usize>() + 24 * self.leases.len()) as u64
+    }
+
     fn at(&self, revision: Revision, range: &KeyRange) -> Vec<KeyValue> {
         let mut state = BTreeMap::new();
         for event in self.changes.iter().filter(|event| event.kv.mod_revision <= revision) {
@@ -192,7 +201,11 @@ fn run_troubled(
                 store.flush().unwrap();
                 assert_eq!(store.persist().unwrap(), index);
             }
-            Trouble::Sweep(changes) => drop(store.compact_step(changes).unwrap()),
+            Trouble::Sweep(changes) => {
+                store.compact_step(changes).unwrap();
+                store.flush().unwrap();
+                assert_eq!(kept_size(&store), recount(&store.view()));
+            }
             Trouble::Crash(keep) => {
                 let persisted = store.persisted_index();
                 let mut engine = store.into_engine();
@@ -282,7 +295,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     // Guarantee (store): Reads, writes, transactions, leases and history behave like a simple model
-    // of etcd. This includes exact counts, compaction and large deletions.
+    // of etcd. This includes exact counts, compaction, large deletions and the size for the quota.
     #[test]
     fn every_store_is_the_model(
         operations in prop::collection::vec(operation(8, 30), 1..40),
@@ -340,6 +353,7 @@ proptest! {
         sweep(&mut swept, 2);
         check_reads(&swept, &model, &ranges);
         prop_assert_eq!(swept.view().hash(), calm.view().hash());
+        prop_assert_eq!(swept.quota_bytes(), model.quota_bytes());
 
         // Pages of any size contain whole revisions, each once.
         let (events_max, bytes_max, changes_max) = pages;

@@ -269,7 +269,7 @@ const LIMITS: &[Flag] = &[
     value(
         "quota-backend-bytes",
         "0",
-        "The size limit of the store, in bytes. 0 means 2 GiB, and a negative number means no limit.",
+        "The limit for keys, history and leases, in bytes. 0 means 2 GiB, and a negative number means no limit.",
     ),
     value(
         "max-request-bytes",

@@ -35,7 +35,7 @@ pub fn restore(
         heartbeat: config.heartbeat_interval,
         election: config.election_timeout,
         snapshot_entries: config.snapshot_entries,
-        quota_bytes: 0,
+        quota_bytes: config.quota_bytes.unwrap_or(0),
         cache_bytes: 0,
     };
     restore_as(&member, file, plan).map_err(|error| Failure::usage(error.to_string()))

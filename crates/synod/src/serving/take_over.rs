@@ -27,6 +27,7 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     let mut options = TakeOverOptions::default();
     options.wal_dir.clone_from(&config.wal_dir);
     options.force_new_cluster = config.force_new_cluster;
+    options.quota_bytes = config.quota_bytes.unwrap_or(0);
     let (mut shutdown, mut reported) = (None, None::<Instant>);
     let taken = take_over_etcd_with(&config.data_dir, &options, |progress| {
         // Signals are caught only from here on. Before, there is no work to save, and a signal may

@@ -49,13 +49,13 @@ export function cards({ member, details, client_urls, peer_urls }, missing, hasL
 }
 
 /** @param {any} details */
-function store({ store: { revision, compacted, keys, bytes: size, bytes_in_use, quota_bytes, alarms } }) {
+function store({ store: { revision, compacted, keys, bytes: size, bytes_on_disk, quota_bytes, alarms } }) {
   return [
     ...alarms.map((/** @type {{ kind: string }} */ { kind }) => h("p", { class: "problem" }, `The alarm ${kind} is raised.`)),
     facts([
       ["Keys", known(keys)], ["Revision", number(revision)], ["Compacted up to", compacted > 0 ? number(compacted) : "nothing"],
       ["Size", [...figure(bytes(size)), quota_bytes > 0 && h("span", { class: "unit" }, ` of ${bytes(quota_bytes)}`)]],
-      ["In use", figure(bytes(bytes_in_use))]]),
+      ["On disk", figure(bytes(bytes_on_disk ?? size))]]),
   ];
 }
 

@@ -25,7 +25,7 @@ use super::replay;
 use crate::engine::log_directory::LogDirectory;
 use crate::engine::restore_error::{RestoreError, file_error, sync_directory};
 use crate::engine::{
-    MemberConfig, Membership, PeerMember, backup, checked_file, identity, membership, placeholder,
+    MemberConfig, Membership, PeerMember, backup, checked_file, identity, membership, placeholder, quota,
 };
 
 /// Where the new member is made.
@@ -43,6 +43,8 @@ pub struct TakeOverOptions {
     pub wal_dir: Option<PathBuf>,
     /// Whether the member continues without the others, whatever they may know.
     pub force_new_cluster: bool,
+    /// The member's quota in bytes; 0 for none. If the data does not fit, a note says so.
+    pub quota_bytes: u64,
 }
 
 /// The result of a take-over.
@@ -157,7 +159,8 @@ pub fn take_over_etcd_with(
 ) -> Result<Option<TakenOver>, TakeOverError> {
     let [member, fresh, kept] = ["member", FRESH, KEPT].map(|name| data_dir.join(name));
     let wal_dir = LogDirectory::of(data_dir, options.wal_dir.as_deref())?;
-    let take_over = TakeOver { data_dir, member, fresh, kept, wal_dir, is_forced: options.force_new_cluster };
+    let (is_forced, quota_bytes) = (options.force_new_cluster, options.quota_bytes);
+    let take_over = TakeOver { data_dir, member, fresh, kept, wal_dir, is_forced, quota_bytes };
     take_over.run(&mut observer)
 }
 
@@ -169,6 +172,7 @@ struct TakeOver<'a> {
     kept: PathBuf,
     wal_dir: Option<LogDirectory>,
     is_forced: bool,
+    quota_bytes: u64,
 }
 
 impl TakeOver<'_> {
@@ -323,7 +327,9 @@ impl TakeOver<'_> {
         if has_learners {
             founding.list_members(list.members);
         }
-        let restored = founding.finish(configuration).map_err(|error| file.refused(error))?;
+        let (restored, engine) =
+            founding.finish_with_engine(configuration).map_err(|error| file.refused(error))?;
+        notes.extend(quota::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?);
         let source = self.fresh.join(SOURCE);
         fs::remove_file(&source).map_err(file_error(&source))?;
         let member = |(id, member): (&u64, &EtcdMember)| {

@@ -212,6 +212,17 @@ fn a_member_alone_goes_on_with_its_ids() {
 }
 
 #[test]
+fn data_beyond_the_quota_is_taken_over_with_a_note() {
+    for (quota_bytes, notes) in [(72, 1), (73, 0)] {
+        let etcd = Etcd::served(1);
+        etcd.write();
+        let taken = etcd.take_over_with(&TakeOverOptions { quota_bytes, ..TakeOverOptions::default() });
+        let found = taken.expect("taken over").expect("etcd's data").notes;
+        assert_eq!(found.iter().filter(|note| note.contains("take 72 bytes")).count(), notes, "{found:?}");
+    }
+}
+
+#[test]
 fn an_etcd_that_was_started_in_a_members_directory_changes_nothing() {
     let etcd = Etcd::served(1);
     etcd.take_over();

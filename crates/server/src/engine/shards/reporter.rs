@@ -1,6 +1,5 @@
 //! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
-//! updates their metrics. When the store is nearly full, it frees the space of dropped shards and
-//! suspends copies.
+//! updates their metrics. When the store is nearly full, it suspends copies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +10,6 @@ use synod_database::shard_map::{Shard, ShardMap, SpanSet};
 use synod_storage::kv::Span;
 
 use super::ShardsState;
-use crate::engine::background;
 use crate::engine::recorder::shorten;
 use crate::engine::shared::Shared;
 use crate::engine::timed_kv::Engine;
@@ -24,19 +22,14 @@ const KEY_CHARACTERS_MAX: usize = 64;
 /// Copies stop at this share of the quota. At the quota itself, the alarm would stop the changes of
 /// the shards that the member holds already.
 const COPIES_STOP_AT_PERCENT: u64 = 95;
-/// From this share of the quota on, the space of dropped shards is worth rewriting the store. The
-/// engine by itself waits until half of the store is dead.
-const RECLAIM_AT_PERCENT: u64 = 75;
 /// Why copies are suspended.
 pub(super) const LACKS_ROOM: &str = "the store is too close to its quota; move the shard to another member, \
-    or make room: raise --quota-backend-bytes, or compact history and defragment";
+    or make room: raise --quota-backend-bytes, or compact history";
 
 /// The state that was reported last.
 pub struct Reporter {
     quota_bytes: u64,
     lacks_room: bool,
-    /// Whether the engine may still have the data of dropped shards.
-    has_dropped: bool,
     map: Arc<ShardMap>,
     examined_at: Instant,
     held: SpanSet,
@@ -54,7 +47,6 @@ impl Reporter {
         let mut reporter = Reporter {
             quota_bytes,
             lacks_room: false,
-            has_dropped: replica.is_divided() && shared.live_bytes() < shared.size_bytes() / 10 * 9,
             map: Arc::new(replica.shard_map().clone()),
             examined_at: Instant::now(),
             held: replica.held_keys().clone(),
@@ -85,25 +77,7 @@ impl Reporter {
             self.examined_at = now;
             self.examine(replica, shared);
         }
-        self.reclaim(replica, shared);
         self.check_room(replica, shared);
-    }
-
-    fn reclaim(&mut self, replica: &Replica<Engine>, shared: &Shared) {
-        self.has_dropped |= replica.is_clearing();
-        let is_due = self.has_dropped
-            && !replica.is_clearing()
-            && self.quota_bytes > 0
-            && shared.size_bytes() >= self.quota_bytes / 100 * RECLAIM_AT_PERCENT;
-        if is_due && let Ok(permit) = Arc::clone(&shared.defragmentation).try_acquire_owned() {
-            self.has_dropped = false;
-            tracing::info!("this member defragments its store, to free the space of dropped shards");
-            let work = shared.defragmentation_with(permit);
-            let warn =
-                |error: &dyn std::fmt::Display| tracing::warn!("the defragmentation has failed: {error}");
-            let logged = move || work().unwrap_or_else(|error| warn(&error));
-            background::spawn("synod-defrag", logged).unwrap_or_else(|error| warn(&error));
-        }
     }
 
     fn check_room(&mut self, replica: &mut Replica<Engine>, shared: &Shared) {
@@ -167,7 +141,6 @@ impl Reporter {
         (self.lacked, self.unavailable) = (lacked.into_iter().collect(), unavailable.into_iter().collect());
         self.repaired = repaired.into_iter().collect();
         if self.held != *held {
-            self.has_dropped |= !self.held.without(held).spans().is_empty();
             self.held.clone_from(held);
             shared.publish(replica.revision(), replica.compacted());
         }

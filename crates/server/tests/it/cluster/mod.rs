@@ -10,6 +10,7 @@ mod lives;
 mod members;
 mod metrics;
 mod observers;
+mod quota;
 mod shard_backups;
 mod shards;
 mod stalls;

@@ -353,7 +353,7 @@ async fn a_full_member_refuses_growth_in_its_shards_only() {
     assert!(!cluster.list(1).await.shards[2].held);
 }
 
-// Guarantee (shards): A nearly full member frees the space of the shards that it has given up.
+// Guarantee (shards): The shards that a member has given up stop counting for its quota.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dropped_shard_stops_counting_for_the_quota() {
     let mut cluster = Cluster::down(3);
@@ -363,8 +363,6 @@ async fn a_dropped_shard_stops_counting_for_the_quota() {
     for (number, key) in ["a", "i", "j", "k"].into_iter().enumerate() {
         ok(kv.put(pb::PutRequest { value: noise(number, 200_000), ..put(key, "") })).await;
     }
-    // On disk, only a merge can remove the value.
-    ok(cluster.maintenance(1).await.defragment(pb::DefragmentRequest {})).await;
     cluster.divide(APART).await;
     wait_until("the store to shrink", async || cluster.list(1).await.store_bytes < 700_000).await;
 }

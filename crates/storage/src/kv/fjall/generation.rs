@@ -17,8 +17,9 @@
 //! a compaction is worthwhile. Each flush looks up some of its keys, and estimates how much live
 //! data it adds and how much it makes obsolete (`tables.rs`). All tables are merged when more than
 //! half of their size, and more than twice [`FjallOptions::layer_bytes`], is dead. Such a merge
-//! writes less than it frees. The size of the live data is written with each flush, behind all
-//! spaces. A directory without it is compacted once.
+//! writes less than it frees. It needs room for a copy of the live data, so on a disk that will
+//! soon lack that room it begins earlier. The size of the live data is written with each flush,
+//! behind all spaces. A directory without it is compacted once.
 
 use std::{
     collections::BTreeSet,
@@ -55,6 +56,10 @@ const RUNS_MAX: usize = 24;
 /// The same limit while all tables are merged, which takes longer. The tree's format counts runs in
 /// a byte.
 const RUNS_MAX_WHILE_MERGING_ALL: usize = 128;
+/// Before the disk gets too full for it, all tables are merged for this fraction of dead data.
+const DEAD_FRACTION_MIN: u64 = 4;
+/// The free space that a merge of all tables leaves at least, unless the store is smaller.
+const RESERVE_BYTES: u64 = 256 << 20;
 /// The number of table files that are kept open.
 const OPEN_FILES_MAX: usize = 64;
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
@@ -240,8 +245,10 @@ impl Generation {
             // The first merge determines the size.
             None => (0, bytes),
         };
-        bytes > live.saturating_mul(2).saturating_add(2 * self.table_bytes)
-            && self.free_bytes().is_ok_and(|free| free > needed.saturating_mul(2))
+        let dead = bytes.saturating_sub(live).saturating_sub(2 * self.table_bytes);
+        // The first condition saves a system call.
+        dead > live / DEAD_FRACTION_MIN
+            && self.free_bytes().is_ok_and(|free| should_merge_all(live, dead, needed, free))
     }
 
     /// Stops the current compaction and all later ones.
@@ -333,6 +340,14 @@ impl Drop for Generation {
     }
 }
 
+/// Whether to merge all tables, which frees `dead` bytes and needs `needed` of the `free` ones.
+fn should_merge_all(live: u64, dead: u64, needed: u64, free: u64) -> bool {
+    // The log and the flushes need room meanwhile.
+    let room = needed.saturating_add((needed / 4).max(RESERVE_BYTES).min(needed));
+    let is_last_chance = dead > live / DEAD_FRACTION_MIN && free / 3 < room / 2;
+    free > room && (dead > live || is_last_chance)
+}
+
 fn strategy(table_bytes: u64) -> Leveled {
     Leveled::default().with_l0_threshold(TABLES_MERGED).with_table_target_size(table_bytes)
 }
@@ -384,5 +399,29 @@ impl Generation {
         self.remove_leftovers().unwrap();
         assert_eq!(fs::read(&pointer).unwrap(), before);
         assert!(!version.exists() && !table.exists());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The dead data at which all tables are merged, on a disk of this size.
+    fn merged_at(live: u64, disk: u64) -> Option<u64> {
+        let mut dead = (0..disk - live).step_by(8 << 20);
+        dead.find(|dead| should_merge_all(live, *dead, live, disk - live - dead))
+    }
+
+    // Guarantee (store): Dead data is freed on a disk of 2.6 times the live data, and never for less
+    // than a quarter of what has to be rewritten.
+    #[test]
+    fn all_tables_are_merged_before_the_disk_is_too_full_for_that() {
+        const LIVE: u64 = 2 << 30;
+        for tenths in 26..60 {
+            let dead = merged_at(LIVE, LIVE / 10 * tenths).expect("there is room for a merge");
+            assert!((LIVE / 4..LIVE / 100 * 101).contains(&dead), "{dead} bytes on a disk of {tenths}");
+            assert!(tenths < 40 || dead > LIVE, "a large disk is no reason to merge early");
+        }
+        assert_eq!(merged_at(LIVE, LIVE / 10 * 24), None);
     }
 }

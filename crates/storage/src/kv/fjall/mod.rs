@@ -232,6 +232,8 @@ impl FjallKv {
                 let live = Generation::open(path, &options)?;
                 // This comes first, or an error below would remove its files.
                 live.retire(false);
+                // A `CURRENT` whose sync has failed could still go back to another generation.
+                sync_directory(directory)?;
                 remove_generations(directory, Some(number))?;
                 (number, live)
             }
@@ -304,8 +306,7 @@ impl Kv for FjallKv {
     fn switch(&mut self, mut staged: FjallStaging) -> Result<(), KvError> {
         staged.flush(true)?;
         sync_directory(&self.directory)?;
-        point_to(&self.directory, staged.number)?;
-        staged.generation.retire(false);
+        make_live(&self.directory, staged.number, &staged.generation)?;
         self.state.with_snapshot(|visible| visible.tables.generation().retire(true));
         self.background.stop();
         self.state.replace(staged.view);
@@ -393,9 +394,15 @@ fn create_first(directory: &Path, options: &FjallOptions) -> Result<(u64, Arc<Ge
     point_to_none(directory)?;
     let generation = Generation::open(generation_path(directory, FIRST), options)?;
     sync_directory(directory)?;
-    point_to(directory, FIRST)?;
-    generation.retire(false);
+    make_live(directory, FIRST, &generation)?;
     Ok((FIRST, generation))
+}
+
+/// Makes `CURRENT` name a generation. After a failure it may name that one or the one before, so
+/// both keep their files. The next opening removes the other.
+fn make_live(directory: &Path, number: u64, generation: &Generation) -> Result<(), KvError> {
+    generation.retire(false);
+    point_to(directory, number)
 }
 
 #[cfg(test)]
@@ -602,6 +609,24 @@ mod tests {
         drop(kv);
         assert_eq!(value(&open(directory.path()).unwrap(), "old"), Some("1".into()));
         assert_eq!(generations(directory.path()).unwrap(), [1]);
+    }
+
+    // Guarantee (store): A failure while `CURRENT` is replaced removes no store that it may name.
+    /// The engine cannot tell a failure before the rename from one after it.
+    #[test]
+    fn a_failed_switch_keeps_both_contents() {
+        let (directory, mut kv) = create(1 << 20, false);
+        let mut staged = kv.stage().unwrap();
+        staged.write(put("new", "1")).unwrap();
+        let obstacle = directory.path().join("CURRENT.new");
+        fs::create_dir(&obstacle).unwrap();
+        kv.switch(staged).expect_err("the file cannot be created");
+        drop(kv);
+        assert_eq!(generations(directory.path()).unwrap(), [1, 2]);
+        fs::remove_dir(obstacle).unwrap();
+        point_to(directory.path(), 2).unwrap();
+        assert_eq!(value(&open(directory.path()).unwrap(), "new"), Some("1".into()));
+        assert_eq!(generations(directory.path()).unwrap(), [2]);
     }
 
     #[test]

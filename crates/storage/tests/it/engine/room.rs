@@ -137,6 +137,25 @@ fn what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing() {
     assert!(written < 8 * put, "{written} bytes written for {put}");
 }
 
+// Guarantee (store): The store's files take at most four times the size that the quota counts,
+// plus a few memtables.
+/// The worst case: each value replaces an empty one, so the store has it twice, and no history.
+#[test]
+fn the_files_are_a_bounded_multiple_of_what_the_quota_counts() {
+    let (mut on_disk, mut counted, mut largest) = (OnDisk::new(), 0, 0);
+    for _ in 0..4 {
+        (0..100).for_each(|key| on_disk.put(key, 0));
+        on_disk.compact();
+        for key in 0..100 {
+            on_disk.put(key, VALUE_BYTES);
+            counted = counted.max(on_disk.store.quota_bytes());
+            largest = largest.max(bytes_of(on_disk.directory.path()));
+        }
+    }
+    println!("files of {largest} bytes for {counted} that count");
+    assert!(largest < 4 * counted + 4 * LAYER_BYTES, "files of {largest} bytes for {counted} that count");
+}
+
 /// The bytes that this process has written to files so far.
 fn written_bytes() -> u64 {
     let text = fs::read_to_string("/proc/self/io").unwrap();

@@ -8,7 +8,7 @@ use synod_storage::{
 };
 
 use super::operations::{LEASES, decide, division, is_shared, operation};
-use crate::common::{Random, quick_directory, reading, sweep};
+use crate::common::{Random, kept_size, quick_directory, reading, recount, sweep};
 
 /// What a store has of a span.
 #[derive(Clone, Debug, PartialEq)]
@@ -248,7 +248,11 @@ impl<K: Kv> World<K> {
                 }
             }
         }
-        self.members[me].store.flush().unwrap();
+        let store = &mut self.members[me].store;
+        store.flush().unwrap();
+        if size == 1 && store.applied_index() > 0 {
+            assert_eq!(kept_size(store), recount(&store.view()));
+        }
     }
 
     /// Checks all members. Then checks that sweeps leave nothing behind, and neither does clearing.
@@ -285,6 +289,9 @@ impl<K: Kv> World<K> {
         let spaces = [Space::Current, Space::LeaseKey, Space::Log, Space::Past, Space::Milestone];
         assert_eq!(spaces.map(|space| entries(second.store.engine(), space)), [keys, attached, 0, 0, 0]);
         assert_eq!(spaces.map(|space| entries(third.store.engine(), space)), [0; 5]);
+        sweep(&mut third.store, 3);
+        assert_eq!(third.store.quota_bytes(), 24 * view.leases().unwrap().len() as u64);
+        assert_eq!(second.store.quota_bytes(), recount(&second.store.view()));
         assert_eq!(third.store.view().span_size(&Span::ALL).unwrap().keys, 0);
         self.copies
     }

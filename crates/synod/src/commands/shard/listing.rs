@@ -66,7 +66,7 @@ impl Survey {
             };
             vec![self.name(id), zone.into(), count.to_string(), size(bytes), store, quota, note.into()]
         };
-        Table::new("member,zone,shards,size,on disk,quota,note", self.peers.iter().map(row))
+        Table::new("member,zone,shards,size,used,quota,note", self.peers.iter().map(row))
     }
 
     /// The number and the bytes of the shards that a member holds.

@@ -163,11 +163,11 @@ fn the_list_shows_copies_in_progress_and_missing_members() {
 1      (the first key)  3,000  30 MB  0/s      n1 n2 n3  n3 does not answer; being copied to n4: 50 %; leaving n1
 2      "m n"            1,000  10 MB  0/s      n2 n3 n4  n3 does not answer
 
-MEMBER  ZONE  SHARDS  SIZE   ON DISK  QUOTA   NOTE
-n1      -     1       30 MB  50 MB    100 MB
-n2      -     2       40 MB  50 MB    100 MB
-n3      -     2       40 MB  -        -       Connection refused
-n4      -     1       10 MB  50 MB    100 MB
+MEMBER  ZONE  SHARDS  SIZE   USED   QUOTA   NOTE
+n1      -     1       30 MB  50 MB  100 MB
+n2      -     2       40 MB  50 MB  100 MB
+n3      -     2       40 MB  -      -       Connection refused
+n4      -     1       10 MB  50 MB  100 MB
 "#
     );
     let json: serde_json::Value = serde_json::from_str(&print(Format::Json)).expect("JSON");
