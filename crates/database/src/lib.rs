@@ -62,6 +62,7 @@ mod flaws;
 mod group;
 pub mod lessor;
 pub mod level;
+pub mod limits;
 pub mod lives;
 mod membership;
 mod node;

@@ -93,6 +93,12 @@ impl Node {
         self.groups.values_mut().for_each(|group| group.set_observer_delay(delay));
     }
 
+    /// Switches on a known bug, for tests: a batch of any size becomes one write.
+    #[doc(hidden)]
+    pub fn leave_writes_uncut(&mut self) {
+        self.groups.values_mut().for_each(Group::leave_writes_uncut);
+    }
+
     fn start(&mut self, cx: &Context<'_>, saved: Vec<Write>, fx: &mut Effects<'_, Node>) {
         let mut by_group: BTreeMap<GroupId, Vec<_>> = BTreeMap::new();
         for write in saved {
@@ -173,6 +179,7 @@ impl Node {
             "expected a durable ticket after {after:?} and up to {last:?}, found {ticket:?}"
         );
         self.durable = ticket;
+        self.log.unsynced_bytes.finish(ticket);
         self.boot_durable |= ticket >= self.boot_ticket;
         let groups: Vec<GroupId> = self.log.unsynced.keys().copied().collect();
         for group in groups {
@@ -201,7 +208,7 @@ impl Node {
         let mut fx = Fx { effects: fx, log: &mut self.log, peers: &self.peers };
         for group in self.groups.values_mut() {
             group.step_raft(cx, Input::Link { peer, up }, &mut fx);
-            group.link(peer, up, &mut fx);
+            group.link(cx, peer, up, &mut fx);
         }
     }
 

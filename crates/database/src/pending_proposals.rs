@@ -1,7 +1,8 @@
 //! The proposals of this node's clients that its replica has not applied yet.
+//!
+//! Only the oldest are sent: those that begin within a *window* of bytes. The others are held back.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::OccupiedEntry;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,9 @@ use synod_protocols::consensus::raft::Term;
 #[derive(Clone, Debug, Default)]
 pub struct PendingProposals {
     pending: BTreeMap<u64, Pending>,
+    /// The bytes of all envelopes.
+    bytes: usize,
+    has_held_back: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -43,34 +47,46 @@ impl PendingProposals {
 
     /// Adds a proposal.
     pub fn add(&mut self, sequence: u64, envelope: Bytes, now: Mono) {
+        self.bytes += envelope.len();
         let pending = Pending { envelope, since: now, sent: None, may_take_effect: false };
         let former = self.pending.insert(sequence, pending);
         assert!(former.is_none(), "expected a new sequence number, found {sequence} again");
     }
 
+    /// The envelope of a proposal, if it is pending.
+    pub fn envelope(&self, sequence: u64) -> Option<&Bytes> {
+        self.pending.get(&sequence).map(|pending| &pending.envelope)
+    }
+
     /// Replaces the envelope of a proposal, if it is pending. The new one is due at once.
-    pub fn replace(&mut self, sequence: u64, change: impl FnOnce(Bytes) -> Bytes) {
+    pub fn replace(&mut self, sequence: u64, envelope: Bytes) {
         if let Some(pending) = self.pending.get_mut(&sequence) {
-            (pending.envelope, pending.sent) = (change(pending.envelope.clone()), None);
+            self.bytes = self.bytes - pending.envelope.len() + envelope.len();
+            (pending.envelope, pending.sent) = (envelope, None);
         }
     }
 
-    /// Removes a proposal that was applied. Returns whether it was pending.
+    /// Removes a proposal. Returns whether it was pending.
     pub fn remove(&mut self, sequence: u64) -> bool {
-        self.pending.remove(&sequence).is_some()
+        self.pending.remove(&sequence).inspect(|pending| self.bytes -= pending.envelope.len()).is_some()
     }
 
-    /// Returns the proposals to send to the leader now, in order: those that this leader was not
-    /// sent in this term, and those that were sent longer than `resend_after` ago.
+    /// Returns the proposals of the window to send to the leader now, in order: those that this
+    /// leader was not sent in this term, and those that were sent longer than `resend_after` ago.
     pub fn due(
         &mut self,
         to: NodeId,
         term: Term,
         now: Mono,
         resend_after: Option<Duration>,
+        window_bytes: usize,
     ) -> Vec<(u64, Bytes)> {
-        let mut due = Vec::new();
+        let (mut due, mut bytes) = (Vec::new(), 0);
         for (sequence, pending) in &mut self.pending {
+            if bytes >= window_bytes {
+                break;
+            }
+            bytes += pending.envelope.len();
             let fresh = pending.sent.is_some_and(|sent| {
                 sent.to == to
                     && sent.term == term
@@ -81,7 +97,42 @@ impl PendingProposals {
                 due.push((*sequence, pending.envelope.clone()));
             }
         }
+        self.has_held_back = bytes < self.bytes;
         due
+    }
+
+    /// Whether the last call of [`PendingProposals::due`] left proposals beyond the window.
+    pub fn has_held_back(&self) -> bool {
+        self.has_held_back
+    }
+
+    /// The bytes of the proposals in the window.
+    pub fn bytes_within(&self, window_bytes: usize) -> usize {
+        self.ends().map(|(.., end)| end).find(|end| *end >= window_bytes).unwrap_or(self.bytes)
+    }
+
+    /// Removes the proposals beyond the window that never left, and have been pending for `limit`.
+    pub fn shed(&mut self, window_bytes: usize, now: Mono, limit: Duration) -> Vec<u64> {
+        let old = self.ends().take_while(|(_, pending, _)| now.since(pending.since) >= limit);
+        let held_back = old.filter(|(_, pending, end)| {
+            end - pending.envelope.len() >= window_bytes && pending.sent.is_none() && !pending.may_take_effect
+        });
+        let shed: Vec<u64> = held_back.map(|(sequence, ..)| sequence).collect();
+        shed.iter().for_each(|sequence| _ = self.remove(*sequence));
+        shed
+    }
+
+    /// The proposals in order, each with the bytes up to its end.
+    fn ends(&self) -> impl Iterator<Item = (u64, &Pending, usize)> {
+        self.pending.iter().scan(0, |end, (sequence, pending)| {
+            *end += pending.envelope.len();
+            Some((*sequence, pending, *end))
+        })
+    }
+
+    /// Makes all proposals due, because the copies that were sent may be lost.
+    pub fn forget_sent(&mut self) {
+        self.pending.values_mut().for_each(|pending| pending.sent = None);
     }
 
     /// Records that the leader refused a copy. If `give_up` and no other copy can take effect,
@@ -91,7 +142,7 @@ impl PendingProposals {
         pending.sent = None;
         let given_up = give_up && !pending.may_take_effect;
         if given_up {
-            self.pending.remove(&sequence);
+            self.remove(sequence);
         }
         given_up
     }
@@ -108,8 +159,10 @@ impl PendingProposals {
 
     /// Removes the proposals that have been pending for `limit`.
     pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<u64> {
-        let is_late = |oldest: &OccupiedEntry<'_, u64, Pending>| now.since(oldest.get().since) >= limit;
-        std::iter::from_fn(|| Some(self.pending.first_entry().filter(is_late)?.remove_entry().0)).collect()
+        let late = self.pending.iter().take_while(|(_, pending)| now.since(pending.since) >= limit);
+        let late: Vec<u64> = late.map(|(sequence, _)| *sequence).collect();
+        late.iter().for_each(|sequence| _ = self.remove(*sequence));
+        late
     }
 
     /// When the oldest proposal was added.
@@ -120,6 +173,11 @@ impl PendingProposals {
     /// The number of pending proposals.
     pub fn len(&self) -> usize {
         self.pending.len()
+    }
+
+    /// The bytes of the pending proposals.
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Whether no proposal is pending.
@@ -135,6 +193,7 @@ mod tests {
     const A: NodeId = NodeId(1);
     const B: NodeId = NodeId(2);
     const AGAIN: Option<Duration> = Some(Duration::from_millis(500));
+    const WIDE: usize = usize::MAX;
 
     fn at(millis: u64) -> Mono {
         Mono::from_start(Duration::from_millis(millis))
@@ -155,35 +214,39 @@ mod tests {
     #[test]
     fn each_leader_is_sent_each_proposal_once_a_term() {
         let mut proposals = pending(&[1, 2]);
-        assert_eq!(sent(proposals.due(A, Term(1), at(10), None)), [1, 2]);
+        assert_eq!(sent(proposals.due(A, Term(1), at(10), None, WIDE)), [1, 2]);
         proposals.add(3, Bytes::new(), at(11));
-        assert_eq!(sent(proposals.due(A, Term(1), at(12), None)), [3]);
-        assert_eq!(sent(proposals.due(B, Term(2), at(13), None)), [1, 2, 3], "another leader");
-        assert_eq!(sent(proposals.due(B, Term(3), at(14), None)), [1, 2, 3], "another term of it");
-        assert_eq!(sent(proposals.due(B, Term(3), at(9_999), None)), [] as [u64; 0]);
+        assert_eq!(sent(proposals.due(A, Term(1), at(12), None, WIDE)), [3]);
+        assert_eq!(sent(proposals.due(B, Term(2), at(13), None, WIDE)), [1, 2, 3], "another leader");
+        assert_eq!(sent(proposals.due(B, Term(3), at(14), None, WIDE)), [1, 2, 3], "another term of it");
+        assert_eq!(sent(proposals.due(B, Term(3), at(9_999), None, WIDE)), [] as [u64; 0]);
     }
 
     #[test]
     fn what_was_sent_long_ago_is_sent_again() {
         let mut proposals = pending(&[1]);
-        proposals.due(A, Term(1), at(0), AGAIN);
+        proposals.due(A, Term(1), at(0), AGAIN, WIDE);
         proposals.add(2, Bytes::new(), at(400));
-        assert_eq!(sent(proposals.due(A, Term(1), at(400), AGAIN)), [2]);
-        assert_eq!(sent(proposals.due(A, Term(1), at(499), AGAIN)), [] as [u64; 0]);
-        assert_eq!(sent(proposals.due(A, Term(1), at(500), AGAIN)), [1]);
-        assert_eq!(sent(proposals.due(A, Term(1), at(900), AGAIN)), [2]);
+        assert_eq!(sent(proposals.due(A, Term(1), at(400), AGAIN, WIDE)), [2]);
+        assert_eq!(sent(proposals.due(A, Term(1), at(499), AGAIN, WIDE)), [] as [u64; 0]);
+        assert_eq!(sent(proposals.due(A, Term(1), at(500), AGAIN, WIDE)), [1]);
+        assert_eq!(sent(proposals.due(A, Term(1), at(900), AGAIN, WIDE)), [2]);
     }
 
     #[test]
     fn only_what_never_left_can_be_refused() {
         let mut proposals = pending(&[1, 2, 3]);
-        proposals.due(A, Term(1), at(10), None);
+        proposals.due(A, Term(1), at(10), None, WIDE);
         proposals.mark_sent([2]);
         assert!(proposals.refused(1, true), "nothing was done, and nobody can do it any more");
         assert!(!proposals.refused(2, true), "a copy of it may still be applied");
         assert!(!proposals.refused(3, false), "it may go to another leader");
         assert!(!proposals.refused(9, true), "nobody waits for it");
-        assert_eq!(sent(proposals.due(A, Term(1), at(11), None)), [2, 3], "the refused copies are gone");
+        assert_eq!(
+            sent(proposals.due(A, Term(1), at(11), None, WIDE)),
+            [2, 3],
+            "the refused copies are gone"
+        );
     }
 
     #[test]

@@ -195,6 +195,8 @@ pub enum AuthError {
     TooLarge,
     #[error(transparent)]
     Shards(crate::shard_map::ShardError),
+    #[error("the change is larger than an entry of the log can be")]
+    ChangeTooLarge,
 }
 
 record!(AuthState { version, logins_since, users, roles, allowed as skipped });

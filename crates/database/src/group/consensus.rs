@@ -36,6 +36,11 @@ impl Group {
             }
             let Some(mut input) = self.raft_inputs.pop_front() else { return };
             if let Input::Command { id, command: raft::Command::ProposeBatch(batch) } = &mut input {
+                if self.is_backlogged(fx) {
+                    fx.note("proposal to a node that is backlogged", 1);
+                    self.handle_raft_reply(cx, *id, raft::Reply::Refused(raft::Refusal::Overloaded), fx);
+                    continue;
+                }
                 self.validate(cx, batch, fx);
                 if batch.is_empty() {
                     self.raft_requests.remove(id);
@@ -43,7 +48,8 @@ impl Group {
                 }
             }
             let Group { group, raft, raft_outputs, .. } = self;
-            let mut scope = RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log };
+            let mut scope =
+                RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log, write_bytes: 0 };
             fx.effects.scope(&mut scope, |fx| raft.step(cx, input, fx));
             self.check_leader();
         }
@@ -137,7 +143,13 @@ impl Group {
             }
             (RaftRequest::Proposals(sequences), _) => self.proposals.mark_sent(sequences),
             (RaftRequest::Forwarded(names), raft::Reply::Refused(_)) => {
-                names.iter().for_each(|name| _ = self.forwarded.remove(name))
+                for name @ (origin, boot, sequence) in names {
+                    self.forwarded.remove(&name);
+                    // It has waited for a reservation, and no other node would send it again.
+                    if (origin, boot) == (self.me, self.boot) {
+                        self.proposals.refused(sequence, false);
+                    }
+                }
             }
             (RaftRequest::Revoke(lease), raft::Reply::Refused(_)) => {
                 self.lessor.retry_revoke(&[lease], cx.now + self.config.resend_after);

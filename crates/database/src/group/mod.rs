@@ -3,6 +3,7 @@
 //! The group translates clients' commands for Raft, tracks pending requests, and passes committed
 //! entries to the replica:
 //! - [`proposals`]: changes are sent to the leader until they are applied here or time out;
+//! - [`flow_control`]: the bytes that may wait at each stage;
 //! - [`members`]: the configuration of consensus follows the replicated list of members;
 //! - [`votes`]: observers get the votes of silent members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
@@ -15,7 +16,7 @@
 
 mod checks;
 mod consensus;
-
+mod flow_control;
 mod leases;
 mod members;
 mod proposals;
@@ -36,12 +37,14 @@ use synod_protocols::consensus::raft::{self, Index, Raft, Role, Term};
 use synod_storage::mvcc::LeaseId;
 
 use crate::lessor::Lessor;
+use crate::limits::CHANGE_BYTES_MAX;
 use crate::pending_proposals::PendingProposals;
 use crate::pending_reads::{LeaseRequest, PendingRead, PendingReads};
 use crate::proposal::{Change, ChangeName};
 use crate::routing::{ROUTER, Status, ToNode};
 use crate::{Command, Consistency, Done, Flaws, GroupId, GroupTimer, Job, Level, Message, Refusal, Reply};
 
+use self::flow_control::Backlog;
 use self::members::Inquiry;
 use self::scope::RaftOutput;
 use self::validation::Reservations;
@@ -77,10 +80,11 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
-    /// The defaults, with a configuration of Raft.
+    /// The defaults, with a configuration of Raft. Its commands are limited to
+    /// [`CHANGE_BYTES_MAX`].
     pub fn new(raft: raft::Config) -> Self {
         GroupConfig {
-            raft,
+            raft: raft::Config { command_bytes_max: raft.command_bytes_max.min(CHANGE_BYTES_MAX), ..raft },
             request_time: Duration::from_secs(7),
             resend_after: Duration::from_millis(500),
             proposals_max: 5_000,
@@ -120,6 +124,8 @@ pub struct Group {
     applied: Index,
     /// The last entry that was passed to the replica.
     committed: Index,
+    /// The entries that were passed to the replica and are not applied.
+    unapplied: Backlog<Index>,
     /// The format level that is needed to read the group's log.
     level: Level,
     /// The configuration that the replicated list of members requires, if there is a list.
@@ -202,6 +208,7 @@ impl Group {
             established: None,
             applied: boot.applied.index,
             committed: boot.applied.index,
+            unapplied: Backlog::default(),
             level: Level::FIRST,
             listed: None,
             is_configuring: false,
@@ -235,6 +242,10 @@ impl Group {
 
     pub(crate) fn set_observer_delay(&mut self, delay: Duration) {
         self.raft.set_learner_delay(delay);
+    }
+
+    pub(crate) fn leave_writes_uncut(&mut self) {
+        self.raft.leave_writes_uncut();
     }
 
     /// The leader that this node knows of.
@@ -331,6 +342,10 @@ impl Group {
     pub fn receive(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Fx<'_, '_>) {
         let group = self.group;
         match message {
+            // The leader takes it for lost, and sends it again later.
+            Message::Raft { message: raft::Message::Append { .. }, .. } if self.is_backlogged(fx) => {
+                fx.note("append to a node that is backlogged", 1)
+            }
             Message::Raft { message, .. } => self.raft_inputs.push_back(Input::Receive { from, message }),
             Message::Forward { group: ROUTER, envelopes } => self.receive_routed(from, envelopes, fx),
             // Otherwise the message is dropped. Its sender sends it again when it knows the leader.
@@ -415,7 +430,8 @@ impl Group {
             GroupTimer::Resend => {
                 self.resend_timer = false;
                 self.wake_raft();
-                self.send_proposals(cx, Some(self.config.resend_after), fx);
+                self.shed_proposals(cx, fx);
+                self.send_proposals(cx, Some(self.resend_proposals_after()), fx);
                 self.request_read_index(fx);
                 self.ask_leader_again(cx, fx);
                 self.configure(cx, fx);

@@ -13,6 +13,7 @@ use synod_protocols::consensus::raft;
 use synod_storage::mvcc::Operation;
 
 use super::{Fx, Group, RaftRequest};
+use crate::auth::AuthError;
 use crate::lessor::LEASE_SECONDS_MAX;
 use crate::proposal::{Change, Envelope};
 use crate::session::INTERNAL;
@@ -29,6 +30,7 @@ impl Group {
         self.first_sequence.get_or_insert(id.0);
         self.next_sequence = id.0 + 1;
         if self.proposals.len() >= self.config.proposals_max
+            || self.proposals.bytes() >= self.config.pending_bytes_max()
             || (self.is_log_full() && change.operation().is_some())
         {
             fx.reply(id, Reply::Refused(Refusal::Overloaded));
@@ -38,8 +40,16 @@ impl Group {
             return fx.reply(id, Reply::Denied(error));
         }
         let floor = self.proposals.floor(id.0);
-        let envelope = Envelope { origin: self.me, boot: self.boot, sequence: id.0, floor, change };
-        self.proposals.add(id.0, envelope.encode(), cx.now);
+        let envelope = Envelope { origin: self.me, boot: self.boot, sequence: id.0, floor, change }.encode();
+        if !self.fits_entry(&envelope) {
+            return fx.reply(id, Reply::Denied(AuthError::ChangeTooLarge));
+        }
+        self.proposals.add(id.0, envelope, cx.now);
+    }
+
+    /// Whether Raft takes an envelope. It would refuse the whole batch of one that is too large.
+    pub(super) fn fits_entry(&self, envelope: &Bytes) -> bool {
+        envelope.len() <= self.config.raft.command_bytes_max
     }
 
     /// Proposes a change, unless some member cannot read it yet.
@@ -62,8 +72,8 @@ impl Group {
         }
     }
 
-    /// Sends the leader all proposals that it does not have yet, and those that it was sent longer
-    /// than `resend_after` ago.
+    /// Sends the leader the proposals of the window that it does not have yet, and those that it
+    /// was sent longer than `resend_after` ago.
     pub(super) fn send_proposals(
         &mut self,
         cx: &Context<'_>,
@@ -77,7 +87,8 @@ impl Group {
         let Some(leader) = self.leader else { return };
         // A proposal in this node's own log stays there for as long as the node leads.
         let resend_after = resend_after.filter(|_| leader != self.me);
-        let mut due = self.proposals.due(leader, self.term, cx.now, resend_after);
+        let window = self.config.window_bytes(leader == self.me);
+        let mut due = self.proposals.due(leader, self.term, cx.now, resend_after, window);
         due.retain_mut(|(sequence, envelope)| {
             // A member with an older program may have joined since it was accepted.
             let Some(readable) = self.readable_form(std::mem::take(envelope), fx) else {
@@ -125,6 +136,10 @@ impl Group {
                 fx.note("forwarded bytes that are no envelope", 1);
                 continue;
             };
+            if !self.fits_entry(&bytes) {
+                fx.note("forwarded change that is too large", 1);
+                continue;
+            }
             if !self.can_be_from(from, &envelope) {
                 fx.note("forwarded change that its sender cannot have made", 1);
                 continue;
@@ -183,6 +198,9 @@ impl Group {
                 }
             }
         }
+        self.unapplied.add(self.committed, entries.iter().map(raft::Entry::bytes).sum());
+        // In a divided keyspace, a snapshot may have brought the replica further.
+        self.unapplied.finish(self.applied);
     }
 
     pub(super) fn handle_applied(&mut self, cx: &Context<'_>, applied: Applied, fx: &mut Fx<'_, '_>) {
@@ -192,6 +210,7 @@ impl Group {
             self.check_own_change(self.boot, sequence);
             self.proposals.remove(sequence);
         }
+        self.advance_window(cx, fx);
         for (lease, ttl) in applied.leases {
             match ttl {
                 Some(ttl) => self.lessor.grant(lease, ttl, cx.now),
@@ -213,5 +232,6 @@ impl Group {
         let least = self.applied;
         assert!(index >= least, "expected a replica that has applied at least {least}, found one at {index}");
         self.applied = index;
+        self.unapplied.finish(index);
     }
 }

@@ -2,15 +2,16 @@
 //! it the time, and refuses changes of shards that have too few replicas.
 
 use bytes::Bytes;
-use synod_machine::{Context, NodeId};
-use synod_storage::mvcc::Operation;
+use synod_machine::{Context, NodeId, RequestId};
+use synod_storage::mvcc::{KeyRange, Operation};
 
 use super::{Fx, Group, RaftRequest};
 use crate::auth::{AuthChange, AuthError, Caller};
+use crate::decided::Decided;
 use crate::proposal::{Change, Envelope};
 use crate::routing::{ROUTER, Status, ToNode, ToReplica, carrier};
 use crate::shard_map::ShardError;
-use crate::{GroupTimer, Message, Timer};
+use crate::{GroupTimer, Message, Reply, Timer};
 
 impl Group {
     /// Whether the keyspace is divided, as far as the replica has said.
@@ -45,13 +46,37 @@ impl Group {
                 }
             }
             ToNode::Decided { sequence, caller, decided } => {
-                let change = Change::Auth(caller, AuthChange::Decided(decided));
-                self.proposals.replace(sequence, |pending| {
-                    let envelope = Envelope::decode(pending).expect("this node has encoded it");
-                    Envelope { change, ..envelope }.encode()
-                });
+                self.add_decision(sequence, caller, decided, fx);
                 self.send_proposals(cx, None, fx);
             }
+        }
+    }
+
+    /// Replaces a pending operation by one with a decision, which makes it larger.
+    fn add_decision(
+        &mut self,
+        sequence: u64,
+        caller: Caller,
+        mut decided: Box<Decided>,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        let Some(pending) = self.proposals.envelope(sequence) else { return };
+        let former = Envelope::decode(pending.clone()).expect("this node has encoded it");
+        let encode = |decided| {
+            Envelope { change: Change::Auth(caller.clone(), AuthChange::Decided(decided)), ..former }.encode()
+        };
+        let mut envelope = encode(decided.clone());
+        if !self.fits_entry(&envelope) {
+            // A decision that rests on more keys is outdated more often, but never wrong.
+            decided.keys = vec![KeyRange::all()];
+            envelope = encode(decided);
+        }
+        if self.fits_entry(&envelope) {
+            self.proposals.replace(sequence, envelope);
+        } else if !matches!(former.change, Change::Auth(_, AuthChange::Decided(_))) {
+            // No copy has a decision, so none can take effect.
+            self.proposals.remove(sequence);
+            fx.reply(RequestId(sequence), Reply::Denied(AuthError::ChangeTooLarge));
         }
     }
 
@@ -61,8 +86,13 @@ impl Group {
         }
     }
 
-    /// Tells the replica of a link that has come up or gone down.
-    pub(crate) fn link(&mut self, peer: NodeId, up: bool, fx: &mut Fx<'_, '_>) {
+    /// Handles a link that has come up or gone down, and tells the replica.
+    pub(crate) fn link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Fx<'_, '_>) {
+        if up && self.leader == Some(peer) {
+            // Large changes would be waited for long, although they went down with the old link.
+            self.proposals.forget_sent();
+            self.send_proposals(cx, None, fx);
+        }
         if self.is_divided() {
             fx.work(ToReplica::Link { peer, up }.into_job());
         }

@@ -10,6 +10,7 @@ use std::ops::{Deref, DerefMut};
 use synod_machine::{Effects, NodeId, RequestId, Scope, Ticket};
 use synod_protocols::consensus::raft::{self, Raft};
 
+use super::flow_control::Backlog;
 use crate::level::PeerLevels;
 use crate::{GroupId, Job, Message, Node, Timer, Write};
 
@@ -39,6 +40,8 @@ impl DerefMut for Fx<'_, '_> {
 pub struct LogUsage {
     /// The last write of each group that has writes that are not durable.
     pub unsynced: BTreeMap<GroupId, Ticket>,
+    /// The bytes of entries in the writes that are not durable.
+    pub unsynced_bytes: Backlog<Ticket>,
     /// The last write of all.
     pub last: Ticket,
     /// The oldest write that each group still needs.
@@ -58,6 +61,8 @@ pub(super) struct RaftScope<'l> {
     pub group: GroupId,
     pub outputs: &'l mut VecDeque<RaftOutput>,
     pub log: &'l mut LogUsage,
+    /// The bytes of entries in the write whose ticket comes next.
+    pub write_bytes: usize,
 }
 
 impl Scope<Raft, Node> for RaftScope<'_> {
@@ -70,11 +75,15 @@ impl Scope<Raft, Node> for RaftScope<'_> {
     }
 
     fn write(&mut self, write: raft::Write) -> Write {
+        if let raft::Write::Append(entries) = &write {
+            self.write_bytes = entries.iter().map(raft::Entry::bytes).sum();
+        }
         Write::Raft { group: self.group, write }
     }
 
     fn written(&mut self, ticket: Ticket) {
         self.log.unsynced.insert(self.group, ticket);
+        self.log.unsynced_bytes.add(ticket, std::mem::take(&mut self.write_bytes));
         self.log.last = ticket;
     }
 

@@ -15,6 +15,7 @@ impl Group {
         for sequence in self.proposals.expire(cx.now, limit) {
             fx.reply(RequestId(sequence), refused.clone());
         }
+        self.advance_window(cx, fx);
         // The node that sent the request answers its client.
         self.awaiting_lease_entry.retain(|_, since| cx.now.since(*since) < limit);
         for read in self.reads.expire(cx.now, limit) {

@@ -35,6 +35,7 @@ pub(super) struct Reservations {
     /// The oldest first.
     held: Vec<Reservation>,
     deferred: Vec<Bytes>,
+    deferred_bytes: usize,
 }
 
 struct Reservation {
@@ -64,6 +65,7 @@ impl Group {
             if self.must_wait(&envelope) {
                 // It takes effect later, even if Raft refuses the rest of this batch.
                 self.proposals.mark_sent((envelope.origin == self.me).then_some(envelope.sequence));
+                self.reservations.deferred_bytes += bytes.len();
                 self.reservations.deferred.push(bytes);
                 continue;
             }
@@ -131,9 +133,10 @@ impl Group {
     }
 
     fn must_wait(&self, envelope: &Envelope) -> bool {
-        let Reservations { held, deferred } = &self.reservations;
+        let Reservations { held, deferred, deferred_bytes } = &self.reservations;
         let mut older = held.iter().take_while(|reservation| reservation.name != envelope.name());
         deferred.len() < DEFERRED_MAX
+            && *deferred_bytes < self.config.window_bytes(true)
             && envelope.change.operation().is_some()
             && envelope.origin != crate::session::INTERNAL
             && older
@@ -163,6 +166,7 @@ impl Group {
         let ended = self.reservations.held.extract_if(.., |reservation| ends(reservation)).count();
         if ended > 0 && !self.reservations.deferred.is_empty() {
             let deferred = std::mem::take(&mut self.reservations.deferred);
+            self.reservations.deferred_bytes = 0;
             let names = deferred.iter().filter_map(|bytes| Envelope::peek_name(bytes)).collect();
             self.request_raft(RaftRequest::Forwarded(names), raft::Command::ProposeBatch(deferred));
         }

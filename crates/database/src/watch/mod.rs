@@ -7,8 +7,9 @@
 //! events are not in the history yet, and after a snapshot has replaced the store.
 //!
 //! The cost of a slow client is limited: a stream has at most [`STREAM_OUTPUTS_MAX`] outputs that
-//! its client has not taken. After that its watches fall behind, and read the missing events from
-//! history later. If these are compacted by then, the watch is canceled with that reason.
+//! its client has not taken, of about [`STREAM_BYTES_MAX`] together. After that its watches fall
+//! behind, and read the missing events from history later. If these are compacted by then, the
+//! watch is canceled with that reason.
 //!
 //! In a divided keyspace, a watch is **local** if the member holds all its keys. Any other watch is
 //! **remote**: its events are fetched from the history of other members (`hub/remote.rs`).

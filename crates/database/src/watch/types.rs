@@ -7,6 +7,15 @@ use synod_storage::mvcc::{Event, KeyRange, Revision};
 /// The most outputs with events that a stream has and its client has not taken. Each control has
 /// one more output as its answer.
 pub const STREAM_OUTPUTS_MAX: u32 = 256;
+/// The bytes of these events from which a stream gets no more. A client must report that it has
+/// taken all outputs when they had so many bytes, however few they were.
+pub const STREAM_BYTES_MAX: usize = 32 << 20;
+
+/// The size of events for [`STREAM_BYTES_MAX`]: their keys and values.
+pub fn bytes_of(events: &[Event]) -> usize {
+    let versions = events.iter().flat_map(|event| event.prev_kv.iter().chain([&event.kv]));
+    versions.map(|kv| kv.key.len() + kv.value.len()).sum()
+}
 
 /// Identifies a watch in its stream. Never negative; the API chooses it.
 pub type WatchId = i64;

@@ -397,3 +397,21 @@ fn a_client_that_takes_nothing_costs_its_window_and_no_reads_of_history() {
     assert!(!hub.catch_up(&past, 64, &mut out), "room for one is used for one");
     assert_eq!(out.len() as u32 - 1, STREAM_OUTPUTS_MAX + 1);
 }
+
+// Guarantee (watch): The bytes of the events that wait for a slow client are bounded.
+#[test]
+fn a_stream_falls_behind_when_its_untaken_events_are_large() {
+    let (mut hub, mut past, mut out) = (Hub::default(), Past::default(), HubOutput::new());
+    let create = WatchCreate { range: KeyRange::all(), ..WatchCreate::default() };
+    hub.control(RequestId(1), WatchControl::Create(create), &past, &mut out);
+    let value = Bytes::from(vec![0; STREAM_BYTES_MAX / 8]);
+    for _ in 0..20 {
+        let revision = past.change(&[(0, true)]);
+        let events = past.revisions.last_mut().unwrap();
+        events[0].kv.value = value.clone();
+        hub.publish(revision, events, &mut out);
+    }
+    assert_eq!((out.len() - 1, hub.behind(), hub.wants_history()), (8, 1, false));
+    hub.taken(RequestId(1), 1);
+    assert!(hub.wants_history());
+}

@@ -13,6 +13,7 @@ pub const LEASE_TTL_SECONDS_MAX: i64 = 9_000_000_000;
 /// The largest request that the log takes, whatever [`Limits::request_bytes_max`] says. A record, a
 /// segment and a frame between members have 16 MiB each, and need some of that for themselves.
 pub(super) const LOGGED_BYTES_MAX: usize = (16 << 20) - (64 << 10);
+const _: () = assert!(LOGGED_BYTES_MAX < synod_database::limits::CHANGE_BYTES_MAX);
 
 /// Limits on clients.
 #[derive(Clone, Debug)]
@@ -109,5 +110,15 @@ mod tests {
         assert_eq!(seconds(Duration::from_secs(3)), 3);
         assert_eq!(seconds(Duration::from_millis(1)), 1);
         assert_eq!(seconds(Duration::ZERO), 1);
+    }
+
+    #[test]
+    fn the_node_and_the_simulator_know_the_limits_of_the_log_and_the_transport() {
+        use synod_database::limits::*;
+        let transport = synod_transport::Limits::default();
+        assert_eq!(WRITE_BYTES_MAX, synod_storage::wal::LogOptions::default().record_bytes_max());
+        assert_eq!(MESSAGE_BYTES_MAX, transport.frame_bytes_max);
+        assert_eq!(SEND_QUEUE_BYTES_MAX, transport.peer_queue_bytes_max);
+        assert_eq!(SEND_QUEUE_MESSAGES_MAX, transport.peer_queue_frames_max);
     }
 }

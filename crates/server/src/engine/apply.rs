@@ -24,6 +24,9 @@ use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.
 const BATCH_ENTRIES_MAX: usize = 4_096;
+/// Bytes of these entries. The engine gets a copy of the whole batch, and no client is answered
+/// before its end.
+const BATCH_BYTES_MAX: usize = 8 << 20;
 /// This many changes of single keys take about half a millisecond, for which the core can wait.
 const QUICK_ENTRIES_MAX: usize = 128;
 const QUICK_BYTES_MAX: usize = 64 << 10;
@@ -238,11 +241,15 @@ impl QueueWorker for Applier {
 /// Merges the applies that follow into this one: one batch and one flush of the engine.
 fn merge(job: Job, jobs: &mut VecDeque<Job>) -> Job {
     let Job::Apply { group, boot, mut entries } = job else { return job };
+    let bytes_of = |entries: &[raft::Entry]| entries.iter().map(raft::Entry::bytes).sum::<usize>();
+    let mut bytes = bytes_of(&entries);
     while entries.len() < BATCH_ENTRIES_MAX
+        && bytes < BATCH_BYTES_MAX
         && let Some(Job::Apply { group: next, .. }) = jobs.front()
         && *next == group
         && let Some(Job::Apply { entries: more, .. }) = jobs.pop_front()
     {
+        bytes += bytes_of(&more);
         entries.extend(more);
     }
     Job::Apply { group, boot, entries }
@@ -301,6 +308,15 @@ mod tests {
         for slow in [delete(KeyRange::all()), read(KeyRange::all()), Operation::LeaseRevoke { id: 1 }] {
             assert!(!is_quick(&job(slow, 1), false));
         }
+    }
+
+    #[test]
+    fn applies_are_merged_up_to_a_bound_of_bytes() {
+        let put = Operation::Put(PutRequest { value: vec![0; 1 << 20].into(), ..PutRequest::default() });
+        let [first] = job(put, 1);
+        let mut jobs = VecDeque::from(vec![first.clone(); 19]);
+        let Job::Apply { entries, .. } = merge(first, &mut jobs) else { panic!("expected an apply") };
+        assert_eq!((entries.len(), jobs.len()), (8, 12));
     }
 
     #[test]

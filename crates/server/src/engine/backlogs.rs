@@ -1,16 +1,40 @@
 //! Counts the events that watch streams have not sent yet.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use synod_database::Reply;
-use synod_database::watch::WatchOutput;
+use synod_database::watch::{STREAM_BYTES_MAX, WatchOutput, bytes_of};
 use synod_machine::RequestId;
 
-/// For each open stream, the number of events that its connection has not taken.
+/// The backlog of each open stream.
 #[derive(Default)]
-pub struct Backlogs(Mutex<BTreeMap<RequestId, Arc<AtomicU64>>>);
+pub struct Backlogs(Mutex<BTreeMap<RequestId, Arc<Backlog>>>);
+
+#[derive(Default)]
+pub struct Backlog {
+    /// The events that the connection has not taken.
+    events: AtomicU64,
+    /// The bytes of all events since [`Backlog::take`] last returned true.
+    bytes: AtomicUsize,
+}
+
+impl Backlog {
+    /// Counts events as taken. Returns whether they were the last of so many bytes that the replica
+    /// may be waiting to hear of it.
+    pub fn take(&self, events: usize) -> bool {
+        // An output's bytes are added after its events. So if no event is left below, these bytes
+        // are all of outputs that were taken.
+        let bytes = self.bytes.load(Ordering::SeqCst);
+        let is_last = self.events.fetch_sub(events as u64, Ordering::SeqCst) == events as u64;
+        let is_due = is_last && bytes >= STREAM_BYTES_MAX / 2;
+        if is_due {
+            self.bytes.fetch_sub(bytes, Ordering::SeqCst);
+        }
+        is_due
+    }
+}
 
 impl Backlogs {
     /// Adds the events among replies that are about to be delivered, and returns their number.
@@ -20,7 +44,8 @@ impl Backlogs {
             if let Reply::Watch(WatchOutput::Events { events, .. }) = reply
                 && let Some(backlog) = streams.get_or_insert_with(|| self.lock()).get(stream)
             {
-                backlog.fetch_add(events.len() as u64, Ordering::Relaxed);
+                backlog.events.fetch_add(events.len() as u64, Ordering::SeqCst);
+                backlog.bytes.fetch_add(bytes_of(events), Ordering::SeqCst);
                 total += events.len() as u64;
             }
         }
@@ -29,10 +54,32 @@ impl Backlogs {
 
     /// The events of all streams.
     pub fn total(&self) -> u64 {
-        self.lock().values().map(|backlog| backlog.load(Ordering::Relaxed)).sum()
+        self.lock().values().map(|backlog| backlog.events.load(Ordering::Relaxed)).sum()
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, BTreeMap<RequestId, Arc<AtomicU64>>> {
+    pub fn lock(&self) -> MutexGuard<'_, BTreeMap<RequestId, Arc<Backlog>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::mvcc::{Event, EventKind, KeyValue};
+
+    use super::*;
+
+    #[test]
+    fn the_replica_hears_when_the_last_of_a_few_large_events_is_taken() {
+        let (backlogs, stream) = (Backlogs::default(), RequestId(1));
+        let backlog = Arc::clone(backlogs.lock().entry(stream).or_default());
+        let add = |bytes| {
+            let kv = KeyValue { value: vec![0; bytes].into(), ..KeyValue::default() };
+            let events = [Event { kind: EventKind::Put, kv, prev_kv: None }].into();
+            backlogs.add(&[(stream, Reply::Watch(WatchOutput::Events { id: 0, revision: 2, events }))]);
+        };
+        [STREAM_BYTES_MAX / 2; 2].into_iter().for_each(add);
+        assert_eq!([backlog.take(1), backlog.take(1)], [false, true]);
+        add(1_000);
+        assert!(!backlog.take(1), "small events are reported together");
     }
 }

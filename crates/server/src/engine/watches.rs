@@ -6,13 +6,13 @@
 //! together.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_database::Command;
 use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl};
 use synod_machine::RequestId;
 use tokio::sync::mpsc;
 
+use super::backlogs::Backlog;
 use super::clients::Waiter;
 use super::inputs::{ClientCommand, CoreInput};
 use super::shared::Shared;
@@ -34,7 +34,7 @@ struct Controls {
     shared: Arc<Shared>,
     stream: RequestId,
     /// This stream's entry in the backlogs.
-    backlog: Arc<AtomicU64>,
+    backlog: Arc<Backlog>,
     /// Outputs that were taken since the last report to the replica.
     taken: u32,
 }
@@ -42,6 +42,15 @@ struct Controls {
 impl Controls {
     fn send(&self, command: Command) -> bool {
         self.shared.submit([CoreInput::Client(ClientCommand { command, waiter: None })])
+    }
+
+    /// Counts an output as taken. The replica hears of several together, unless it `is_awaited`.
+    fn take(&mut self, is_awaited: bool) {
+        self.taken += 1;
+        if is_awaited || self.taken >= TAKEN_STEP {
+            let outputs = std::mem::take(&mut self.taken);
+            self.send(Command::WatchTaken { stream: self.stream, outputs });
+        }
     }
 }
 
@@ -51,16 +60,11 @@ impl WatchControls for Controls {
     }
 
     fn taken_events(&mut self, events: usize) {
-        self.backlog.fetch_sub(events as u64, Ordering::Relaxed);
-        self.taken();
+        self.take(self.backlog.take(events));
     }
 
     fn taken(&mut self) {
-        self.taken += 1;
-        if self.taken >= TAKEN_STEP {
-            let outputs = std::mem::take(&mut self.taken);
-            self.send(Command::WatchTaken { stream: self.stream, outputs });
-        }
+        self.take(false);
     }
 }
 

@@ -28,6 +28,11 @@ use crate::proto::etcdserverpb as pb;
 /// Calls that wait in line for a lock or for leadership, or observe an election. Each takes a task
 /// and a watch, and may take them for as long as its client likes.
 const LINE_CALLS_MAX: usize = 65_536;
+/// The bytes of all large requests that wait for their responses. The node bounds its changes, but
+/// a read waits here with its message, and so does any request while the core is busy.
+const WAITING_BYTES_MAX: usize = 512 << 20;
+/// Smaller requests are bounded by their number.
+const LARGE_REQUEST_BYTES: usize = 4 << 10;
 
 /// Resolves with the user of a call.
 pub type CallerFuture = BoxFuture<'static, Result<Caller, Status>>;
@@ -58,6 +63,8 @@ pub struct Dispatch<B: Backend> {
     pub refusals: Refusals,
     /// A permit for each of the [`LINE_CALLS_MAX`].
     line_permits: Arc<Semaphore>,
+    /// A permit for each of the [`WAITING_BYTES_MAX`].
+    pub(super) byte_permits: Arc<Semaphore>,
 }
 
 impl<B: Backend> Dispatch<B> {
@@ -66,6 +73,7 @@ impl<B: Backend> Dispatch<B> {
             counters: Arc::new(MethodCounters::new(&edge.metrics)),
             refusals: Refusals::default(),
             line_permits: Arc::new(Semaphore::new(LINE_CALLS_MAX)),
+            byte_permits: Arc::new(Semaphore::new(WAITING_BYTES_MAX)),
             edge,
         }
     }
@@ -112,12 +120,16 @@ impl<B: Backend> Dispatch<B> {
         handler: fn(Arc<Edge<B>>, Bytes) -> ResponseFuture,
         message: Bytes,
         caller: Option<CallerFuture>,
-    ) -> Dispatched {
-        if caller.is_none() {
-            return Dispatched::Pending(handler(Arc::clone(&self.edge), message));
+    ) -> Result<Dispatched, Status> {
+        let permit = self.byte_permit(&message)?;
+        if caller.is_none() && permit.is_none() {
+            return Ok(Dispatched::Pending(handler(Arc::clone(&self.edge), message)));
         }
         let edge = self.edge_for(caller);
-        Dispatched::Pending(Box::pin(async move { handler(edge.await?, message).await }))
+        Ok(Dispatched::Pending(Box::pin(async move {
+            let _permit = permit;
+            handler(edge.await?, message).await
+        })))
     }
 
     /// Calls a method that may wait for long, in a task of its own. If the client goes away, the
@@ -138,10 +150,14 @@ impl<B: Backend> Dispatch<B> {
     }
 
     pub fn range(&self, message: Bytes, caller: Option<CallerFuture>) -> Result<Dispatched, Status> {
+        let permit = self.byte_permit(&message)?;
         let request: pb::RangeRequest = decode(message)?;
         if is_large(&request) {
             let edge = self.edge_for(caller);
-            let task = tokio::spawn(async move { KvService(edge.await?).range_at_large(request).await });
+            let task = tokio::spawn(async move {
+                let _permit = permit;
+                KvService(edge.await?).range_at_large(request).await
+            });
             let abort = AbortOnDrop(task.abort_handle());
             return Ok(Dispatched::LargeRange(join(task), abort));
         }
@@ -155,6 +171,7 @@ impl<B: Backend> Dispatch<B> {
         }
         let edge = self.edge_for(caller);
         Ok(Dispatched::Pending(Box::pin(async move {
+            let _permit = permit;
             Ok(KvService(edge.await?).range(request).await?.to_bytes())
         })))
     }
@@ -179,6 +196,15 @@ impl<B: Backend> Dispatch<B> {
     pub fn renew(&self, message: Bytes) -> ResponseFuture {
         let edge = Arc::clone(&self.edge);
         Box::pin(async move { encode(LeaseService(edge).renew(decode(message)?).await) })
+    }
+
+    fn byte_permit(&self, message: &Bytes) -> Result<Option<OwnedSemaphorePermit>, Status> {
+        if message.len() < LARGE_REQUEST_BYTES {
+            return Ok(None);
+        }
+        let bytes = u32::try_from(message.len().min(WAITING_BYTES_MAX)).unwrap_or(u32::MAX);
+        let permit = Arc::clone(&self.byte_permits).try_acquire_many_owned(bytes);
+        permit.map(Some).map_err(|_| errors::TOO_MANY_REQUESTS.status())
     }
 
     fn line_permit(&self) -> Result<OwnedSemaphorePermit, Status> {

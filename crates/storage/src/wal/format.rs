@@ -20,6 +20,8 @@ pub const FRAME_ALIGNMENT_BYTES: usize = 8;
 pub const MARK_FRAME_BYTES: usize = FRAME_HEADER_BYTES + 8;
 /// The largest payload of a record.
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
+/// The size of segments, unless a log's options give another.
+pub const SEGMENT_BYTES_DEFAULT: usize = 16 << 20;
 /// The smallest segment: two header blocks and two for frames.
 pub const SEGMENT_BYTES_MIN: usize = 4 * BLOCK_BYTES;
 /// The largest segment. Offsets and indexes fit into 32 bits.
@@ -28,6 +30,8 @@ pub const SEGMENT_BYTES_MAX: usize = 1 << 30;
 pub const FLIP_SEARCH_BYTES_MAX: usize = 64 << 10;
 /// The unit that a disk writes atomically.
 pub const SECTOR_BYTES: usize = 512;
+/// Space at the end of a segment that appends leave for the marks of a last settle and a close.
+pub(super) const END_RESERVE_BYTES: usize = SECTOR_BYTES + 3 * MARK_FRAME_BYTES;
 
 const MAGIC: [u8; 8] = *b"SYNODWAL";
 const HEADER_BYTES: usize = 64;
@@ -344,8 +348,20 @@ struct FrameHeader {
 
 /// The size of a frame with a payload of `payload_bytes`.
 #[must_use]
-pub fn frame_bytes(payload_bytes: usize) -> usize {
+pub const fn frame_bytes(payload_bytes: usize) -> usize {
     (FRAME_HEADER_BYTES + payload_bytes).next_multiple_of(FRAME_ALIGNMENT_BYTES)
+}
+
+/// The bytes of frames that a segment of this size holds.
+pub(super) const fn batch_bytes_max(segment_bytes: usize) -> usize {
+    segment_bytes - DATA_OFFSET - MARK_FRAME_BYTES - END_RESERVE_BYTES
+}
+
+/// The largest payload of a record in segments of this size.
+#[must_use]
+pub const fn record_bytes_max(segment_bytes: usize) -> usize {
+    let room = batch_bytes_max(segment_bytes) - frame_bytes(0);
+    if room < RECORD_BYTES_MAX { room } else { RECORD_BYTES_MAX }
 }
 
 /// The bit of a payload whose flip changes the crc by `syndrome`; `None` if there is no such bit.

@@ -5,8 +5,9 @@ use super::buffer::{AlignedBuffer, TailBuffer};
 use super::directory::{Directory, DiskDirectory, File, write_blocks};
 use super::error::LogError;
 use super::format::{
-    BLOCK_BYTES, DATA_OFFSET, FrameKind, Framer, LogId, MARK_FRAME_BYTES, RECORD_BYTES_MAX, RecordNumber,
-    SECTOR_BYTES, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader, frame_bytes,
+    self, BLOCK_BYTES, DATA_OFFSET, END_RESERVE_BYTES, FrameKind, Framer, LogId, MARK_FRAME_BYTES,
+    RecordNumber, SECTOR_BYTES, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader,
+    frame_bytes,
 };
 
 use super::recovery::{LogFiles, Recovered};
@@ -41,7 +42,7 @@ pub struct LogOptions {
 
 impl Default for LogOptions {
     fn default() -> LogOptions {
-        LogOptions { segment_bytes: 16 << 20, spares_max: 1, background: true, log_id: None }
+        LogOptions { segment_bytes: SEGMENT_BYTES_DEFAULT, spares_max: 1, background: true, log_id: None }
     }
 }
 
@@ -49,19 +50,17 @@ impl LogOptions {
     /// The largest payload of a record.
     #[must_use]
     pub fn record_bytes_max(&self) -> usize {
-        RECORD_BYTES_MAX.min(self.batch_bytes_max() - frame_bytes(0))
+        format::record_bytes_max(self.segment_bytes)
     }
 
     /// The largest batch of an append, with [`frame_bytes`] for each record: the content of a
     /// segment.
     #[must_use]
     pub fn batch_bytes_max(&self) -> usize {
-        self.segment_bytes - DATA_OFFSET - MARK_FRAME_BYTES - END_RESERVE_BYTES
+        format::batch_bytes_max(self.segment_bytes)
     }
 }
 
-/// Space at the end of a segment that appends leave for the marks of a last settle and a close.
-const END_RESERVE_BYTES: usize = SECTOR_BYTES + 3 * MARK_FRAME_BYTES;
 /// When this much is buffered, it is written even without a sync, to limit the memory.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 

@@ -25,9 +25,9 @@ use crate::{Node, Replica};
 const PARKED_MAX: usize = 65_536;
 /// The last member of a call gets this multiple of the timeout, as all of them may be behind.
 const LAST_TIMEOUTS: u32 = 4;
-/// A larger response travels in pieces of this size. A page ends after a whole key or event, and an
-/// event with its previous version can be larger than any frame.
-const PIECE_BYTES: usize = 4 << 20;
+/// Once its responses have the size of so many pieces, a job leaves the other requests for later.
+/// Thousands of requests may become due together, each for a page.
+const PIECES_AT_ONCE_MAX: usize = 4;
 
 /// The work that waits for the response to a call.
 #[derive(Clone, Copy, Debug)]
@@ -109,7 +109,7 @@ impl<K: Kv> Replica<K> {
             Call {
                 owner,
                 index,
-                request,
+                request: request.with_short_bounds(),
                 members: members.into(),
                 asked: Asked::default(),
                 deadline: Duration::ZERO,
@@ -167,13 +167,14 @@ impl<K: Kv> Replica<K> {
     }
 
     fn respond(&mut self, to: NodeId, call: CallName, response: Response) {
-        if to == self.config.me || response.bytes() <= PIECE_BYTES {
+        let piece_bytes = self.sharding.config.piece_bytes;
+        if to == self.config.me || response.bytes() <= piece_bytes {
             return self.send(to, ShardMessage::Response { call, response });
         }
         self.sharding.calls.last += 1;
         let (number, encoded) = (self.sharding.calls.last, response.to_bytes());
-        for offset in (0..encoded.len()).step_by(PIECE_BYTES) {
-            let end = encoded.len().min(offset + PIECE_BYTES);
+        for offset in (0..encoded.len()).step_by(piece_bytes) {
+            let end = encoded.len().min(offset + piece_bytes);
             let (bytes, is_last) = (encoded.slice(offset..end), end == encoded.len());
             let response = Response::Piece { response: number, offset: offset as u64, bytes, is_last };
             self.send(to, ShardMessage::Response { call, response });
@@ -242,17 +243,24 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    /// Answers the requests whose entries are applied, and hands all messages to the node.
+    /// Whether [`Replica::deliver`] has left requests that can be answered now.
+    pub(super) fn has_due_requests(&self) -> bool {
+        self.sharding.calls.parked.keys().next().is_some_and(|(index, _)| *index <= self.point.index)
+    }
+
+    /// Answers requests whose entries are applied, and hands all messages to the node.
     pub(super) fn deliver(&mut self, out: &mut Output<Node>) {
+        let mut room = self.sharding.config.piece_bytes.saturating_mul(PIECES_AT_ONCE_MAX);
         loop {
             let calls = &mut self.sharding.calls;
             if let Some(message) = calls.local.pop_front() {
                 self.handle(self.config.me, message, out);
             } else if let Some(first) =
-                calls.parked.first_entry().filter(|first| first.key().0 <= self.point.index)
+                calls.parked.first_entry().filter(|first| room > 0 && first.key().0 <= self.point.index)
             {
                 let Parked { from, call, request, page_bytes, .. } = first.remove();
                 let response = self.serve(request, page_bytes);
+                room = room.saturating_sub(response.bytes());
                 self.respond(from, call, response);
             } else {
                 break;

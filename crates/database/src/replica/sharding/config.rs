@@ -21,6 +21,9 @@ pub struct ShardingConfig {
     pub sweep_delay: Duration,
     /// The approximate size of an answer to a call, in bytes. Answers over a slow link are smaller.
     pub page_bytes: usize,
+    /// A larger answer travels in pieces of this size. A page ends after a whole key or event, and
+    /// an event with its previous version can be larger than any frame.
+    pub piece_bytes: usize,
     /// The most bytes of results that are kept for other members.
     pub results_bytes_max: usize,
     /// The most bytes of shards that a member copies from others in a second.
@@ -45,6 +48,7 @@ impl Default for ShardingConfig {
             patience: Duration::from_secs(3),
             sweep_delay: Duration::from_secs(3),
             page_bytes: 1 << 20,
+            piece_bytes: 4 << 20,
             results_bytes_max: 64 << 20,
             copy_bytes_per_second: 100_000_000,
             log_bytes_max: 2 << 30,

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use synod_protocols::consensus::raft::Index;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
-    CopyCursor, Event, EventCursor, EventKind, EventPage, KeyRange, KeyValue, LeaseId, RangeResponse,
-    Revision,
+    CopyCursor, Event, EventCursor, EventKind, EventPage, KEY_BYTES_MAX, KeyRange, KeyValue, LeaseId,
+    RangeResponse, Revision,
 };
 
 use super::scan::bytes_of;
@@ -167,6 +167,19 @@ pub(crate) fn describe(bytes: Bytes) -> (String, bool) {
 }
 
 impl Request {
+    /// The same request, with bounds that are at most one byte longer than a key can be. A client's
+    /// range may have bounds that no frame holds, but their further bytes decide about no key.
+    pub fn with_short_bounds(mut self) -> Request {
+        let cut = |bound: &Bytes| bound.slice(..bound.len().min(KEY_BYTES_MAX + 1));
+        let short = |span: &Span| Span { start: cut(&span.start), end: span.end.as_ref().map(cut) };
+        match &mut self {
+            Request::Page(page) => page.span = short(&page.span),
+            Request::Events(events) => events.spans = events.spans.spans().iter().map(short).collect(),
+            _ => {}
+        }
+        self
+    }
+
     fn text(&self) -> String {
         match self {
             Request::Page(PageRequest { revision, .. }) => format!("keys at {revision}?"),

@@ -149,9 +149,10 @@ impl<K: Kv> Replica<K> {
         self.sharding.watches.lanes.retain(|_, lane| lane.fetch.is_some() || !lane.waiting.is_empty());
     }
 
-    /// Whether pages from this member's own store have left fetches that can go on.
+    /// Whether pages from this member's own store have left fetches that can go on, or requests of
+    /// other members wait only for their turn.
     pub(in crate::replica) fn has_fetches_to_continue(&self) -> bool {
-        self.sharding.watches.has_work
+        self.sharding.watches.has_work || self.has_due_requests()
     }
 
     /// Continues such fetches by one page, between other jobs. Returns whether there is more.

@@ -2,7 +2,7 @@
 
 mod remote;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use synod_machine::RequestId;
@@ -11,7 +11,9 @@ use synod_storage::mvcc::{Event, EventKind, HistoryLimits, KeyRange, Revision, S
 
 use self::remote::Remote;
 use super::index::WatchIndex;
-use super::{STREAM_OUTPUTS_MAX, WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput};
+use super::{
+    STREAM_BYTES_MAX, STREAM_OUTPUTS_MAX, WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput, bytes_of,
+};
 
 pub(crate) use self::remote::{Fetched, Serial};
 
@@ -76,11 +78,34 @@ struct Stream {
     blocked: BTreeSet<Serial>,
     /// Progress must not be below this revision: the client knows it, or has asked at it.
     progress_min: Revision,
-    /// The number of outputs that the client has not taken.
-    untaken: u32,
+    untaken: Untaken,
     /// Unanswered progress requests, of a watch or of the stream: a repeated request gets one
     /// answer.
     progress_asked: BTreeSet<Option<WatchId>>,
+}
+
+/// The outputs with events that a client has not taken.
+#[derive(Clone, Debug, Default)]
+struct Untaken {
+    /// The size of each, the oldest first.
+    outputs: VecDeque<usize>,
+    bytes: usize,
+}
+
+impl Untaken {
+    fn has_room(&self) -> bool {
+        self.outputs.len() < STREAM_OUTPUTS_MAX as usize && self.bytes < STREAM_BYTES_MAX
+    }
+
+    fn add(&mut self, events: &[Event]) {
+        let bytes = bytes_of(events);
+        self.outputs.push_back(bytes);
+        self.bytes += bytes;
+    }
+
+    fn take(&mut self, outputs: u32) {
+        self.bytes -= self.outputs.drain(..self.outputs.len().min(outputs as usize)).sum::<usize>();
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -131,7 +156,7 @@ impl Hub {
     /// Records that the client has taken some outputs.
     pub fn taken(&mut self, stream: RequestId, outputs: u32) {
         if let Some(stream) = self.streams.get_mut(&stream) {
-            stream.untaken = stream.untaken.saturating_sub(outputs);
+            stream.untaken.take(outputs);
             self.remote.unblock(stream);
         }
     }
@@ -174,12 +199,12 @@ impl Hub {
                 if events.is_empty() {
                     continue;
                 }
-                if state.untaken >= STREAM_OUTPUTS_MAX {
+                if !state.untaken.has_room() {
                     watch.next = revision;
                     slow.push(key);
                     continue;
                 }
-                state.untaken += 1;
+                state.untaken.add(events);
                 (watch.next, state.progress_min) = (revision + 1, revision);
                 out.push((stream, WatchOutput::Events { id, revision, events: Arc::clone(events) }));
             }
@@ -343,7 +368,7 @@ impl Hub {
         let advances = next > watch.next;
         watch.next = next;
         if !events.is_empty() {
-            state.untaken += 1;
+            state.untaken.add(&events);
             state.progress_min = revision;
             out.push((stream, WatchOutput::Events { id, revision, events: events.into() }));
         }
@@ -366,7 +391,7 @@ impl Hub {
     }
 
     fn has_room(&self, stream: RequestId) -> bool {
-        self.streams.get(&stream).is_some_and(|state| state.untaken < STREAM_OUTPUTS_MAX)
+        self.streams.get(&stream).is_some_and(|state| state.untaken.has_room())
     }
 
     fn watch(&self, (stream, id): WatchKey) -> Option<&Watch> {

@@ -14,7 +14,7 @@ use synod_storage::mvcc::{Event, KeyRange, Revision};
 use super::{Hub, HubOutput, Stream, Watch, WatchKey};
 use crate::shard_map::SpanSet;
 use crate::watch::index::WatchIndex;
-use crate::watch::{STREAM_OUTPUTS_MAX, WatchEnd, WatchId, WatchOutput};
+use crate::watch::{WatchEnd, WatchId, WatchOutput};
 
 /// Names a remote watch. Unlike a client's id, it is never used again.
 pub(crate) type Serial = u64;
@@ -189,13 +189,13 @@ impl Hub {
                     matched[first..].iter().copied().filter(|event| watch.wants(event)).cloned().collect()
                 });
                 let Some(event) = events.first() else { continue };
-                if state.untaken >= STREAM_OUTPUTS_MAX {
+                if !state.untaken.has_room() {
                     watch.next = event.kv.mod_revision;
                     state.blocked.insert(serial);
                     watches.remove(&serial);
                     continue;
                 }
-                state.untaken += 1;
+                state.untaken.add(events);
                 state.progress_min = state.progress_min.max(fetched.revision);
                 *progress_min = fetched.revision.max(*progress_min);
                 let events = Arc::clone(events);

@@ -1,6 +1,7 @@
 //! Tests of a single node, with one promise in each.
 
 mod driver;
+mod sizes;
 
 use std::time::Duration;
 

@@ -107,3 +107,14 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     world.ask(leader, Command::ProposeFor(Caller::certified(ROOT), put("g", 0)));
     assert!(world.cluster.now.since(began) < Duration::from_millis(100));
 }
+
+// Guarantee (shards): A transaction of the largest size gets through, although its decision repeats
+// the keys that it compares.
+#[test]
+fn a_decision_that_no_entry_holds_rests_on_all_keys() {
+    let mut world = World::divided(5, SPREAD, |_| ());
+    let Operation::Txn(mut txn) = put_if("a", CompareResult::Equal, "g") else { unreachable!() };
+    txn.compare[0].range.end = vec![b'b'; 9 << 20].into();
+    world.change(5, Operation::Txn(txn));
+    assert_eq!(world.list(5, KeyRange::key("g")).count, 1);
+}

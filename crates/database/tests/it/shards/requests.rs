@@ -214,3 +214,23 @@ fn a_count_at_an_old_revision_stays_right_when_neighbouring_keys_move_away() {
     world.run_until("a cleared store", |world| !world.replica(1).is_clearing());
     assert_eq!(count_from(&mut world, "c"), 1);
 }
+
+// Guarantee (shards): No call to a replica is larger than a frame, whatever the bounds of a range.
+#[test]
+fn the_bounds_of_a_range_are_cut_for_a_call() {
+    let mut world = World::divided(1, SPREAD, |_| ());
+    world.change(5, put("a", 0));
+    world.change(5, put("b", 0));
+    let range = KeyRange { key: "a".into(), end: [&b"a"[..], &vec![0; 17 << 20]].concat().into() };
+    let query = Query::Range(RangeRequest { range, ..RangeRequest::default() });
+    let id = world.send(5, Command::Read { query, consistency: Consistency::Serializable });
+    let calls = world.cluster.network.iter().filter_map(|sent| match &sent.message {
+        Message::Forward { envelopes, .. } => envelopes.iter().map(|bytes| bytes.len()).max(),
+        _ => None,
+    });
+    assert!((32_000..64_000).contains(&calls.max().expect("a call")));
+    let Reply::Read { answer: Ok(Answer::Range(found)), .. } = world.wait(id) else {
+        panic!("expected keys")
+    };
+    assert_eq!(found.count, 1);
+}

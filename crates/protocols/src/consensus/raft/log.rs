@@ -161,15 +161,9 @@ impl Log {
     pub fn slice(&self, first: Index, bytes_max: usize) -> Vec<Entry> {
         let skip = first.0.saturating_sub(self.first().0);
         let Ok(skip) = usize::try_from(skip) else { return Vec::new() };
-        let mut bytes = 0usize;
-        let fits = |entry: &&Entry| {
-            let before = bytes;
-            bytes = bytes.saturating_add(entry.bytes());
-            before == 0 || bytes <= bytes_max
-        };
         let rest = self.entries.range(skip.min(self.entries.len())..);
         // With a known length, the vector is allocated once.
-        let count = rest.clone().take_while(fits).count();
+        let count = count_fitting(rest.clone(), bytes_max);
         rest.take(count).cloned().collect()
     }
 
@@ -373,7 +367,7 @@ impl Log {
         false
     }
 
-    /// Records that `ticket` contains all entries again.
+    /// Records that the writes from `ticket` on contain all entries again.
     pub fn rewritten(&mut self, ticket: Ticket) {
         self.written.clear();
         if !self.entries.is_empty() {
@@ -402,4 +396,15 @@ impl Log {
     fn newest(&self) -> &(Index, Configuration) {
         self.configurations.back().expect("the base's membership is never removed")
     }
+}
+
+/// How many of the first entries fit into `bytes_max`. It is at least one, if there is any.
+pub(super) fn count_fitting<'e>(entries: impl IntoIterator<Item = &'e Entry>, bytes_max: usize) -> usize {
+    let mut bytes = 0usize;
+    let fits = |entry: &&Entry| {
+        let before = bytes;
+        bytes = bytes.saturating_add(entry.bytes());
+        before == 0 || bytes <= bytes_max
+    };
+    entries.into_iter().take_while(fits).count()
 }

@@ -192,6 +192,8 @@ pub struct Raft {
     applied: SnapshotMeta,
     /// See [`Raft::keep_log_behind_state`].
     keeps_log: bool,
+    /// See [`Raft::leave_writes_uncut`].
+    leaves_writes_uncut: bool,
     term: Term,
     vote: Option<NodeId>,
     hard_state: HardState,
@@ -248,6 +250,7 @@ impl Raft {
             commit: applied.index,
             applied,
             keeps_log: false,
+            leaves_writes_uncut: false,
             term: Term(0),
             vote: None,
             hard_state: HardState::default(),

@@ -6,13 +6,19 @@
 //!
 //! **The leader writes and sends in parallel** (thesis, section 10.2.1). It counts itself in a
 //! majority only up to what is on its own disk. A majority of the others can commit without it.
+//!
+//! **A write is no larger than an append message**, because a log on disk limits the size of its
+//! records. A crash between the writes of one batch leaves a shorter log, and loses only entries
+//! that were not acknowledged.
 
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Context, NodeId, RequestId};
 
+use super::log::count_fitting;
 use super::{
     Entry, EntryId, Event, Fx, Index, Message, Mode, Payload, Progress, Raft, Refusal, Reply, State, Term,
     Timer, Write,
@@ -20,6 +26,8 @@ use super::{
 
 /// Entries in one [`Event::Committed`].
 const COMMITTED_ENTRIES_MAX: usize = 1024;
+/// Bytes of these entries. A single larger entry is reported alone.
+const COMMITTED_BYTES_MAX: usize = 8 << 20;
 /// The longest wait before something is sent again, as a multiple of [`Config::retry`].
 ///
 /// [`Config::retry`]: super::Config::retry
@@ -90,7 +98,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Appends to the leader's own log and starts one write. Returns the first and the last new
+    /// Appends to the leader's own log and starts to write. Returns the first and the last new
     /// index.
     pub(super) fn append(&mut self, payloads: Vec<Payload>, fx: &mut Fx) -> (Index, Index) {
         let first = self.log.last().index.next();
@@ -107,20 +115,38 @@ impl Raft {
         (first, self.write_entries(entries, fx))
     }
 
-    /// Appends entries to the log and starts one write. Returns the last index.
+    /// Appends entries to the log and starts to write them. Returns the last index.
     pub(super) fn write_entries(&mut self, entries: Vec<Entry>, fx: &mut Fx) -> Index {
         let before = self.log.configuration_index();
         self.write_hard_state(fx);
         self.log.append(&entries);
         let last = self.log.last().index;
-        if let Some(first) = entries.first().map(|entry| entry.index) {
-            let ticket = fx.write(Write::Append(entries));
+        for piece in self.cut_into_writes(entries) {
+            let (first, last) = (piece[0].index, piece[piece.len() - 1].index);
+            let ticket = fx.write(Write::Append(piece));
             self.log.wrote(ticket, first, last);
         }
         if self.log.configuration_index() != before {
             fx.emit(Event::Configured(self.log.configuration().clone()));
         }
         last
+    }
+
+    /// Divides entries into the contents of writes, none of which is empty.
+    pub(super) fn cut_into_writes(&self, entries: Vec<Entry>) -> impl Iterator<Item = Vec<Entry>> + use<> {
+        let bytes_max = if self.leaves_writes_uncut { usize::MAX } else { self.config.append_bytes_max };
+        let mut rest = VecDeque::from(entries);
+        core::iter::from_fn(move || match count_fitting(&rest, bytes_max) {
+            0 => None,
+            all if all == rest.len() => Some(core::mem::take(&mut rest).into()),
+            some => Some(rest.drain(..some).collect()),
+        })
+    }
+
+    /// Switches on a known bug, for tests: a batch of any size becomes one write.
+    #[doc(hidden)]
+    pub fn leave_writes_uncut(&mut self) {
+        self.leaves_writes_uncut = true;
     }
 
     pub(super) fn broadcast_appends(&mut self, cx: &Context<'_>, fx: &mut Fx) {
@@ -351,7 +377,8 @@ impl Raft {
         assert!(base <= commit, "expected a log that begins by the commit at {commit}, found {base}");
         let mut bytes = 0;
         while self.commit < index {
-            let upto = Index(index.0.min(self.commit.0.saturating_add(COMMITTED_ENTRIES_MAX as u64)));
+            let next = self.log.range(self.commit, index).take(COMMITTED_ENTRIES_MAX);
+            let upto = Index(self.commit.0 + count_fitting(next, COMMITTED_BYTES_MAX) as u64);
             let entries: Vec<Entry> = self.log.range(self.commit, upto).cloned().collect();
             bytes += entries.iter().map(Entry::bytes).sum::<usize>();
             self.commit = upto;

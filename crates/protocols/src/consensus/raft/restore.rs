@@ -50,6 +50,12 @@ impl Saved {
         let base = self.base.as_ref().map_or(Index(0), |point| point.index);
         entries.retain(|entry| entry.index > base);
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
+        // Only `Raft::renew` writes entries again. A crash may have kept it from writing the later
+        // ones again too, so these must stay.
+        let known = &self.entries[self.entries.partition_point(|entry| entry.index < first)..];
+        if known.iter().map(Entry::id).take(entries.len()).eq(entries.iter().map(Entry::id)) {
+            return;
+        }
         while self.entries.last().is_some_and(|entry| entry.index >= first) {
             self.entries.pop();
         }
@@ -140,11 +146,12 @@ impl Raft {
         self.rewrite_hard_state(fx);
         let entries: Vec<Entry> =
             self.log.range(self.log.base().index, self.log.last().index).cloned().collect();
-        let mut after = self.hard_state.written;
-        if !entries.is_empty() {
-            after = fx.write(Write::Append(entries));
-            self.log.rewritten(after);
+        let tickets: Vec<Ticket> =
+            self.cut_into_writes(entries).map(|piece| fx.write(Write::Append(piece))).collect();
+        if let Some(first) = tickets.first() {
+            self.log.rewritten(*first);
         }
+        let after = tickets.last().copied().unwrap_or(self.hard_state.written);
         self.pending_forget = Some(PendingForget { after, before: self.oldest_ticket() });
     }
 }

@@ -329,3 +329,25 @@ fn options_that_cannot_work_are_refused_by_name() {
         assert!(error.to_string().starts_with(option), "{error} should name {option}");
     }
 }
+
+// Guarantee (raft): A crash between the writes that renew a long log loses no entry.
+#[test]
+fn a_log_is_renewed_in_pieces_and_survives_a_crash_after_each() {
+    let me = NodeId(1);
+    let config = Config { append_bytes_max: 60, ..Config::default() };
+    let first = SnapshotMeta { configuration: Configuration::of([me]), ..SnapshotMeta::default() };
+    let node = || Raft::new(me, config.clone(), first.clone());
+    for kept in 0..=6 {
+        let mut cluster = synod_sim::manual::Cluster::<Raft>::new();
+        cluster.start(me, node());
+        cluster.fire(me, Timer::Election);
+        cluster.command(me, Command::ProposeBatch(vec![Bytes::from_static(b"abc"); 7]));
+        cluster.sync_at_once = false;
+        let before = cluster.node(me).log.len();
+        cluster.call(me, |raft, _, fx| raft.renew(fx));
+        assert_eq!(cluster.node(me).log.len() - before, 6, "the base, the vote, and four pairs of entries");
+        cluster.crash(me, kept);
+        cluster.start(me, node());
+        assert_eq!(cluster.machine(me).unwrap().last_index(), Index(8), "{kept} writes were kept");
+    }
+}

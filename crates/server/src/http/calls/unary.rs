@@ -78,7 +78,7 @@ impl<B: Backend> Calls<B> {
         let dispatch = &self.dispatch;
         let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
         let dispatched = match methods::handler(rpc.method) {
-            Handler::Unary(handler) => Ok(dispatch.unary(handler, message, caller(credentials))),
+            Handler::Unary(handler) => dispatch.unary(handler, message, caller(credentials)),
             Handler::InLine(handler) => dispatch.in_line(handler, message, caller(credentials)),
             Handler::Range => dispatch.range(message, caller(credentials)),
             Handler::HealthWatch => return self.start_health_watch(http, stream, rpc, message),

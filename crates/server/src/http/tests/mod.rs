@@ -7,6 +7,7 @@
 
 mod client;
 mod deadlines;
+mod large_requests;
 mod laws;
 mod member;
 mod socket;
@@ -59,6 +60,7 @@ enum Called {
 
 struct World {
     member: Arc<Scripted>,
+    dispatch: Arc<Dispatch<Scripted>>,
     socket: Socket,
     client: Client,
     connection: Http2Connection<Scripted, Socket>,
@@ -113,11 +115,16 @@ impl World {
         };
         let client = Client::new(socket.clone(), windows);
         let dispatch = Arc::new(Dispatch::new(Arc::new(edge)));
-        let connection =
-            Http2Connection::new(dispatch, socket.clone(), BytesMut::new(), Credentials::default());
+        let connection = Http2Connection::new(
+            Arc::clone(&dispatch),
+            socket.clone(),
+            BytesMut::new(),
+            Credentials::default(),
+        );
         let woken = Arc::new(Woken(AtomicBool::new(true)));
         World {
             member,
+            dispatch,
             socket,
             client,
             connection,

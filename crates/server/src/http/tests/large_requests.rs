@@ -1,0 +1,32 @@
+//! The bound on the bytes of waiting requests.
+
+use prost::Message as _;
+use tonic::Code;
+
+use super::client::Windows;
+use super::{World, pb, within};
+
+/// Sends a put, and returns its status if it is answered at once.
+async fn put(world: &mut World, bytes: usize) -> Option<u32> {
+    let request = pb::PutRequest { key: "k".into(), value: vec![0; bytes].into(), ..Default::default() };
+    let stream = world.client.call("/etcdserverpb.KV/Put");
+    world.client.send(stream, &[request.encode_to_vec()], true);
+    world.rest().await;
+    world.client.streams[&stream].status
+}
+
+// Guarantee (api): The bytes of the requests that wait for their responses are bounded.
+#[test]
+fn a_large_request_is_refused_while_too_many_bytes_wait() {
+    within(Windows::Wide, usize::MAX, async |world| {
+        world.socket.make_room(usize::MAX);
+        let permits = &world.dispatch.byte_permits;
+        permits.forget_permits(permits.available_permits() - 15_000);
+        assert_eq!(put(world, 10_000).await, None);
+        assert_eq!(put(world, 10_000).await, Some(Code::ResourceExhausted as u32));
+        assert_eq!(put(world, 100).await, None, "a small request is not counted");
+        world.member.asked.lock().unwrap().drain(..).for_each(|answer| _ = answer.send(()));
+        world.rest().await;
+        assert_eq!(put(world, 10_000).await, None);
+    });
+}
