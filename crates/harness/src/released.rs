@@ -10,8 +10,11 @@ use crate::repository;
 
 /// Their commits, oldest first. `xtask/src/released` lists the commands of each, and the server's
 /// tests have data that each has written.
-pub const COMMITS: &[&str] =
-    &["209711f9da66a8c55061f95be6d6349a57413cd9", "4f7e8570e4e24af29d83372bc12e378d16557686"];
+pub const COMMITS: &[&str] = &[
+    "209711f9da66a8c55061f95be6d6349a57413cd9",
+    "4f7e8570e4e24af29d83372bc12e378d16557686",
+    "059ca76817572d14089c0a9f48d7df2b9c86c905",
+];
 
 /// Unpacks the source of the newest released version into the build folder, and returns its path.
 pub fn source() -> anyhow::Result<PathBuf> {

@@ -16,6 +16,10 @@
 //!
 //! History was compacted at revision 60 before the last of them. `snapshot` was made after that by
 //! `synod snapshot save`.
+//!
+//! The data of later versions is in [`archives`].
+
+mod archives;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
