@@ -87,6 +87,8 @@ pub struct Member {
     pub data: PathBuf,
     /// The file to which every start appends its output.
     pub log: PathBuf,
+    /// The file that gets the standard error of the next start instead.
+    pub stderr: Option<PathBuf>,
     /// Its process, unless it was killed or never started.
     pub process: Option<Process>,
     /// The program of the next start.
@@ -134,6 +136,7 @@ impl Cluster {
             place,
             data: directory.join(format!("m{number}")),
             log: directory.join(format!("m{number}.log")),
+            stderr: None,
             process: None,
             program: program.clone(),
             arguments: Vec::new(),
@@ -187,7 +190,8 @@ impl Cluster {
         words.extend(member.flags(&origin).into_iter().chain(self.flags.split_whitespace().map(Into::into)));
         words.extend(member.arguments.iter().cloned());
         member.log_start = std::fs::metadata(&member.log).map_or(0, |metadata| metadata.len());
-        member.process = Some(Process::start(&words, &member.log)?);
+        let stderr = member.stderr.as_ref().unwrap_or(&member.log);
+        member.process = Some(Process::start_with_stderr(&words, &member.log, stderr)?);
         member.paused = false;
         Ok(())
     }

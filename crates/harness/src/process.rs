@@ -23,6 +23,11 @@ impl Process {
     /// Starts a program, whose path is the first of `words`, and appends its output to `log`. The
     /// kernel kills it when this thread ends, if the machine has `setpriv`.
     pub fn start(words: &[OsString], log: &Path) -> anyhow::Result<Self> {
+        Self::start_with_stderr(words, log, log)
+    }
+
+    /// As [`Process::start`], with another file for standard error.
+    pub fn start_with_stderr(words: &[OsString], log: &Path, stderr: &Path) -> anyhow::Result<Self> {
         static HAS_SETPRIV: LazyLock<bool> =
             LazyLock::new(|| command::output(&mut command::words("setpriv --pdeathsig keep true")).is_ok());
         let mut command = command::words(if *HAS_SETPRIV { "setpriv --pdeathsig KILL" } else { "env" });
@@ -31,7 +36,8 @@ impl Process {
             command.process_group(0);
         }
         let output = OpenOptions::new().create(true).append(true).open(log)?;
-        Self::spawn(command.args(words).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output))
+        let errors = OpenOptions::new().append(true).open(stderr)?;
+        Self::spawn(command.args(words).stdin(Stdio::null()).stdout(output).stderr(errors))
     }
 
     /// Starts a command unchanged.

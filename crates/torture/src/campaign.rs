@@ -3,13 +3,14 @@
 
 mod epochs;
 mod replicas;
+mod resources;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use synod_api::etcdserverpb as wire;
 use synod_check::specification::key_value::Span;
-use synod_harness::{Program, ServerKind};
+use synod_harness::{Place, Program, ServerKind};
 use synod_load::Rng;
 use synod_load::convert::signed;
 use tokio::task::JoinSet;
@@ -20,12 +21,13 @@ use crate::journal::Shared;
 use crate::judge::{KvOperation, Observations, Verdict, judge};
 use crate::lease_holder::{self, LeaseHolder};
 use crate::nemesis::{Nemesis, Pace, Restored};
+use crate::quota;
 use crate::replay::Replay;
 use crate::reshaper::Reshaper;
 use crate::shards::Shards;
 use crate::stop_flag::StopFlag;
 use crate::stranger;
-use crate::testbed::Testbed;
+use crate::testbed::{MEMBERS, Testbed};
 use crate::users::{self, Guest, login};
 use crate::watcher::Watcher;
 use crate::workload::{self, Worker};
@@ -41,7 +43,8 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 /// How long after the last renewal all leases must have expired: their time to live, the same again
 /// for an election, and slack.
 const LEASES_END_MAX: Duration = Duration::from_secs(20);
-/// Within this many windows the majority is lost once, and the cluster is restored once.
+/// Within this many windows the majority is lost once, the cluster is restored once, and the quota
+/// is tried once.
 const DISASTERS_EVERY: u128 = 8;
 
 /// Parameters of a run.
@@ -121,6 +124,7 @@ impl Campaign {
         if !self.nemesis.early_faults().is_empty() {
             self.window(&Action::InjectEarlyFaults).await?;
         }
+        let quota_places = Place::on_loopback(MEMBERS)?;
         for number in 1.. {
             self.window(&Action::InjectFaults).await?;
             if self.plan.kinds.contains(&FaultKind::LostMajority) && number % DISASTERS_EVERY == 3 {
@@ -130,12 +134,24 @@ impl Campaign {
             if self.plan.kinds.contains(&FaultKind::Restore) && number % DISASTERS_EVERY == restore_after {
                 self.restore().await?;
             }
+            if self.plan.kinds.contains(&FaultKind::Quota) && number % DISASTERS_EVERY == 1 {
+                self.near_quota(&quota_places).await?;
+            }
             // On a slow machine a few faults can use up the time.
             if stop.is_set() || (number >= windows && self.nemesis.has_injected_all_kinds()) {
                 break;
             }
         }
         self.end().await
+    }
+
+    /// Tries another cluster near its quota, while this one rests.
+    async fn near_quota(&self, places: &[Place]) -> anyhow::Result<()> {
+        let (member, began) = (&self.nemesis.cluster.members[0], Instant::now());
+        let (shared, rng) = (self.shared.as_user(None), Rng::new(self.plan.seed, self.windows * 1_000 + 400));
+        quota::run(&member.program, &member.log.with_file_name("quota"), places, shared, rng).await?;
+        println!("quota:     churn near it, a full store, and its compaction; {:.1?}", began.elapsed());
+        Ok(())
     }
 
     /// Waits until all leases have expired, and stops the members.
@@ -217,6 +233,7 @@ impl Campaign {
         if !matches!(action, Action::Replace { .. }) {
             violations.extend(self.large_answers().await.err().map(|error| format!("{error:#}")));
         }
+        violations.extend(self.check_resources());
         violations.extend(self.shared.journal().take_findings());
         self.shared.journal().add("operations judged", checked as u64);
         self.base = state;
@@ -257,7 +274,8 @@ impl Campaign {
             now[1] - before[1],
             self.carried.len(),
             took.as_secs_f32(),
-            resident().map_or_else(String::new, |bytes| format!("{} MiB resident", bytes >> 20)),
+            resources::resident(std::process::id())
+                .map_or_else(String::new, |bytes| format!("{} MiB resident", bytes >> 20)),
             self.nemesis.supervisor.timeline.join("; "),
         );
     }
@@ -348,13 +366,6 @@ async fn wait_for_watchers(watchers: &[Watcher], until: u64, changes: &[synod_ch
             tokio::time::sleep(synod_harness::POLL).await;
         }
     }
-}
-
-/// Resident memory of this process, with the clients and the judge.
-fn resident() -> Option<u64> {
-    const PAGE_BYTES: u64 = 4_096;
-    let pages = std::fs::read_to_string("/proc/self/statm").ok()?;
-    Some(pages.split_whitespace().nth(1)?.parse::<u64>().ok()? * PAGE_BYTES)
 }
 
 /// Compacts the history before this window, at a random time.

@@ -23,6 +23,12 @@ pub enum FaultKind {
     SlowDisk,
     /// Let a member run out of file descriptors
     FewFiles,
+    /// Put a member's standard error on a full disk, or into a pipe that nobody reads
+    BrokenLog,
+    /// Send tens of megabytes of large values at once, also while the leader hangs
+    Bursts,
+    /// Overwrite and compact near the quota, then fill the store and compact it again
+    Quota,
     /// Keep more than a thousand idle connections to each member
     IdleClients,
     /// Run clients that cancel requests, read only part of an answer, or disconnect abruptly
@@ -67,14 +73,17 @@ impl fmt::Display for FaultKind {
 impl FaultKind {
     /// Whether it takes too long for a short run.
     pub fn is_slow(self) -> bool {
-        (self.needs_synod() && !matches!(self, Self::Shards | Self::LostReplicas))
+        (self.needs_synod() && !matches!(self, Self::Shards | Self::LostReplicas | Self::BrokenLog))
             || matches!(self, Self::Members | Self::LostMajority | Self::RollingReplacement)
     }
 
     /// Whether it relies on Synod's files, commands or promises.
     pub fn needs_synod(self) -> bool {
         matches!(self, Self::Outage | Self::WipedDisk | Self::OldCopy | Self::DamagedStore | Self::Restore)
-            || matches!(self, Self::Shards | Self::LostReplicas | Self::LostVoters)
+            || matches!(
+                self,
+                Self::Shards | Self::LostReplicas | Self::LostVoters | Self::BrokenLog | Self::Quota
+            )
     }
 
     /// Whether members need disks of their own for it.
@@ -126,6 +135,14 @@ pub enum Fault {
     Stutters,
     /// Lets file descriptors run out.
     FewFiles,
+    /// Starts a member with its standard error on a full disk.
+    FullLog,
+    /// Starts a member with its standard error in a pipe that is full, at once or later.
+    BlockedLog,
+    /// Sends many large values to one member.
+    Burst,
+    /// Pauses the leader, and sends many large values to two other members.
+    BurstAtHungLeader,
     /// Destroys a member's data, and replaces it by a voter.
     ReplaceByVoter,
     /// Destroys a member's data, and replaces it by a learner, which becomes a voter.
@@ -175,6 +192,8 @@ impl Fault {
             (FailingDisk, &[ReadOnly, RefusedWrites]),
             (SlowDisk, &[StandsStill, Stutters]),
             (FaultKind::FewFiles, &[Self::FewFiles]),
+            (BrokenLog, &[FullLog, BlockedLog]),
+            (Bursts, &[Burst, BurstAtHungLeader, BurstAtHungLeader]),
             (LostDisk, &[ReplaceByVoter, ReplaceByLearner]),
             (Members, &[RemoveFollower, RemoveLeader, Move]),
             (RollingReplacement, &[ReplaceAll]),
@@ -198,7 +217,8 @@ impl Fault {
 
     /// Whether all members must serve when it begins.
     pub fn needs_all_members(self) -> bool {
-        self.kind().is_slow() || matches!(self.kind(), FaultKind::LostDisk | FaultKind::LostReplicas)
+        use FaultKind::*;
+        self.kind().is_slow() || matches!(self.kind(), LostDisk | LostReplicas | BrokenLog | Bursts)
     }
 
     /// Whether it shows its effect late.

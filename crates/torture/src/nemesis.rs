@@ -1,5 +1,7 @@
 //! Injects faults into a cluster while clients use it.
 
+mod broken_log;
+mod bursts;
 mod changes;
 mod damaged_store;
 mod lost_majority;
@@ -24,6 +26,7 @@ use crate::disks::Disks;
 use crate::fault::{Fault, FaultKind, Schedule};
 use crate::journal::Shared;
 use crate::network::{Cut, Cuts};
+use crate::probes::Probes;
 use crate::reshaper::Reshaper;
 use crate::supervisor::Supervisor;
 use crate::testbed::Testbed;
@@ -60,7 +63,8 @@ pub struct Nemesis {
     pace: Pace,
     cuts: Option<Cuts>,
     disks: Option<Disks>,
-    /// Members whose machine fails at the moment.
+    probes: Probes,
+    /// Members whose machine fails at the moment, or that no client can reach.
     faulty: BTreeSet<usize>,
     /// Resource limits to restore: member, process, resource, and old value.
     old_limits: Vec<(usize, u32, Resource, Option<u64>)>,
@@ -92,6 +96,7 @@ impl Nemesis {
         });
         let supervisor = Supervisor::new(shared.clone());
         Self {
+            probes: Probes::start(&shared, &cluster),
             shared,
             rng,
             schedule,
@@ -156,6 +161,7 @@ impl Nemesis {
 
     /// Ends all faults.
     pub async fn heal(&mut self) -> anyhow::Result<()> {
+        self.check_probes()?;
         for index in self.cluster.paused() {
             self.cluster.members[index].resume()?;
         }
@@ -204,7 +210,7 @@ impl Nemesis {
         let led = leader.filter(|leader| running.contains(leader)).unwrap_or(random);
         let one = match fault {
             Fault::KillOne | Fault::PauseOne => random,
-            Fault::KillLeader | Fault::PauseLeader | Fault::RemoveLeader => led,
+            Fault::KillLeader | Fault::PauseLeader | Fault::RemoveLeader | Fault::BurstAtHungLeader => led,
             Fault::RemoveFollower => {
                 running.iter().copied().find(|index| Some(*index) != leader).unwrap_or(random)
             }
@@ -238,6 +244,8 @@ impl Nemesis {
             }
             Fault::Terminate => self.supervisor.terminate(&self.cluster, one)?,
             Fault::PauseOne | Fault::PauseLeader => self.cluster.members[one].pause()?,
+            Fault::FullLog | Fault::BlockedLog => self.break_log(fault, one).await?,
+            Fault::Burst | Fault::BurstAtHungLeader => self.burst(fault, one).await?,
             Fault::StartAlone => self.start_alone(one).await?,
             Fault::WipeAfterOutage => self.wipe_after_outage(one).await?,
             Fault::KillMostReplicas | Fault::KillAllReplicas => self.lose_replicas(fault).await?,
@@ -325,6 +333,7 @@ impl Nemesis {
             Fault::Deafen => others().map(|other| Cut::OneWay(other, one)).collect(),
             _ => both(other).to_vec(),
         };
+        self.faulty.extend((fault == Fault::Isolate).then_some(one));
         let cuts = self.cuts.as_mut().context("only a network of the members' own is cut")?;
         made.into_iter().try_for_each(|cut| cuts.make(cut))
     }

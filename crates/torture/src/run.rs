@@ -3,7 +3,8 @@
 //!
 //! Three `serve` processes run on this machine. Many clients read, write, compare and swap, watch
 //! and hold leases, while the faults of `fault.rs` are injected: processes are killed and paused,
-//! disks are full, slow and broken, file descriptors run out, other clients are idle or misbehave,
+//! disks are full, slow and broken, file descriptors run out, standard error is full or blocked,
+//! large values come in bursts, other clients are idle or misbehave,
 //! lost disks are replaced, members leave, join and move, or come back on older copies, empty disks
 //! and damaged stores, now and then the majority is lost or the cluster is restored from a
 //! snapshot, and with `--partitions` the network is cut.
@@ -12,7 +13,8 @@
 //! acknowledged write is lost, revisions are dense, watchers see every event once and in order,
 //! leases do not end early, reads of old revisions are stable, and the members hold the same data.
 //! `supervisor.rs` checks that members never hang, and do only what they may when their machine
-//! fails. A run in which too little happened fails.
+//! fails. `probes.rs` judges `/livez` and `/readyz` throughout, and `quota.rs` tries a cluster near
+//! its quota. A run in which too little happened fails.
 //!
 //! With `--shards` there are six members, one of which is an observer, and three copies of each
 //! key. Shards are split, merged and moved all the time (`reshaper.rs`), replicas and voters are

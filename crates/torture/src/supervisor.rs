@@ -5,7 +5,7 @@
 //! it does not serve; then it is stopped and restarted. It must never hang, that is, neither serve
 //! nor exit nor report a failure. It must exit when it receives SIGTERM.
 //!
-//! A member without a fault must not exit at all.
+//! A member without a fault must not exit at all, and must pass `/livez` (`probes.rs`).
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -26,9 +26,9 @@ const HANG_MAX: Duration = Duration::from_secs(15);
 /// How long a member may take to exit after SIGTERM.
 const END_MAX: Duration = Duration::from_secs(15);
 /// Timeout of `/livez`. The member's own limit for the answer is shorter.
-const PROBE_MAX: Duration = Duration::from_secs(8);
+pub const PROBE_MAX: Duration = Duration::from_secs(8);
 /// The key that is written to check whether a member serves.
-const KEY: &str = "service";
+pub const KEY: &str = "service";
 /// An error with this text leaves the outcome open, so it is not a refusal.
 const TIMED_OUT: &str = "timed out";
 
@@ -66,6 +66,11 @@ impl Supervisor {
     /// From now on the member's current process may exit, because of this fault.
     pub fn allow_exit(&mut self, index: usize, fault: Fault) {
         self.record(index).fault = Some(fault);
+    }
+
+    /// Whether the member's current process has met a fault, or is stopping.
+    pub fn has_fault(&self, index: usize) -> bool {
+        self.records.get(index).is_some_and(|record| record.fault.is_some() || record.terminated.is_some())
     }
 
     /// Sends SIGTERM to a member. [`Supervisor::reap`] checks that it exits.
@@ -172,6 +177,9 @@ impl Supervisor {
                         continue;
                     }
                     self.check_livez(cluster, index).await?;
+                    let problem =
+                        format!("has no fault, but takes no write for {HANG_MAX:?} and fails /livez");
+                    ensure!(self.has_fault(index), cluster.members[index].error(problem));
                     self.timeline.push(format!("m{} fails /livez and is restarted", index + 1));
                     self.shared.count("members restarted after /livez failed");
                     self.stop(cluster, index).await?;

@@ -66,6 +66,11 @@ impl Worker {
         }
     }
 
+    /// Begins with a connection that other clients may share.
+    pub fn through(self, connection: Connection) -> Self {
+        Self { connection: Some(connection), ..self }
+    }
+
     /// Runs random operations until `stop` is set, and completes the last one. The pauses between
     /// them are multiplied by `slowdown`.
     pub async fn run(mut self, slowdown: u32, stop: StopFlag) {

@@ -21,6 +21,7 @@ impl Nemesis {
         while Instant::now() < end {
             self.supervisor.reap(&mut self.cluster)?;
             self.check_progress()?;
+            self.check_probes()?;
             if self.is_changing {
                 self.crash_others()?;
             }
@@ -37,6 +38,15 @@ impl Nemesis {
             self.wait(WATCH_INTERVAL).await?;
         }
         Ok(())
+    }
+
+    /// Fails if the probes of a member say what is not so.
+    pub(super) fn check_probes(&mut self) -> anyhow::Result<()> {
+        let is_touched = |index| self.faulty.contains(&index) || self.supervisor.has_fault(index);
+        let (present, running) = (self.cluster.present(), self.cluster.running());
+        let is_whole = running.len() == self.size && !present.into_iter().any(is_touched);
+        let is_cut = self.cuts.as_ref().is_some_and(Cuts::any);
+        self.probes.judge(&self.cluster, is_touched, self.reshaper.is_some() && (is_cut || !is_whole))
     }
 
     /// Fails if clients cannot write although enough members have no fault.
