@@ -5,9 +5,9 @@
 //! codes, and [`serving`] runs members. Data goes to standard output; notes, prompts and errors go
 //! to standard error.
 
-/// Formats a line and writes it to standard error with [`note()`].
+/// Formats a line and writes it to standard error with [`serving::log::note`].
 macro_rules! note {
-($($message:tt)*) => { $crate::note(format_args!($($message)*)) };
+    ($($message:tt)*) => { $crate::serving::log::note(&format!($($message)*)) };
 }
 
 mod cli;
@@ -22,7 +22,6 @@ mod key_range;
 mod pages;
 mod serving;
 
-use std::io::Write;
 use std::process::ExitCode;
 
 /// Servers allocate many small objects on one thread and free them on another, which is slow with
@@ -35,22 +34,12 @@ fn main() -> ExitCode {
         Ok(command_line) => command_line,
         Err(refusal) => return refusal.print().into(),
     };
-    match commands::run(command_line) {
-        Ok(exit) => exit.into(),
-        Err(failure) => {
-            if let Some(message) = failure.message {
-                note!("Error: {message}");
-            }
-            failure.exit.into()
+    let exit = commands::run(command_line).unwrap_or_else(|failure| {
+        if let Some(message) = failure.message {
+            note!("Error: {message}");
         }
-    }
-}
-
-/// Writes a line to standard error in one piece, so that a reader never sees half of it. Errors are
-/// ignored, because there is no other place to report them.
-pub(crate) fn note(message: std::fmt::Arguments<'_>) {
-    let message = message.to_string();
-    if !serving::log::note(&message) {
-        let _ = std::io::stderr().write_all(format!("{message}\n").as_bytes());
-    }
+        failure.exit
+    });
+    serving::log::flush();
+    exit.into()
 }

@@ -36,7 +36,7 @@ use crate::config::urls::Url;
 use crate::failure::{Exit, Failure};
 pub use file_limit::raise_limit as raise_file_limit;
 pub use restore::restore;
-pub use shutdown::{Shutdown, Signals};
+pub use shutdown::{Shutdown, Signals, exit_on_panic};
 pub use take_over::take_over_etcd;
 
 /// Size of a member's block cache.
@@ -129,6 +129,7 @@ pub async fn start_with(
     options.edge.limits.connections_max =
         file_limit::connections_max(connections_max, file_limit::raise_limit(), threads.here)?;
     let metrics = Metrics::new();
+    log::register_metrics(&metrics);
     if config.has_extensive_metrics {
         metrics.measure_rpcs();
     }

@@ -49,7 +49,8 @@ impl Claims {
 
     fn take(&mut self, count: usize) -> io::Result<Vec<u16>> {
         let step = u16::try_from(count).ok().filter(|count| (1..=1_000).contains(count));
-        let step = step.ok_or_else(|| io::Error::other(format!("expected 1 to 1000 ports, found {count}")))?;
+        let step =
+            step.ok_or_else(|| io::Error::other(format!("expected 1 to 1000 ports, found {count}")))?;
         let step = step.next_multiple_of(2);
         for _ in 0..BLOCKS {
             while self.unused.len() >= usize::from(step) {

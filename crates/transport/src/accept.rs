@@ -15,6 +15,7 @@ use crate::greeting::{self, read_greeting, write_message};
 use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, MAGIC_HELLO, Refusal};
 use crate::introduction;
 use crate::log_throttle::LogThrottle;
+use crate::panics::catch_panic;
 use crate::peer::{Admission, Peer};
 use crate::receive::receive;
 use crate::shared::Shared;
@@ -36,6 +37,8 @@ enum HandshakeError {
     Hello(#[from] HelloError),
     #[error("handshake not finished within {0:?}")]
     Timeout(Duration),
+    #[error("handshake failed by a bug: {0}")]
+    Panic(String),
     #[error("refused member {from:x} of cluster {cluster:x}, which wanted member {to:x}: {refusal:?}")]
     Refused { from: u64, cluster: u64, to: u64, refusal: Refusal },
     #[error("refused member {from:x}: {reason}")]
@@ -137,7 +140,7 @@ fn start_handshake(shared: &Arc<Shared>, handshakes: &Arc<Handshakes>, incoming:
     let id = pending.next_id;
     pending.next_id += 1;
     let task = serve(Arc::clone(shared), Arc::clone(handshakes), incoming, id);
-    let Some(handle) = shared.spawn(task) else { return };
+    let Some(handle) = shared.spawn_essential("receiving from a peer", task) else { return };
     pending.tasks.insert(id, handle);
     if pending.tasks.len() > shared.config.limits.handshakes_max
         && let Some((_, oldest)) = pending.tasks.pop_first()
@@ -150,9 +153,11 @@ fn start_handshake(shared: &Arc<Shared>, handshakes: &Arc<Handshakes>, incoming:
 async fn serve(shared: Arc<Shared>, handshakes: Arc<Handshakes>, incoming: Incoming, id: u64) {
     let Incoming { stream, remote, is_plain } = incoming;
     let limit = shared.config.timeouts.handshake;
-    let outcome = timeout(limit, shake_hands(&shared, stream, is_plain))
-        .await
-        .unwrap_or(Err(HandshakeError::Timeout(limit)));
+    // Anybody can begin a handshake, so a panic in it ends only its connection.
+    let outcome = match timeout(limit, catch_panic(shake_hands(&shared, stream, is_plain))).await {
+        Ok(ended) => ended.unwrap_or_else(|panic| Err(HandshakeError::Panic(panic))),
+        Err(_) => Err(HandshakeError::Timeout(limit)),
+    };
     if !handshakes.finish(id) {
         return;
     }

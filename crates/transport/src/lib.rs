@@ -70,6 +70,7 @@ mod introduction;
 mod keys;
 mod link;
 mod log_throttle;
+mod panics;
 mod peer;
 mod queue;
 mod random;

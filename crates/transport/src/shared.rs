@@ -6,10 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::counters::AcceptCounters;
 use crate::greeting::{GREETING_VERSION, Greeter};
+use crate::panics::catch_panic;
 use crate::peer::{Deliver, Peer};
 use crate::reloadable::Reloadable;
 use crate::tls::Tls;
@@ -29,6 +31,8 @@ pub(crate) struct Shared {
     attempts: AtomicU64,
     /// `None` once the transport has ended.
     tasks: Mutex<Option<JoinSet<()>>>,
+    /// Why it has ended by itself.
+    pub(crate) failure: watch::Sender<Option<String>>,
     runtime: Handle,
 }
 
@@ -68,6 +72,7 @@ impl Shared {
             plain_peers: RwLock::new(plain_peers),
             attempts: AtomicU64::new(0),
             tasks: Mutex::new(Some(JoinSet::new())),
+            failure: watch::Sender::new(None),
             runtime: runtime.clone(),
         }
     }
@@ -104,13 +109,30 @@ impl Shared {
         self.attempts.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// Starts a task whose panic ends the transport, which would otherwise lack a link for good.
     /// Returns `None` once the transport has ended.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Option<AbortHandle> {
+    pub(crate) fn spawn_essential(
+        self: &Arc<Self>,
+        doing: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> Option<AbortHandle> {
+        let (shared, task) = (Arc::clone(self), catch_panic(task));
+        let task = async move {
+            if let Err(panic) = task.await {
+                shared.fail(format!("{doing}: {panic}"));
+            }
+        };
         let mut tasks = self.tasks();
         let tasks = tasks.as_mut()?;
         // Frees tasks that have ended.
         while tasks.try_join_next().is_some() {}
         Some(tasks.spawn_on(task, &self.runtime))
+    }
+
+    /// Ends the transport. The first reason counts.
+    fn fail(&self, reason: String) {
+        self.failure.send_modify(|failure| _ = failure.get_or_insert(reason));
+        drop(self.end());
     }
 
     /// Stops all deliveries, and returns the tasks. Dropping them aborts them.

@@ -148,7 +148,8 @@ impl Transport {
         let shared = Arc::new(Shared::new(config, tls, greeter, deliver, runtime));
         let handshakes = Arc::new(Handshakes::new());
         for (listener, is_plain) in listeners {
-            shared.spawn(accept_all(Arc::clone(&shared), Arc::clone(&handshakes), listener, is_plain));
+            let accepting = accept_all(Arc::clone(&shared), Arc::clone(&handshakes), listener, is_plain);
+            shared.spawn_essential("accepting peers", accepting);
         }
         let transport = Transport { shared, local_addresses };
         transport.set_peers(peers);
@@ -227,8 +228,8 @@ impl Transport {
                 }
                 None => {
                     let peer = Peer::new(addresses, &self.shared.config.limits);
-                    let dialer = self.shared.spawn(keep_link(Arc::clone(&self.shared), Arc::clone(&peer)));
-                    Link { peer, dialer }
+                    let dialing = keep_link(Arc::clone(&self.shared), Arc::clone(&peer));
+                    Link { peer, dialer: self.shared.spawn_essential("dialing a peer", dialing) }
                 }
             };
             next.insert(id, link);
@@ -270,6 +271,18 @@ impl Transport {
     pub fn links(&self) -> BTreeMap<u64, LinkState> {
         let map = self.shared.peers.read().unwrap_or_else(PoisonError::into_inner);
         map.iter().map(|(id, link)| (*id, link.peer.link_state())).collect()
+    }
+
+    /// Resolves with the reason if a task of the transport panics. The transport then closes all
+    /// its sockets, and its owner should end too.
+    pub fn failure(&self) -> impl Future<Output = String> + Send + 'static {
+        let mut failure = self.shared.failure.subscribe();
+        async move {
+            match failure.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()) {
+                Some(reason) => reason,
+                None => std::future::pending().await,
+            }
+        }
     }
 
     /// Ends all links. Nothing is delivered after this call. When the future resolves, all sockets

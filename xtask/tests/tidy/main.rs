@@ -18,6 +18,7 @@ mod readme;
 mod references;
 mod settings;
 mod source;
+mod spawns;
 mod wording;
 
 use source::{Finding, Source};
@@ -35,6 +36,11 @@ fn pure_code_is_pure() {
 #[test]
 fn every_driver_uses_the_runner() {
     apply(&[drivers::own_sinks]);
+}
+
+#[test]
+fn a_server_watches_its_tasks_and_never_prints() {
+    apply(&[spawns::unwatched, spawns::prints]);
 }
 
 #[test]

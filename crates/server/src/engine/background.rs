@@ -1,10 +1,12 @@
 //! Long work on threads of its own, with a lower priority than the threads that serve clients.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
 use synod_storage::kv::lower_priority;
 use tokio::sync::oneshot;
 
+use super::shared::panic_text;
 use crate::backend::BackendError;
 
 /// # Errors
@@ -29,4 +31,9 @@ pub async fn run<T: Send + 'static>(
     let (sender, result) = oneshot::channel();
     spawn(name, move || drop(sender.send(work())))?;
     Ok(result.await.ok())
+}
+
+/// Runs work for which somebody waits, who must hear of its panic. The error is the panic's message.
+pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_text(&*panic))
 }

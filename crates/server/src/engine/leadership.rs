@@ -62,8 +62,8 @@ impl MemberBackend {
     pub(super) fn offer_leadership(&self) {
         let Some(successor) = self.successor() else { return };
         let to = self.shared.members.state().describe(&self.config, successor.0);
-        tracing::warn!("offering leadership to {to}, because this member is stalled");
         let command = ClientCommand { command: Command::Transfer(successor), waiter: None };
         self.shared.core.enqueue([CoreInput::Client(command)]);
+        tracing::warn!("offering leadership to {to}, because this member is stalled");
     }
 }

@@ -1,6 +1,6 @@
 //! A running member: its threads, its tasks, and their start and end.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Weak, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -20,6 +20,7 @@ use tokio::runtime::Handle;
 
 use super::admission::{self, Admission};
 use super::apply::Applier;
+use super::background::catch_panic;
 use super::config::{MemberConfig, MemberOptions, StartError};
 use super::core::Core;
 use super::data_dir::{self, DataDir};
@@ -193,43 +194,31 @@ impl Member {
         // A ticket is the number of its record in the log.
         let next_ticket = Ticket(log.next_number().0);
         let mut core = Core::new(node, Arc::clone(&self.shared), Arc::clone(&self.transport), next_ticket);
-        self.spawn("synod-core", move |shared| {
+        self.spawn_thread("synod-core", move |shared| {
             core.start(saved);
             drop(shared.core.run(core));
             shared.disk.close();
             shared.apply.close();
             Ok(())
         })?;
-        self.spawn("synod-disk", move |shared| {
+        self.spawn_thread("synod-disk", move |shared| {
             // `None` after a panic, which the panicking thread reports.
             let disk = shared.disk.run(Disk::new(log, Arc::clone(shared)));
             disk.map_or(Ok(()), |disk| disk.close())
         })?;
         let replicas = Replicas::new([(GroupId::default(), replica)]);
-        self.spawn("synod-apply", move |shared| {
+        self.spawn_thread("synod-apply", move |shared| {
             drop(shared.apply.run(Applier::new(replicas, reporter, Arc::clone(shared))));
             Ok(())
         })
     }
 
-    /// Starts a thread. If it fails or panics, the member stops.
-    fn spawn(
+    fn spawn_thread(
         &mut self,
         name: &'static str,
         run: impl FnOnce(&Arc<Shared>) -> Result<(), String> + Send + 'static,
     ) -> Result<(), StartError> {
-        let shared = Arc::clone(&self.shared);
-        let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
-            let reason = match catch_unwind(AssertUnwindSafe(|| run(&shared))) {
-                Ok(Ok(())) => return,
-                Ok(Err(reason)) => reason,
-                Err(panic) => format!("{name}: {}", panic_text(&*panic)),
-            };
-            shared.fail(reason);
-            shared.disk.close();
-            shared.apply.close();
-        });
-        self.threads.handles.push(thread.map_err(StartError::Thread)?);
+        self.threads.handles.push(essential_thread(name, &self.shared, run)?);
         Ok(())
     }
 
@@ -237,13 +226,17 @@ impl Member {
     fn start_watchdog(&mut self, storage: [Arc<Progress>; 2], runtime: &Handle) -> Result<(), StartError> {
         let watchdog = Watchdog::new(self.backend(), storage, runtime.clone());
         let (sender, ended) = mpsc::channel();
-        let thread = thread::Builder::new().name("synod-watch".to_owned());
-        let thread = thread.spawn(move || watchdog.run(&ended)).map_err(StartError::Thread)?;
+        let thread = essential_thread("synod-watch", &self.shared, move |_| {
+            watchdog.run(&ended);
+            Ok(())
+        })?;
         self.threads.watchdog = Some((sender, thread));
         Ok(())
     }
 
     fn start_tasks(&self, directory_id: u64, tls: TlsOptions, runtime: &Handle) {
+        let (failure, shared) = (self.transport.failure(), Arc::clone(&self.shared));
+        self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
         self.spawn_task("checking the founder", join::watch_founder(self.backend(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
         self.spawn_task("handling alarms", alarm_task::run(self.backend()), runtime);
@@ -312,6 +305,26 @@ impl Member {
             }
         }
     }
+}
+
+/// Starts a thread. If it fails or panics, the member stops.
+fn essential_thread(
+    name: &'static str,
+    shared: &Arc<Shared>,
+    run: impl FnOnce(&Arc<Shared>) -> Result<(), String> + Send + 'static,
+) -> Result<JoinHandle<()>, StartError> {
+    let shared = Arc::clone(shared);
+    let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
+        let reason = match catch_panic(|| run(&shared)) {
+            Ok(Ok(())) => return,
+            Ok(Err(reason)) => reason,
+            Err(panic) => format!("{name}: {panic}"),
+        };
+        shared.fail(reason);
+        shared.disk.close();
+        shared.apply.close();
+    });
+    thread.map_err(StartError::Thread)
 }
 
 async fn until_stopped(task: BoxFuture<'static, ()>, shared: Arc<Shared>) {
@@ -452,6 +465,8 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
 
 #[cfg(test)]
 mod tests {
+    mod panics;
+
     use synod_database::raft::{EntryId, Term};
     use synod_database::{MemberMessage, Message};
     use synod_transport::{Config, PeerAddresses};

@@ -495,7 +495,9 @@ impl Backend for MemberBackend {
                 metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
                 is_taken
             };
-            let copied = backup::save(backend, &view, format, write);
+            // Without an error, the client would take the pieces so far for the whole snapshot.
+            let copied = background::catch_panic(|| backup::save(backend, &view, format, write))
+                .unwrap_or_else(|panic| Err(BackendError::Internal(format!("the copy failed: {panic}"))));
             metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
             if let Err(error) = copied {
                 // The receiver may be gone.

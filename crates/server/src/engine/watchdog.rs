@@ -210,7 +210,7 @@ impl Watchdog {
         }
     }
 
-    fn check(&mut self, elapsed: Duration) {
+    pub(super) fn check(&mut self, elapsed: Duration) {
         let shared = Arc::clone(&self.backend.shared);
         let metrics = &shared.metrics;
         let complaints = self.parts.check(elapsed);
@@ -219,14 +219,16 @@ impl Watchdog {
             let seconds = part.complaint().map_or(0, |_| part.stalled.as_secs().max(1));
             metrics.stalled_seconds.get_or_create(&[("part", part.name)]).set(seconds as i64);
         }
-        log_changes(&metrics.health.complaints(), &complaints);
-        if self.offer.is_due(self.backend.leads() && !complaints.is_empty(), elapsed) {
-            self.backend.offer_leadership();
-        }
-        metrics.health.report(complaints);
+        let before = metrics.health.complaints();
+        metrics.health.report(complaints.clone());
         if let Some(reason) = self.parts.failure() {
             shared.fail(reason);
         }
+        if self.offer.is_due(self.backend.leads() && !complaints.is_empty(), elapsed) {
+            self.backend.offer_leadership();
+        }
+        // This comes last: a program that embeds the member may write its log to the stalled disk.
+        log_changes(&before, &complaints);
     }
 }
 

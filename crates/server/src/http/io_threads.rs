@@ -68,9 +68,11 @@ impl IoThreads {
     ) where
         F: Future<Output = ()> + Send,
     {
-        let thread = self.started.iter().fold(&self.caller, |fewest, thread| {
-            if thread.connections() < fewest.connections() { thread } else { fewest }
-        });
+        // A thread that has died has no connections, and would get all new ones.
+        let thread =
+            self.started.iter().filter(|thread| thread.is_alive()).fold(&self.caller, |fewest, thread| {
+                if thread.connections() < fewest.connections() { thread } else { fewest }
+            });
         let count = thread.count_connection();
         if thread.stop.is_none() {
             let served = async move {
@@ -108,6 +110,10 @@ impl IoThread {
             runtime.shutdown_background();
         })?;
         Ok(IoThread::new(handle, Some(stop)))
+    }
+
+    fn is_alive(&self) -> bool {
+        !self.stop.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
     fn connections(&self) -> usize {
@@ -174,5 +180,20 @@ mod tests {
         while connections.join_next().await.is_some() {}
         let counts = threads.started.iter().chain([&threads.caller]).map(IoThread::connections);
         assert_eq!(counts.sum::<usize>(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_thread_that_has_died_gets_no_connection() {
+        let mut threads = IoThreads::new(NonZeroUsize::MIN);
+        let (runtime, (stop, stopped)) = (Builder::new_current_thread().build().unwrap(), oneshot::channel());
+        threads.started.push(IoThread::new(runtime.handle().clone(), Some(stop)));
+        let dying = thread::spawn(move || runtime.block_on(async move { panic!("a bug with {stopped:?}") }));
+        assert!(dying.join().is_err());
+        let _busy = threads.caller.count_connection();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut connections = JoinSet::new();
+        threads.spawn(stream, &mut connections, |_| async {});
+        assert!(connections.join_next().await.unwrap().is_ok(), "expected it to be served");
     }
 }

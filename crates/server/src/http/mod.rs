@@ -88,6 +88,9 @@ impl Default for Options {
 
 /// Serves clients until `shutdown` resolves. Returns when the last connection is closed, or
 /// [`Limits::shutdown_grace`] is over.
+///
+/// # Panics
+/// When the task of a listener panics. A panic in a connection ends only that connection.
 pub async fn serve<B: Backend>(
     listeners: Vec<Listener>,
     backend: Arc<B>,
@@ -126,6 +129,12 @@ pub async fn serve<B: Backend>(
     tokio::select! {
         () = shutdown => {}
         () = watch_leader(backend.as_ref(), options.election_timeout, &set_leaderless) => {}
+        // Before the stop, only a panic ends an acceptor. Nobody would listen in its place.
+        Some(Err(ended)) = accepting.join_next() => {
+            if let Ok(panic) = ended.try_into_panic() {
+                std::panic::resume_unwind(panic);
+            }
+        }
     }
     stop.send_replace(true);
     while accepting.join_next().await.is_some() {}

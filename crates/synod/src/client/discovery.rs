@@ -9,7 +9,6 @@ use std::net::SocketAddr;
 use super::Options;
 use crate::config::dns::{self, Target};
 use crate::failure::Failure;
-use crate::note;
 
 const SERVICES: [(&str, &str); 2] = [("etcd-client-ssl", "https"), ("etcd-client", "http")];
 
@@ -36,7 +35,7 @@ impl Discovery<'_> {
             return Ok(Options { endpoints, ..options });
         }
         for endpoint in endpoints.extract_if(.., |endpoint| endpoint.starts_with("http://")) {
-            note(format_args!("ignoring discovered insecure endpoint {endpoint:?}"));
+            note!("ignoring discovered insecure endpoint {endpoint:?}");
         }
         if endpoints.is_empty() {
             endpoints.clone_from(&options.endpoints);

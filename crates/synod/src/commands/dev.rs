@@ -5,7 +5,6 @@
 //! where P is the port of `--listen`. The web pages are on port P - 1.
 
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,7 +87,7 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
         let port = Port::below(listen).inspect_err(|error| note!("Note: there are no pages: {error}")).ok();
         if let Some(port) = &port {
             let invitation = "Open it in a browser to watch the cluster and to stop its leader.";
-            writeln!(std::io::stdout(), "{}\n{invitation}\n", port.url)?;
+            serving::log::print(&format!("{}\n{invitation}\n\n", port.url))?;
         }
         let pages = port.map(|port| port.serve_development(Arc::clone(&local), crasher));
         // A member is ready when it answers a linearizable read, not when its ports are open.
@@ -99,7 +98,7 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
         let stop = match stopped_early {
             Some(stop) => stop,
             None => {
-                write!(std::io::stdout(), "{}", welcome(&config, began.elapsed()))?;
+                serving::log::print(&welcome(&config, began.elapsed()))?;
                 local::supervise(&config.members, threads, &mut members, &local, orders, shutdown).await
             }
         };

@@ -24,7 +24,7 @@ use crate::config::certificates::TlsFiles;
 use crate::config::dns;
 use crate::config::urls::Url;
 use crate::failure::{Exit, Failure};
-use crate::serving::{notify, raise_file_limit, self_signed};
+use crate::serving::{exit_on_panic, notify, raise_file_limit, self_signed};
 use arguments::Arguments;
 pub use arguments::Command;
 use relay::Relay;
@@ -59,7 +59,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             let listener = members.listen("--metrics-addr", address)?;
             let tls = tls.clone().filter(|_| url.is_tls);
             let relay = Relay { members: Arc::clone(&members), tls, passes_grpc: false };
-            tokio::spawn(accept_each::<(), _>(listener, move |client| relay.clone().serve(client)));
+            let accepting = accept_each::<(), _>(listener, move |client| relay.clone().serve(client));
+            tokio::spawn(exit_on_panic("serving the metrics", accepting));
         }
         note!("started gRPC proxy at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);

@@ -202,6 +202,9 @@ pub fn run(command_line: CommandLine) -> Result<Exit, Failure> {
 }
 
 fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
+    if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Gateway(_) | Command::GrpcProxy(_)) {
+        crate::serving::log::use_queues()?;
+    }
     if context.global.debug {
         crate::serving::log::start_simply(tracing::Level::DEBUG);
     }

@@ -94,7 +94,8 @@ impl Port {
     }
 
     fn serve(self, site: Site) -> Serving {
-        Serving(tokio::spawn(synod_web::serve(self.listener, site, self.options)))
+        let serving = synod_web::serve(self.listener, site, self.options);
+        Serving(tokio::spawn(crate::serving::exit_on_panic("serving the web pages", serving)))
     }
 }
 

@@ -1,12 +1,24 @@
 //! The log of members: its level, its form, and where it goes.
+//!
+//! A process that serves never writes to an output itself. Each output has a [`Queue`] with a
+//! thread, and notes and panics take the same way. Client commands write directly.
 
+mod output;
+mod queue;
+
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt;
-use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::sync::Arc;
+use std::panic::PanicHookInfo;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock, OnceLock, mpsc};
+use std::time::{Duration, Instant};
 
+use prometheus_client::metrics::counter::Counter;
 use serde_json::{Map, Value};
+use synod_server::metrics::Metrics;
+use tokio::signal::unix::{SignalKind, signal};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::Targets;
@@ -17,25 +29,62 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::rotating_file::RotatingFile;
 use crate::config::log_rotation::Rotation;
 use crate::config::serve::{Log, LogOutput};
 use crate::failure::Failure;
+use output::{LogFile, Unlocked};
+use queue::Queue;
+
+/// How long the start waits for a file of the log to open.
+const OPEN_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long a process that ends waits for outputs that are slow, but not blocked.
+const FLUSH_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Whether messages on standard error are in JSON, whose readers can read nothing else.
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 /// Whether the log goes to files only.
 static IS_ELSEWHERE: AtomicBool = AtomicBool::new(false);
+/// The queues of a process that serves.
+static STDERR: OnceLock<Queue> = OnceLock::new();
+static STDOUT: OnceLock<Queue> = OnceLock::new();
+static FILES: OnceLock<Vec<Queue>> = OnceLock::new();
+/// The lines that any of them has dropped.
+static DROPPED: LazyLock<Counter> = LazyLock::new(Counter::default);
+
+/// Makes sure that no output can block or end this process from now on. It must call [`flush`]
+/// before it exits.
+pub fn use_queues() -> Result<(), Failure> {
+    let _ = STDERR.set(start_queue(|| Unlocked(io::stderr()))?);
+    std::panic::set_hook(Box::new(report_panic));
+    // Without a handler, a file that reaches the limit of `ulimit -f` would end the process. The
+    // handler outlasts this runtime.
+    let too_large = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+    let handled = runtime.and_then(|runtime| runtime.block_on(async { signal(too_large).map(drop) }));
+    handled.map_err(|error| Failure::internal(format!("cannot listen for signals: {error}")))
+}
+
+/// Waits for a bounded time until the lines so far are written.
+pub fn flush() {
+    let deadline = Instant::now() + FLUSH_TIME_MAX;
+    let files = FILES.get().into_iter().flatten();
+    STDERR.get().into_iter().chain(STDOUT.get()).chain(files).for_each(|queue| queue.flush(deadline));
+}
+
+/// Adds the number of dropped lines to a member's metrics.
+pub fn register_metrics(metrics: &Metrics) {
+    let help = "Lines of the log that were dropped, because an output was blocked or failed";
+    metrics.register("synod_log_dropped_lines", help, DROPPED.clone());
+}
 
 /// Makes [`note`] and panics write JSON.
 pub fn use_json() {
     IS_JSON.store(true, Ordering::Relaxed);
-    std::panic::set_hook(Box::new(|panic| note!("Error: {panic}")));
 }
 
-/// Writes a message to standard error in JSON if the log has that format, and returns whether it
-/// did. An error goes to the files of the log too, since it says why the member ends.
-pub fn note(message: &str) -> bool {
+/// Writes a message to standard error in one piece, in JSON if the log has that format. An error
+/// goes to the files of the log too, since it says why the member ends.
+pub fn note(message: &str) {
     let error = message.strip_prefix("Error: ");
     let log = || match error {
         Some(error) => tracing::error!("{error}"),
@@ -44,12 +93,18 @@ pub fn note(message: &str) -> bool {
     if error.is_some() && IS_ELSEWHERE.load(Ordering::Relaxed) {
         log();
     }
-    let is_json = IS_JSON.load(Ordering::Relaxed);
-    if is_json {
-        let subscriber = tracing_subscriber::fmt().with_writer(io::stderr).event_format(Json).finish();
+    if IS_JSON.load(Ordering::Relaxed) {
+        let stderr = Arc::new(Outputs(vec![STDERR.get().cloned()]));
+        let subscriber = tracing_subscriber::fmt().with_writer(stderr).event_format(Json).finish();
         tracing::subscriber::with_default(subscriber, log);
+    } else {
+        write_line(STDERR.get(), format!("{message}\n").as_bytes());
     }
-    is_json
+}
+
+/// Writes whole lines to standard output, for a process that serves.
+pub fn print(text: &str) -> Result<(), Failure> {
+    stdout().map(|queue| queue.push(text.as_bytes()))
 }
 
 /// Starts the log at the configured level. `RUST_LOG`, such as `info,synod_server=debug`, overrides
@@ -57,17 +112,27 @@ pub fn note(message: &str) -> bool {
 pub fn start(log: &Log) -> Result<(), Failure> {
     let of_variable = std::env::var("RUST_LOG").ok().and_then(|text| text.parse().ok());
     let filter = of_variable.unwrap_or_else(|| Targets::new().with_default(log.level));
-    let outputs = Arc::new(
-        log.outputs.iter().map(|output| Output::open(output, log.rotation)).collect::<Result<Vec<_>, _>>()?,
-    );
+    let (mut outputs, mut files) = (Vec::new(), Vec::new());
+    for output in &log.outputs {
+        match output {
+            LogOutput::Stderr => outputs.push(STDERR.get().cloned()),
+            LogOutput::Stdout => outputs.push(Some(stdout()?.clone())),
+            LogOutput::File(path) => files.push(open_file(path, log.rotation)?),
+        }
+    }
+    IS_ELSEWHERE.store(outputs.is_empty(), Ordering::Relaxed);
+    outputs.extend(files.iter().cloned().map(Some));
+    if !files.is_empty() {
+        let _ = FILES.set(files);
+    }
     let is_terminal = log.outputs == [LogOutput::Stderr] && io::IsTerminal::is_terminal(&io::stderr());
     let builder = tracing_subscriber::fmt()
         .with_max_level(Level::TRACE)
-        .with_writer(move || Outputs(Arc::clone(&outputs)))
+        .with_writer(Arc::new(Outputs(outputs)))
+        // It would report them with `eprintln!`, which can block and panic.
+        .log_internal_errors(false)
         .with_ansi(is_terminal && std::env::var_os("NO_COLOR").is_none())
         .with_target(false);
-    let is_file = |output: &LogOutput| matches!(output, LogOutput::File(_));
-    IS_ELSEWHERE.store(log.outputs.iter().all(is_file), Ordering::Relaxed);
     // Fails in tests that have already initialized it.
     let _ = if log.is_json {
         builder.event_format(Json).finish().with(filter).try_init()
@@ -83,48 +148,81 @@ pub fn start_simply(level: Level) {
     start(&log).expect("standard error needs not be opened");
 }
 
-enum Output {
-    Stderr,
-    Stdout,
-    File(File),
-    Rotating(RotatingFile),
-}
-
-impl Output {
-    fn open(output: &LogOutput, rotation: Option<Rotation>) -> Result<Output, Failure> {
-        let path = match output {
-            LogOutput::Stderr => return Ok(Output::Stderr),
-            LogOutput::Stdout => return Ok(Output::Stdout),
-            LogOutput::File(path) => path,
-        };
-        let opened = match rotation {
-            Some(rotation) => RotatingFile::open(path, rotation).map(Output::Rotating),
-            None => OpenOptions::new().create(true).append(true).open(path).map(Output::File),
-        };
-        opened.map_err(|error| Failure::usage(format!("--log-outputs {}: {error}", path.display())))
+fn stdout() -> Result<&'static Queue, Failure> {
+    match STDOUT.get() {
+        Some(queue) => Ok(queue),
+        None => start_queue(|| Unlocked(io::stdout())).map(|queue| STDOUT.get_or_init(|| queue)),
     }
 }
 
-/// Writes each line to all outputs. A failing output does not affect the others.
-struct Outputs(Arc<Vec<Output>>);
-
-impl Write for Outputs {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut result = Ok(line.len());
-        for output in self.0.iter() {
-            let written = match output {
-                Output::Stderr => io::stderr().write_all(line),
-                Output::Stdout => io::stdout().write_all(line),
-                Output::File(file) => (&*file).write_all(line),
-                Output::Rotating(file) => file.write(line),
-            };
-            result = written.and(result);
+/// Fails if the path is wrong. A file that hangs gets its lines when it has opened.
+fn open_file(path: &Path, rotation: Option<Rotation>) -> Result<Queue, Failure> {
+    let (mut file, (sender, checked)) = (LogFile::new(path.to_owned(), rotation), mpsc::channel());
+    let queue = start_queue(move || {
+        file.check(&sender);
+        file
+    })?;
+    match checked.recv_timeout(OPEN_TIME_MAX) {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => return Err(Failure::usage(format!("--log-outputs {}: {error}", path.display()))),
+        Err(_) => {
+            note!("Note: --log-outputs {}: the file does not open; starting without it", path.display())
         }
-        result
+    }
+    Ok(queue)
+}
+
+fn start_queue<W: Write>(open: impl FnOnce() -> W + Send + 'static) -> Result<Queue, Failure> {
+    Queue::start(open, DROPPED.clone(), dropped_notice)
+        .map_err(|error| Failure::internal(format!("cannot start a thread for the log: {error}")))
+}
+
+/// The line that stands for dropped ones.
+fn dropped_notice(lines: u64) -> String {
+    const MESSAGE: &str = "dropped lines of the log, because this output was blocked or failed";
+    let time = time_now();
+    if IS_JSON.load(Ordering::Relaxed) {
+        format!(r#"{{"level":"warn","ts":"{time}","msg":"{MESSAGE}","lines":{lines}}}"#) + "\n"
+    } else {
+        format!("{time}  WARN {MESSAGE} lines={lines}\n")
+    }
+}
+
+/// Takes the place of the default hook, which writes to standard error itself.
+fn report_panic(panic: &PanicHookInfo<'_>) {
+    let backtrace = Some(Backtrace::capture()).filter(|trace| trace.status() == BacktraceStatus::Captured);
+    let backtrace = backtrace.map_or_else(String::new, |trace| format!("\n{trace}"));
+    note!("Error: thread '{}' {panic}{backtrace}", std::thread::current().name().unwrap_or("<unnamed>"));
+    // A second panic while this one unwinds aborts the process.
+    flush();
+}
+
+fn time_now() -> String {
+    let mut time = String::new();
+    TimeFormat.format_time(&mut Writer::new(&mut time)).expect("a string takes all that is written");
+    time
+}
+
+/// Without a queue, the line goes directly to standard error. An error is ignored, because there is
+/// no other place to report it.
+fn write_line(queue: Option<&Queue>, line: &[u8]) {
+    match queue {
+        Some(queue) => queue.push(line),
+        None => drop(io::stderr().write_all(line)),
+    }
+}
+
+/// Hands each line to all outputs, and never fails.
+struct Outputs(Vec<Option<Queue>>);
+
+impl Write for &Outputs {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.0.iter().for_each(|queue| write_line(queue.as_ref(), line));
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stdout().flush()
+        Ok(())
     }
 }
 
@@ -137,9 +235,7 @@ where
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        let mut time = String::new();
-        TimeFormat.format_time(&mut Writer::new(&mut time))?;
-        let metadata = event.metadata();
+        let (time, metadata) = (time_now(), event.metadata());
         let level = metadata.level().as_str().to_ascii_lowercase();
         let mut fields = Fields::default();
         event.record(&mut fields);
@@ -210,16 +306,19 @@ mod tests {
     fn a_line_of_json_is_etcds_and_goes_to_every_output() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let paths = ["a", "b"].map(|name| directory.path().join(name));
-        let outputs =
-            paths.clone().map(|path| Output::open(&LogOutput::File(path), None).expect("it can be created"));
-        let outputs = Arc::new(Vec::from(outputs));
-        let subscriber =
-            tracing_subscriber::fmt().with_writer(move || Outputs(Arc::clone(&outputs))).event_format(Json);
+        let queues = paths.clone().map(|path| open_file(&path, None).expect("it can be created"));
+        let outputs = Arc::new(Outputs(queues.clone().map(Some).into()));
+        let subscriber = tracing_subscriber::fmt().with_writer(outputs).event_format(Json);
         tracing::subscriber::with_default(subscriber.finish(), || {
             tracing::warn!(name = "n\"1", count = 7, "a \"message\"");
         });
-        for path in paths {
-            let line = std::fs::read_to_string(path).expect("written");
+        for (path, queue) in paths.iter().zip(queues) {
+            let mut line = String::new();
+            // On a loaded machine one flush may give up.
+            for _ in 0..60 {
+                queue.flush(Instant::now() + FLUSH_TIME_MAX);
+                line = std::fs::read_to_string(path).expect("written");
+            }
             let read: Value = serde_json::from_str(&line).expect("one JSON object");
             let (level, text) = (&read["level"], &read["msg"]);
             assert_eq!((level, text), (&"warn".into(), &"a \"message\"".into()), "{line}");

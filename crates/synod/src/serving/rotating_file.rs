@@ -3,9 +3,8 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use flate2::Compression;
@@ -22,7 +21,7 @@ const TIME_LEN: usize = 23;
 pub struct RotatingFile {
     path: PathBuf,
     rotation: Rotation,
-    current: Mutex<Current>,
+    current: Current,
 }
 
 struct Current {
@@ -41,22 +40,7 @@ impl Current {
 impl RotatingFile {
     /// Appends to the file if it exists.
     pub fn open(path: &Path, rotation: Rotation) -> io::Result<RotatingFile> {
-        let current = Mutex::new(Current::open(path)?);
-        Ok(RotatingFile { path: path.to_owned(), rotation, current })
-    }
-
-    /// Appends a line, to a new file if this one would become too large.
-    pub fn write(&self, line: &[u8]) -> io::Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.bytes > 0 && current.bytes + line.len() as u64 > self.rotation.bytes_max {
-            // If there can be no new file, the old one grows: no line is lost.
-            if let Ok(fresh) = self.rotate() {
-                *current = fresh;
-            }
-        }
-        current.file.write_all(line)?;
-        current.bytes += line.len() as u64;
-        Ok(())
+        Ok(RotatingFile { path: path.to_owned(), rotation, current: Current::open(path)? })
     }
 
     fn rotate(&self) -> io::Result<Current> {
@@ -70,12 +54,34 @@ impl RotatingFile {
             number += 1;
             full = self.path.with_file_name(format!("{stem}-{time}-{number:03}{extension}"));
         }
-        fs::rename(&self.path, &full)?;
+        // On a full disk, the last attempt may have renamed the file without creating the next.
+        if self.path.exists() {
+            fs::rename(&self.path, &full)?;
+        }
         let fresh = Current::open(&self.path)?;
         let (path, rotation) = (self.path.clone(), self.rotation);
         // Compressing takes seconds. Without a thread the next rotation does it.
-        let _ = thread::Builder::new().name("synod-log".into()).spawn(move || tidy(&path, rotation));
+        let _ = thread::Builder::new().name("synod-rotate".into()).spawn(move || tidy(&path, rotation));
         Ok(fresh)
+    }
+}
+
+impl Write for RotatingFile {
+    /// Appends a line, to a new file if this one would become too large.
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if self.current.bytes > 0 && self.current.bytes + line.len() as u64 > self.rotation.bytes_max {
+            // If there can be no new file, the old one grows: no line is lost.
+            if let Ok(fresh) = self.rotate() {
+                self.current = fresh;
+            }
+        }
+        let written = self.current.file.write(line)?;
+        self.current.bytes += written as u64;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -155,12 +161,12 @@ mod tests {
         fs::write(&path, "0\n").expect("a log from before");
         fs::write(folder.path().join("etcd-notes.log"), "").expect("another file");
         let rotation = Rotation { bytes_max: 10, age_max: None, files_max: None, is_compressed: false };
-        let file = RotatingFile::open(&path, rotation).expect("it can be opened");
+        let mut file = RotatingFile::open(&path, rotation).expect("it can be opened");
         for number in 1..=9 {
-            file.write(format!("{number}\n").as_bytes()).expect("written");
+            file.write_all(format!("{number}\n").as_bytes()).expect("written");
         }
-        file.write(b"a line longer than the limit\n").expect("written");
-        file.write(b"10\n").expect("written");
+        file.write_all(b"a line longer than the limit\n").expect("written");
+        file.write_all(b"10\n").expect("written");
         let old = old_files(&path);
         let texts: Vec<String> = old.iter().chain([&path]).map(|path| read(path)).collect();
         assert_eq!(texts, ["0\n1\n2\n3\n4\n", "5\n6\n7\n8\n9\n", "a line longer than the limit\n", "10\n"]);

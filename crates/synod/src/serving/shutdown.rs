@@ -7,10 +7,12 @@
 //!
 //! The same thread notifies the service manager's watchdog while all members are healthy.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use synod_server::metrics::Metrics;
 use synod_server::serve::Running;
 use tokio::runtime::Builder;
@@ -18,7 +20,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::{interval, sleep};
 
-use super::notify;
+use super::{log, notify};
 use crate::failure::{Exit, Failure};
 
 /// The longest graceful shutdown. Container runtimes kill a process after 10 seconds.
@@ -69,10 +71,10 @@ impl Shutdown {
         let failure = Arc::clone(&shutdown.failure);
         let thread = thread::Builder::new().name("synod-signals".to_owned());
         let watching = thread.spawn(move || {
-            let reason = runtime.block_on(wait_for_forced_exit(signals, &requested, &members));
+            let waiting = wait_for_forced_exit(signals, &requested, &members);
+            let reason = runtime.block_on(exit_on_panic("receiving signals", waiting));
             let failure = failure.get().map_or_else(String::new, |failure| format!("{failure}; "));
-            note!("Error: {failure}{reason}{}; no acknowledged write is lost", members.complaints());
-            std::process::exit(Exit::Internal.code().into());
+            exit_now(&format!("{failure}{reason}{}", members.complaints()))
         });
         watching.map_err(cannot_listen)?;
         Ok(shutdown)
@@ -102,6 +104,19 @@ impl Shutdown {
         self.failure.get_or_init(|| format!("member {member} has failed and stops: {reason}"));
         self.requested.send_replace(true);
     }
+}
+
+/// Runs a task that the process cannot do without, and that belongs to no member.
+pub async fn exit_on_panic<T>(doing: &str, task: impl Future<Output = T>) -> T {
+    let ended = AssertUnwindSafe(task).catch_unwind().await;
+    // The panic itself has been logged.
+    ended.unwrap_or_else(|_| exit_now(&format!("{doing} has failed; start again, and report this")))
+}
+
+fn exit_now(reason: &str) -> ! {
+    note!("Error: {reason}; no acknowledged write is lost");
+    log::flush();
+    std::process::exit(Exit::Internal.code().into())
 }
 
 /// Waits for the shutdown, and then until the process must exit at once. Returns the reason.

@@ -2,6 +2,7 @@
 
 mod check;
 mod etcdctl;
+mod log;
 mod machine;
 mod pages;
 mod process;

@@ -4,5 +4,6 @@ mod certificates;
 mod common;
 mod greetings;
 mod links;
+mod panics;
 mod strangers;
 mod tls;

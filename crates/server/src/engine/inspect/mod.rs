@@ -186,8 +186,9 @@ impl MemberBackend {
         }
         let shared = Arc::clone(&self.shared);
         let count = move || {
-            let counted = shared.held_view().and_then(|held| Ok((held.count_keys()?, held.view.revision())));
-            shared.inspection.keys.answer(counted.ok());
+            let count = || shared.held_view().and_then(|held| Ok((held.count_keys()?, held.view.revision())));
+            // Without an answer the question would stay open for good.
+            shared.inspection.keys.answer(super::background::catch_panic(count).ok().and_then(Result::ok));
         };
         let counted = question.ask(|| drop(tokio::task::spawn_blocking(count))).await;
         counted.flatten().map(|(keys, _)| keys)

@@ -1,0 +1,108 @@
+//! A process that serves must outlive its log, and must not outlive a task that it needs.
+//!
+//! A panic ends only its own task or thread. So a member starts its tasks with `spawn_task` and its
+//! threads with `spawn_thread`, and the transport with `spawn_essential`: these turn a panic into
+//! the member's failure. Every other place that starts one is listed here.
+
+use crate::source::{Finding, Source};
+
+/// The code of `serve`, `dev`, `gateway` and `grpc-proxy`.
+const SERVING: &[&str] = &[
+    "crates/transport/src/",
+    "crates/server/src/",
+    "crates/storage/src/",
+    "crates/web/src/",
+    "crates/synod/src/serving",
+    "crates/synod/src/pages/",
+    "crates/synod/src/commands/serve.rs",
+    "crates/synod/src/commands/dev.rs",
+    "crates/synod/src/commands/gateway.rs",
+    "crates/synod/src/commands/grpc_proxy",
+    "crates/synod/src/commands/forwarding.rs",
+];
+const SPAWNS: &[&str] = &["spawn", "spawn_on", "spawn_blocking", "spawn_local", "spawn_scoped"];
+/// These block on a full pipe, and panic on a full disk.
+const PRINTS: &[&str] = &["print!", "println!", "eprint!", "eprintln!"];
+
+/// A file below `crates/`, the number of its calls of [`SPAWNS`], and what follows from a panic.
+const KNOWN: &[(&str, usize, &str)] = &[
+    ("transport/src/greeting.rs", 1, "the peer is refused, and dials again"),
+    ("transport/src/shared.rs", 1, "the transport fails, and with it the member"),
+    ("server/src/api/large_range.rs", 1, "the client's stream is reset"),
+    ("server/src/engine/admission.rs", 1, "the next progress is saved"),
+    ("server/src/engine/auth/passwords.rs", 1, "the request fails"),
+    ("server/src/engine/background.rs", 2, "the request fails"),
+    ("server/src/engine/inspect/mod.rs", 1, "the keys are counted again for the next request"),
+    ("server/src/engine/member.rs", 3, "the member fails, or is stopping already"),
+    ("server/src/engine/member_task.rs", 1, "the members are saved at their next change"),
+    ("server/src/engine/recorder/mod.rs", 1, "the recording ends"),
+    ("server/src/engine/requests.rs", 2, "the request fails"),
+    ("server/src/engine/shards/reporter.rs", 1, "the space is freed by the next defragmentation"),
+    ("server/src/engine/shards/sums.rs", 1, "the member that asked gives up on the answer"),
+    ("server/src/engine/shared.rs", 1, "its inputs are submitted when it is dropped"),
+    ("server/src/engine/watchdog.rs", 1, "the watchdog misses its answer, and stops the member"),
+    ("server/src/http/dispatch.rs", 3, "the call fails"),
+    ("server/src/http/gateway/call.rs", 1, "the call fails"),
+    ("server/src/http/io_threads.rs", 3, "the connections are closed, and other threads get new ones"),
+    ("server/src/http/mod.rs", 3, "a connection is closed; without a listener the member fails"),
+    ("server/src/serve.rs", 3, "the start or the member fails"),
+    ("storage/src/kv/fjall/jobs.rs", 1, "the engine fails, and the member at its next write"),
+    ("storage/src/wal/segment_pool.rs", 1, "the watchdog reports it, and the log fails at its next segment"),
+    ("web/src/exchange.rs", 1, "the request fails"),
+    ("web/src/run/store.rs", 1, "the request fails"),
+    ("web/src/serve.rs", 1, "the connection is closed"),
+    ("synod/src/commands/forwarding.rs", 1, "the connection is closed"),
+    ("synod/src/commands/grpc_proxy.rs", 1, "the process exits"),
+    ("synod/src/pages/cluster/mod.rs", 1, "the request fails"),
+    ("synod/src/pages/laboratory/hunts.rs", 1, "the hunt ends"),
+    ("synod/src/pages/listen.rs", 1, "the process exits"),
+    ("synod/src/pages/recording/mod.rs", 2, "the recording ends"),
+    ("synod/src/serving.rs", 2, "the process exits"),
+    ("synod/src/serving/local.rs", 1, "the crashed member is started again"),
+    ("synod/src/serving/log/queue.rs", 1, "one line is dropped"),
+    ("synod/src/serving/rotating_file.rs", 1, "the next rotation tidies up"),
+    ("synod/src/serving/shutdown.rs", 1, "the process exits"),
+];
+
+/// Finds tasks and threads whose death nobody has thought about.
+pub fn unwatched(source: &Source) -> Vec<Finding> {
+    let is_call = |at: &usize| {
+        let after = source.code[*at..].trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
+        after.starts_with(['(', ':', ')']) && !source.code[..*at].ends_with("fn ")
+    };
+    let calls: Vec<usize> = uses(source, SPAWNS).filter(is_call).collect();
+    let known = KNOWN.iter().find(|(path, ..)| source.path.strip_prefix("crates/") == Some(path));
+    if calls.len() <= known.map_or(0, |(_, count, _)| *count) {
+        return Vec::new();
+    }
+    let advice = "a panic here ends only this task or thread: start it with the member's spawn_task, or \
+                  count it in xtask/tests/tidy/spawns.rs with what follows from its panic";
+    calls.into_iter().map(|at| source.finding(at, advice)).collect()
+}
+
+/// Finds output that bypasses the queues of the log.
+pub fn prints(source: &Source) -> Vec<Finding> {
+    let advice = "this can block or panic: use tracing, note! or serving::log::print";
+    uses(source, PRINTS).map(|at| source.finding(at, advice)).collect()
+}
+
+fn uses<'a>(source: &'a Source, words: &'a [&str]) -> impl Iterator<Item = usize> + 'a {
+    let serves = SERVING.iter().any(|path| source.path.starts_with(path));
+    let found = words.iter().filter(move |_| serves).flat_map(|word| source.words(word));
+    found.filter(|at| !source.is_test(*at))
+}
+
+#[test]
+fn a_further_task_is_found() {
+    let of_calls = |path, count| unwatched(&Source::new(path, &"tokio::spawn(work);\n".repeat(count))).len();
+    assert_eq!(of_calls("crates/transport/src/dial.rs", 1), 1);
+    assert_eq!(of_calls("crates/transport/src/shared.rs", 1), 0);
+    assert_eq!(of_calls("crates/transport/src/shared.rs", 2), 2);
+    assert_eq!(of_calls("crates/torture/src/run.rs", 1), 0);
+}
+
+#[test]
+fn a_print_is_found() {
+    assert_eq!(prints(&Source::new("crates/server/src/a.rs", "fn a() { eprintln!(); }")).len(), 1);
+    assert_eq!(prints(&Source::new("crates/server/tests/a.rs", "fn a() { eprintln!(); }")), []);
+}
