@@ -166,6 +166,17 @@ pub trait Subject: Sized {
         256
     }
 
+    /// How many bytes a node's disk writes in a second. That time is added to each sync of the
+    /// plan. By default bytes take no time.
+    fn disk_bytes_per_second(&self, node: NodeId) -> Option<u64> {
+        None
+    }
+
+    /// How long a node's worker takes for a job, beside the delay of the plan.
+    fn job_time(&self, node: NodeId, job: &<Self::Machine as Machine>::Job) -> Duration {
+        Duration::ZERO
+    }
+
     /// The kind of a message in one word, for `drop` faults and diagrams.
     fn message_kind(&self, message: &<Self::Machine as Machine>::Message) -> &'static str {
         "message"

@@ -12,6 +12,7 @@ mod names;
 mod planted;
 mod scenes;
 mod shrinking;
+mod sizes;
 mod stories;
 mod template;
 mod traces;

@@ -77,13 +77,17 @@ fn the_windows_alone_find_a_stale_read() {
     let make = |plan: &synod_sim::Plan| {
         let mut config = RunConfig::draw(plan);
         (bug.setting)(&mut config);
-        config.judges_at_once = false;
+        // With users, the check of permissions may notice a stale read first.
+        (config.judges_at_once, config.has_users) = (false, false);
         Database::new(plan, config)
     };
     let hunt = Hunt { runs: RUNS_MAX, twice: false, ..Hunt::default() };
     let plan = |seed| DATABASE.plan(seed, &settings_for(bug));
     let report = hunt.go(plan, make, &mut |_, run| !bug.explains(run)).expect("plans can be run");
-    let run = report.violations.iter().find(|run| bug.explains(run)).expect("it is found");
+    let run = report.violations.iter().find(|run| bug.explains(run));
+    let others: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
+    let run =
+        run.unwrap_or_else(|| panic!("expected a stale read in {} runs, found {others:?}", report.runs));
     let found = run.found.as_ref().expect("it is a violation");
     assert!(
         found.violation.sentence.contains("cannot be placed anywhere between"),

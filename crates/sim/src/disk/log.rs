@@ -117,6 +117,11 @@ impl Disk {
         self.durable
     }
 
+    /// The bytes of the records that the next sync will write.
+    pub(crate) fn waiting_bytes(&self) -> u64 {
+        self.waiting.len() as u64
+    }
+
     /// The last record that was appended.
     pub(crate) fn last_appended(&self) -> u64 {
         self.next + self.waiting_ends.len() as u64 - 1

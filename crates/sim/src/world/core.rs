@@ -288,10 +288,10 @@ impl Core {
         Deadline { reading, queued }
     }
 
-    /// Queues an event of a node's worker, after a random delay.
-    pub(super) fn schedule_work(&mut self, index: usize, event: fn(u32, u32) -> Event) {
+    /// Queues an event of a node's worker, after it was `busy` and a random delay.
+    pub(super) fn schedule_work(&mut self, index: usize, busy: Duration, event: fn(u32, u32) -> Event) {
         let node = &mut self.nodes[index];
-        let delay = self.plan.work.draw_nanos(node.work_draw.bits());
+        let delay = nanos(busy) + self.plan.work.draw_nanos(node.work_draw.bits());
         self.events.push(self.now.plus(delay), event(index as u32, node.life));
     }
 
@@ -309,6 +309,7 @@ impl Core {
         if !node.up {
             return true;
         }
+        let bytes = node.disk.waiting_bytes();
         match node.disk.start_sync(&self.plan.disk, &*self.format, self.now) {
             SyncStart::Idle => true,
             SyncStart::Full => {
@@ -316,6 +317,8 @@ impl Core {
                 false
             }
             SyncStart::Started { nanos } => {
+                let nanos =
+                    nanos + node.disk_bytes_per_second.map_or(0, |rate| bytes * 1_000_000_000 / rate.max(1));
                 // A planned power loss happens halfway through the sync.
                 let nanos = if node.crash_at_sync { nanos / 2 } else { nanos };
                 let event = Event::Synced { node: index as u32, life: node.life };

@@ -105,7 +105,10 @@ impl<S: Subject> World<S> {
     /// When the plan names nodes that do not exist, or breaks what the machine
     /// [needs](synod_machine::Needs) without [`Plan::break_assumptions`].
     pub fn new(plan: Plan, subject: S) -> Result<Self, PlanError> {
-        let core = Core::new(plan, S::Machine::NEEDS, subject.format())?;
+        let mut core = Core::new(plan, S::Machine::NEEDS, subject.format())?;
+        for node in &mut core.nodes {
+            node.disk_bytes_per_second = subject.disk_bytes_per_second(node.id);
+        }
         let clients = Clients {
             now: SimTime(0).mono(),
             node_count: core.plan.nodes,

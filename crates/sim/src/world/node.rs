@@ -53,6 +53,8 @@ pub(crate) struct Node {
     /// Whether it has a process.
     pub up: bool,
     pub disk: Disk,
+    /// See [`Subject::disk_bytes_per_second`].
+    pub disk_bytes_per_second: Option<u64>,
     /// An earlier state of its disk.
     pub copy: Option<Disk>,
     /// The number of timer events that were queued.
@@ -92,6 +94,7 @@ impl Node {
             id,
             up: false,
             disk: Disk::new(draw("disk")),
+            disk_bytes_per_second: None,
             copy: None,
             timer_events: 0,
             clock,

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::hash::Hash;
+use std::time::Duration;
 
 use synod_machine::{
     Action, Context, Effect, Fate, Input, Loss, Machine, NodeId, Record, SendId, Ticket, View, Worker,
@@ -16,6 +17,9 @@ use crate::trace::Tracer;
 use crate::{ClusterView, Crash, Step, Subject, TraceEvent, Violation, erased};
 
 type MessageOf<S> = <<S as Subject>::Machine as Machine>::Message;
+
+/// Once its jobs take this long, a worker hands out their output before it takes more.
+const BUSY_MAX: Duration = Duration::from_millis(50);
 
 impl<S: Subject> World<S> {
     /// Steps a node, if it is up. Each step is one record.
@@ -115,7 +119,7 @@ impl<S: Subject> World<S> {
                 process.jobs.push_back(job);
                 if !process.working {
                     process.working = true;
-                    self.core.schedule_work(index, |node, life| Event::Work { node, life });
+                    self.core.schedule_work(index, Duration::ZERO, |node, life| Event::Work { node, life });
                 }
             }
             Action::Note(name, value) => self.core.notes.add(name, value.max(1)),
@@ -212,7 +216,12 @@ impl<S: Subject> World<S> {
         let (id, now) = (node.id, node.clock.mono(self.core.now));
         let waiting = process.jobs.len() as u64;
         // A worker may take any number of jobs at once.
-        let taken = if waiting == 0 { 0 } else { node.work_draw.between(1, waiting) };
+        let drawn = if waiting == 0 { 0 } else { node.work_draw.between(1, waiting) };
+        let (mut taken, mut busy) = (0, Duration::ZERO);
+        while taken < drawn && busy < BUSY_MAX {
+            busy += self.subject.job_time(id, &process.jobs[taken as usize]);
+            taken += 1;
+        }
         process.more_work = taken > 0;
         catch_panic(|| {
             if waiting == 0 {
@@ -228,7 +237,7 @@ impl<S: Subject> World<S> {
         if taken > 0 {
             self.core.counters.add("worker.jobs", taken);
         }
-        self.core.schedule_work(index, |node, life| Event::Worked { node, life });
+        self.core.schedule_work(index, busy, |node, life| Event::Worked { node, life });
         Ok(())
     }
 
@@ -239,7 +248,7 @@ impl<S: Subject> World<S> {
         let output = std::mem::take(&mut process.output);
         process.working = process.more_work || !process.jobs.is_empty();
         if process.working {
-            self.core.schedule_work(index, |node, life| Event::Work { node, life });
+            self.core.schedule_work(index, Duration::ZERO, |node, life| Event::Work { node, life });
         }
         for (id, reply) in output.replies {
             self.answer(index, id, reply);

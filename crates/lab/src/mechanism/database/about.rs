@@ -16,6 +16,7 @@ pub(super) static ABOUT: About = About {
     survives: &[
         "crashes, kills, lost power in the middle of a sync, torn and lost sectors, full and stalled disks",
         "partitions, one-way blocks, loss, duplicates, reordering, slow and flapping links",
+        "bursts of values up to the largest request, and links, disks and stores that stay slow",
         "pauses, drift within the stated bound, jumps of wall clocks, upgrades",
         "a minority of disks that are lost or corrupted for good",
         "members that are added, promoted and removed meanwhile",
@@ -71,6 +72,8 @@ pub(super) static ABOUT: About = About {
         "message.dropped.loss",
         "client.answers judged",
         "client.abandoned",
+        "client.bursts",
+        "client.rounds of probes in time",
         "store.compared with the oracle",
         "start.entries replayed",
         "start.clients wait for a leader",

@@ -20,6 +20,7 @@ use synod_sim::{Clients, Violation};
 use synod_storage::mvcc::Revision;
 
 use super::answers::leaves_outcome_open;
+use super::bursts::Bursts;
 use super::leases::Leases;
 use super::logins::{Logins, on_behalf_of};
 use super::model;
@@ -70,6 +71,8 @@ pub struct ClientPool {
     up: BTreeSet<NodeId>,
     /// The number of the node's start in which it received each request.
     pub(super) received: BTreeMap<RequestId, u64>,
+    /// The bursts, in a world with sizes.
+    pub(super) bursts: Option<Bursts>,
     /// The users on whose behalf the clients send requests.
     pub logins: Logins,
     /// The number of checked answers.
@@ -151,6 +154,7 @@ impl ClientPool {
             process_ends: BTreeMap::new(),
             up: BTreeSet::new(),
             received: BTreeMap::new(),
+            bursts: None,
             logins: Logins::default(),
             answers: 0,
             abandoned: 0,
@@ -173,6 +177,16 @@ impl ClientPool {
     pub fn probes_done(&self, nodes: &[NodeId]) -> bool {
         let mut clients = self.clients.iter().filter(|client| nodes.contains(&client.home));
         clients.all(|client| client.probes.as_ref().is_none_or(Vec::is_empty))
+    }
+
+    /// Whether an added client has operations that have not succeeded.
+    pub fn is_probing(&self, index: usize) -> bool {
+        self.clients[index].probes.as_ref().is_some_and(|probes| !probes.is_empty())
+    }
+
+    /// Lets an added client stop after its present attempt.
+    pub fn cancel_probes(&mut self, index: usize) {
+        self.clients[index].probes = Some(Vec::new());
     }
 
     /// A node has started.
@@ -221,16 +235,18 @@ impl ClientPool {
                     client.home = *clients.draw.pick(&self.members);
                 }
                 let login = self.logins.choose(index, permissions, &mut clients.draw);
-                match login
+                let (now, keys) = (clients.now().since_start(), Keys { count: load.keys });
+                let special = login
                     .or_else(|| self.logins.administer(index, &self.founders, client.home, &mut clients.draw))
-                {
-                    Some(command) => vec![command],
+                    .map(|command| vec![command])
+                    .or_else(|| self.bursts.as_mut()?.draw(now, keys, &mut self.known));
+                match special {
+                    Some(commands) => commands,
                     None => {
                         let count = clients.draw.between(1, load.batch_max);
                         let draw = |_| {
                             let mut command = draw_command(load, &mut self.known, nodes, &mut clients.draw);
                             if oracle.shard_map().is_some() {
-                                let keys = Keys { count: load.keys };
                                 shards::workload::vary(&mut command, keys, &self.known, &mut clients.draw);
                             }
                             command
@@ -342,7 +358,7 @@ impl ClientPool {
         self.received.remove(&id);
         self.logins.answered(index, &pending.command, reply, oracle.login(id));
         let client = &mut self.clients[index];
-        if succeeded && let Some(probes) = &mut client.probes {
+        if succeeded && let Some(probes) = client.probes.as_mut().filter(|probes| !probes.is_empty()) {
             probes.remove(0);
         }
         Ok(client.waiting.is_empty().then_some(index))

@@ -6,14 +6,16 @@
 //! same segment, after cutting off a torn tail.
 
 use synod_sim::{Corruption, LogFormat, Scan, SegmentPlace};
-use synod_storage::wal::format::{FRAME_HEADER_BYTES, FrameKind, Framer, SegmentHeader, frame_bytes};
+use synod_storage::wal::format::{
+    FRAME_HEADER_BYTES, FrameKind, Framer, SEGMENT_BYTES_MAX, SegmentHeader, frame_bytes,
+};
 use synod_storage::wal::scan::{Records, scan};
 use synod_storage::wal::{LogId, RecordNumber};
 
 /// All nodes have the same log id, because their logs are never mixed up here.
 const LOG_ID: LogId = LogId(0x5e60_0d1a_b0f0_c0de);
 /// The size in a segment's header. Simulated segments are only as long as what was written.
-const SEGMENT_BYTES: u64 = 1 << 20;
+const SEGMENT_BYTES: u64 = SEGMENT_BYTES_MAX as u64;
 
 /// The format of the write-ahead log.
 #[derive(Clone, Copy, Debug, Default)]

@@ -23,7 +23,8 @@
 //! - a node never answers with older keys or users than it has shown and had in its own log;
 //! - a member on an empty disk or an older copy is refused, and all other members are admitted;
 //! - a forced new cluster has all entries of its member, and a restored one all of its backup;
-//! - writes to the log and messages on the wire read back unchanged;
+//! - writes to the log and messages on the wire read back unchanged, and fit the limits of the real
+//!   log and transport;
 //! - when the faults are over: every survivor answers a write and a read, all replicas become
 //!   equal, all watches catch up, all leases that nobody renews end, within the bound of the plan.
 //!
@@ -47,6 +48,12 @@
 //! - when the faults are over, every shard has all its copies again, and every member can read and
 //!   write every key.
 //!
+//! # Sizes
+//! A quarter of the worlds without incidents have the server's default times and limits, mostly
+//! scaled down together. Clients send bursts of values up to the largest request. Links, disks and
+//! workers take time for each byte, and some stay slow. Whenever no fault is active, every member
+//! must answer within a bound that follows from these speeds.
+//!
 //! # What is left out
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
 //! expiry of tokens and the permissions of watches are the work of the server alone. One hash
@@ -56,6 +63,7 @@
 mod about;
 mod administration;
 mod answers;
+mod bursts;
 mod checks;
 mod clients;
 mod disk;
@@ -70,12 +78,14 @@ mod operator;
 mod oracle;
 mod permissions;
 pub mod planted;
+mod progress;
 mod properties;
 mod recovery;
 mod replicas;
 mod run_config;
 mod scenario;
 mod shards;
+mod sizes;
 mod subject;
 mod timers;
 mod users;
@@ -93,6 +103,7 @@ use crate::entry::{About, Mechanism, Settings};
 use planted::Planted;
 use scenario::Scenario;
 use shards::Layout;
+use sizes::Sizes;
 
 pub use disk::WalFormat;
 pub use run_config::{Load, Mix, RunConfig};
@@ -204,6 +215,9 @@ impl Mechanism for DatabaseEntry {
         if scenario::has_users(plan) || Scenario::of(plan) == Scenario::Takeover {
             // Without notices, members never learn that the others can read changes of users.
             plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
+        }
+        if let Some(scale) = Sizes::draw_scale(plan).filter(|_| is_free && !plan.heal.is_zero()) {
+            Sizes::impose(plan, scale);
         }
         // Segments of the product's log start with a header of two blocks.
         plan.disk.segment_bytes += synod_storage::wal::format::DATA_OFFSET;

@@ -21,6 +21,7 @@ pub const LEASES: &str = "leases never expire early";
 pub const EQUAL_REPLICAS: &str = "replicas are equal at equal applied index";
 pub const LOG_INTEGRITY: &str = "log integrity";
 pub const WIRE: &str = "messages survive the wire";
+pub const LIMITS: &str = "writes and messages fit their limits";
 pub const LIVENESS: &str = "liveness";
 
 pub const PROPERTIES: &[Property] = properties![
@@ -74,7 +75,10 @@ pub const PROPERTIES: &[Property] = properties![
     new(LOG_INTEGRITY, "the format of the write-ahead log"),
     /// Messages read back as they were sent.
     new(WIRE, "the format of the wire"),
+    /// A write fits a record of the log, a message fits a frame, and the messages of a step fit a
+    /// send queue.
+    new(LIMITS, "the limits of the log and the transport"),
     /// When the faults are over, everything works again within a minute, and every shard has all
-    /// its copies.
+    /// its copies. With sizes, a connected majority answers within a bound from its speeds.
     new(LIVENESS, "Raft, section 5.4.3"),
 ];

@@ -12,6 +12,7 @@ use synod_sim::{Plan, Stream};
 
 use super::scenario;
 use super::shards::Layout;
+use super::sizes::Sizes;
 
 /// The configuration of the database and its clients.
 #[derive(Clone, Debug)]
@@ -140,6 +141,9 @@ impl RunConfig {
             // A decision takes several round trips, and so costs more than other operations.
             config.shard.request_time = config.shard.request_time.max(Duration::from_secs(3));
             config.load.operations_max /= 2;
+        }
+        if let Some(sizes) = Sizes::of(plan) {
+            sizes.configure(&mut config);
         }
         if plan.safety >= LONG {
             config.load.extend_to(plan.safety);

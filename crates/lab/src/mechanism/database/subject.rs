@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use synod_database::raft::{self, invariants};
 use synod_database::routing::ROUTER;
 use synod_database::{
-    Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, ShardingConfig, Write, wire,
+    Job, Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, ShardingConfig, Write, wire,
 };
 use synod_machine::{Describe, Kinds, Machine, NodeId, RequestId};
 use synod_sim::{
@@ -17,15 +17,17 @@ use synod_sim::{
 };
 use synod_storage::kv::MemoryKv;
 
+use super::bursts::Bursts;
 use super::clients::{ClientPool, NextTimer};
 use super::disk::WalFormat;
-use super::driver::Driver;
+use super::driver::{Driver, DriverFlaw};
 use super::guarded_reads::GuardedReplicas;
 use super::incidents::Incidents;
 use super::leases::Leases;
 use super::nodes::{GROUP, Nodes};
 use super::operator::Operator;
 use super::oracle::{Horizon, MARKED_KEYS_MIN, Oracle};
+use super::progress::ProgressJudge;
 use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
@@ -33,6 +35,7 @@ use super::scenario::Scenario;
 use super::shards;
 use super::shards::copies::Durability;
 use super::shards::planner::Planner;
+use super::sizes::{self, Sizes};
 use super::users::Administrator;
 use super::watchers::Watchers;
 use super::workload::Keys;
@@ -65,6 +68,9 @@ pub struct Database {
     pub(super) planner: Option<Planner>,
     pub(super) sharding: ShardingConfig,
     pub(super) durability: Durability,
+    sizes: Option<Sizes>,
+    /// The judge of progress, in a world with sizes whose members stay the same.
+    judge: Option<ProgressJudge>,
     pub(super) consensus: invariants::History,
     pub(super) oracle: Oracle,
     /// All committed entries, if a new cluster will inherit some of them.
@@ -99,6 +105,10 @@ impl Database {
         pool.logins.has_users = config.has_users;
         pool.founders.clone_from(&operator.founders);
         let planner = Planner::new(plan, Keys { count: config.load.keys });
+        let sizes = Sizes::of(plan);
+        pool.bursts = sizes.as_ref().map(|sizes| Bursts::new(plan, sizes));
+        let judge =
+            sizes.clone().filter(|_| !operator.has_work()).and_then(|it| ProgressJudge::new(plan, it));
         Database {
             driver: Driver::new(plan, operator.bootstrap()),
             is_tick_due: false,
@@ -113,7 +123,9 @@ impl Database {
                 Oracle::default()
             },
             planner,
-            sharding: shards::draw_config(plan, &mut config),
+            sharding: sizes.as_ref().map_or_else(|| shards::draw_config(plan, &mut config), Sizes::sharding),
+            sizes,
+            judge,
             durability: Durability::default(),
             comparison: ReplicaComparison::default(),
             pool,
@@ -142,13 +154,18 @@ impl Database {
     }
 
     fn replica_config(&self, me: NodeId) -> ReplicaConfig {
+        let usual = ReplicaConfig::new(me, GROUP, self.driver.founders());
         ReplicaConfig {
             persist_entries: self.config.persist_entries,
+            persist_bytes: self
+                .sizes
+                .as_ref()
+                .map_or(usual.persist_bytes, |it| it.scaled(usual.persist_bytes)),
             compact_step_changes: self.config.compact_step_changes,
             chunk_bytes: self.config.chunk_bytes,
             marked_keys_min: MARKED_KEYS_MIN,
             flaws: self.config.flaws,
-            ..ReplicaConfig::new(me, GROUP, self.driver.founders())
+            ..usual
         }
     }
 
@@ -159,7 +176,16 @@ impl Database {
         let life = self.lives.entry(me).or_default();
         *life += 1;
         self.pool.node_started(me, *life);
-        let mut node = Node::new(NodeConfig { me, groups: vec![(GROUP, self.config.shard.clone(), shard)] });
+        let mut config = self.config.shard.clone();
+        match self.driver.flaw {
+            Some(DriverFlaw::ForwardNotCut) => config.forward_bytes_max = usize::MAX,
+            Some(DriverFlaw::ForwardWithoutWindow) => config.raft.inflight_bytes_max = usize::MAX,
+            _ => {}
+        }
+        let mut node = Node::new(NodeConfig { me, groups: vec![(GROUP, config, shard)] });
+        if self.driver.flaw == Some(DriverFlaw::WriteNotCut) {
+            node.leave_writes_uncut();
+        }
         node.remember(GROUP, replica.remembered());
         self.driver.set_up_votes(&mut node);
         let replicas = Replicas::new([(GROUP, replica)]);
@@ -226,6 +252,8 @@ impl Subject for Database {
         let is_tick_due = std::mem::take(&mut self.is_tick_due);
         if is_tick_due {
             self.driver.tick(view);
+            let probes = self.judge.as_mut().map(|judge| judge.look(view, &mut self.pool)).transpose()?;
+            probes.into_iter().flatten().for_each(|index| self.act(index, clients));
         }
         if is_tick_due || self.driver.laggard.is_some() {
             if self.recovery.is_none()
@@ -333,6 +361,7 @@ impl Subject for Database {
     }
 
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
+        sizes::check_limits(self.sizes.as_ref(), step)?;
         self.driver.stepped(view.replica(step.node).expect("a node that steps is up"), step);
         if self.driver.is_in_epoch(step.node) { self.check_step(view, step) } else { Ok(()) }
     }
@@ -363,6 +392,7 @@ impl Subject for Database {
             let index = self.pool.add_probes(node, probes);
             self.act(index, clients);
         }
+        self.judge.iter_mut().for_each(ProgressJudge::heal);
         Database::await_recovery(clients);
         Ok(())
     }
@@ -370,7 +400,7 @@ impl Subject for Database {
     fn progressed(&mut self, view: &ClusterView<'_, Self>, _: &[NodeId]) -> bool {
         let Some(recovery) = &mut self.recovery else { return true };
         match recovery.missing(view, &self.driver, &self.pool, &self.oracle, &mut self.watchers) {
-            Ok(()) => true,
+            Ok(()) => self.judge.as_ref().is_none_or(|judge| !judge.owes_round),
             Err(obstacle) => {
                 recovery.obstacle = obstacle;
                 false
@@ -411,21 +441,22 @@ impl Subject for Database {
             ("users.changes", self.administrator.changes),
             ("users.requests denied", self.pool.logins.denied),
         ];
+        counts.extend(self.pool.bursts.as_ref().map(|bursts| ("client.bursts", bursts.count)));
+        counts.extend(self.judge.as_ref().map(|judge| ("client.rounds of probes in time", judge.rounds)));
         counts.extend(self.driver.counts.clone());
         counts
     }
 
     fn message_bytes(&self, message: &Message) -> usize {
-        const HEADER_BYTES: usize = 64;
-        HEADER_BYTES
-            + match message {
-                Message::Raft { message: raft::Message::Append { entries, .. }, .. } => {
-                    entries.iter().map(raft::Entry::bytes).sum()
-                }
-                Message::Raft { message: raft::Message::Snapshot { chunk, .. }, .. } => chunk.data.len(),
-                Message::Forward { envelopes, .. } => envelopes.iter().map(Bytes::len).sum(),
-                _ => 0,
-            }
+        sizes::message_bytes(message)
+    }
+
+    fn disk_bytes_per_second(&self, node: NodeId) -> Option<u64> {
+        self.sizes.as_ref().map(|sizes| sizes.disk_bytes_per_second(node))
+    }
+
+    fn job_time(&self, node: NodeId, job: &Job) -> Duration {
+        self.sizes.as_ref().map_or(Duration::ZERO, |sizes| sizes.job_time(node, job))
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {

@@ -37,6 +37,12 @@ pub const NOTE_EVERY: Duration = Duration::from_millis(250);
 pub enum DriverFlaw {
     /// The peers are the members of the applied list, however old it is.
     PeersFromReplayedLists,
+    /// A batch of entries becomes one write. The driver only passes this switch on.
+    WriteNotCut,
+    /// A follower forwards its window in one message. The driver only passes this switch on.
+    ForwardNotCut,
+    /// A follower forwards all its pending changes at once. The driver only passes this switch on.
+    ForwardWithoutWindow,
     /// A node serves clients from its store as it finds it.
     StartsFromStoreAlone,
     /// Peers do not check each other's lives.

@@ -4,11 +4,12 @@ use synod_sim::{Delay, FaultKind};
 
 use super::Planted;
 use super::focus::{
-    busy_readers, contested, installing, isolated, leased_reads, ms, only, quiet, repeat_fault, replicated,
+    busy_readers, contested, flooded, installing, isolated, leased_reads, ms, only, quiet, repeat_fault,
+    replicated,
 };
 use crate::mechanism::database::driver::DriverFlaw;
 use crate::mechanism::database::properties::{
-    ADMISSION, AUTHORIZATION, EQUAL_REPLICAS, LEASES, LINEARIZABILITY, LIVENESS, LOG_INTEGRITY,
+    ADMISSION, AUTHORIZATION, EQUAL_REPLICAS, LEASES, LIMITS, LINEARIZABILITY, LIVENESS, LOG_INTEGRITY,
     NO_LOST_WRITE, PROGRESS, VOTES, WATCHES,
 };
 use crate::mechanism::database::run_config::NEVER;
@@ -183,6 +184,30 @@ pub const BUGS: &[Planted] = &[
         setting: |setting| setting.load.value_bytes_max = 1_000,
     },
     Planted {
+        name: "write-not-cut",
+        sentence: "All changes that have waited for a leader become one write, which no record of the log holds.",
+        breaks: &[LIMITS],
+        space: replicated,
+        plan: flooded,
+        setting: |_| {},
+    },
+    Planted {
+        name: "forward-not-cut",
+        sentence: "A follower forwards its waiting changes in one message, which no frame holds.",
+        breaks: &[LIMITS],
+        space: replicated,
+        plan: flooded,
+        setting: |_| {},
+    },
+    Planted {
+        name: "forward-without-window",
+        sentence: "A follower forwards all its waiting changes at once, and overruns its send queue.",
+        breaks: &[LIMITS],
+        space: replicated,
+        plan: flooded,
+        setting: |_| {},
+    },
+    Planted {
         name: "watch-skips-snapshot",
         sentence: "After a snapshot was installed, watches skip the events that the snapshot includes.",
         breaks: &[WATCHES],
@@ -336,6 +361,9 @@ pub const BUGS: &[Planted] = &[
 /// The bugs that are switched on in the driver.
 pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("peers-from-replayed-lists", DriverFlaw::PeersFromReplayedLists),
+    ("write-not-cut", DriverFlaw::WriteNotCut),
+    ("forward-not-cut", DriverFlaw::ForwardNotCut),
+    ("forward-without-window", DriverFlaw::ForwardWithoutWindow),
     ("start-from-store-alone", DriverFlaw::StartsFromStoreAlone),
     ("older-copy-admitted", DriverFlaw::AdmitsAnyDirectory),
     ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),

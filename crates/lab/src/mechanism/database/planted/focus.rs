@@ -6,6 +6,7 @@ use synod_machine::NodeId;
 use synod_sim::{Delay, Fault, FaultKind, NetworkShape, Plan, Script, Stream, Swarm};
 
 use crate::mechanism::database::scenario::Scenario;
+use crate::mechanism::database::sizes::{SCALE, Sizes};
 use crate::mechanism::database::{Mix, RunConfig};
 
 pub const fn ms(millis: u64) -> Duration {
@@ -44,6 +45,13 @@ pub fn quiet(plan: &mut Plan) {
     plan.disk.sync = Delay::micros(50, 300);
     (plan.work, plan.client) = (Delay::micros(5, 50), Delay::micros(50, 500));
     plan.safety = Duration::from_secs(15);
+}
+
+/// A quiet world with sizes, in which bursts wait for a leader now and then.
+pub fn flooded(plan: &mut Plan) {
+    quiet(plan);
+    Sizes::impose(plan, SCALE);
+    repeat_fault(plan, ms(3_000), ms(1_500), FaultKind::Pause);
 }
 
 /// Makes elections fast and frequent, and entries go out one at a time, so that logs differ.

@@ -1,0 +1,48 @@
+//! Worlds of the database with sizes and speeds, and their judge of progress.
+
+use synod_database::limits::SEND_QUEUE_BYTES_MAX;
+use synod_lab::entry::Entry;
+use synod_lab::mechanism::database::{Database, DatabaseEntry, RunConfig};
+use synod_sim::{Plan, Run};
+
+const DATABASE: &dyn Entry = &DatabaseEntry;
+
+/// The plans of a hunt that have this scale.
+fn plans(scale: usize) -> impl Iterator<Item = Plan> {
+    let plans = (0..).map(|seed| DATABASE.plan(seed, &DATABASE.settings()));
+    plans.filter(move |plan| plan.network.queue_bytes_max == Some(SEND_QUEUE_BYTES_MAX / scale))
+}
+
+fn run(plan: Plan, change: fn(&mut RunConfig)) -> Run {
+    let make = |plan: &Plan| {
+        let mut config = RunConfig::draw(plan);
+        change(&mut config);
+        Database::new(plan, config)
+    };
+    synod_sim::run(plan, make).expect("a drawn plan can be run")
+}
+
+fn is_calm(plan: &Plan) -> bool {
+    plan.nodes == 3 && plan.faults.faults.is_empty()
+}
+
+// Guarantee (cluster): Under bursts of the largest requests no member ends, and a connected
+// majority answers within a bound that follows from its speeds.
+#[test]
+fn bursts_get_through_with_scaled_and_with_true_sizes() {
+    for plan in plans(512).filter(is_calm).take(6).chain(plans(1).filter(is_calm).take(1)) {
+        let Run { seed, found, exercised, .. } = run(plan, |_| ());
+        assert_eq!(found, None, "seed {seed}");
+        for name in ["client.bursts", "client.rounds of probes in time"] {
+            assert!(exercised.count(name) > 0, "seed {seed} has no {name}");
+        }
+    }
+}
+
+/// Where large bursts meet slow hardware, the minute after the heal ends before the judge's bound.
+#[test]
+fn the_judge_finds_members_that_refuse_every_change() {
+    let refusing = |plan| run(plan, |config| config.shard.proposals_max = 0).found.expect("a violation");
+    let mut found = plans(512).filter(is_calm).take(12).map(refusing);
+    assert!(found.any(|found| found.violation.sentence.contains("a majority is connected")));
+}
