@@ -10,6 +10,7 @@ mod client;
 pub mod observers;
 mod rpcs;
 mod server;
+pub mod summary;
 
 pub use client::Encoded;
 pub use rpcs::{Kind, Method};

@@ -268,6 +268,18 @@ pub trait Backend: Send + Sync + 'static {
         async { Ok(Caller::Nobody) }
     }
 
+    /// As [`Backend::identify`] for any user, but by the users that the node knows now: it does not
+    /// wait to catch up. This is for calls that describe a node that may have no leader.
+    ///
+    /// # Errors
+    /// As [`Backend::identify`].
+    fn identify_now(
+        &self,
+        credentials: Credentials,
+    ) -> impl Future<Output = Result<Caller, BackendError>> + Send {
+        self.identify(credentials, Need::User)
+    }
+
     /// The same node, acting for a caller; `None` if it does not know of users.
     fn for_caller(&self, caller: Caller) -> Option<Self>
     where

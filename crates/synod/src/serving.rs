@@ -1,6 +1,8 @@
 //! Runs members in this process until it receives a signal to stop.
 
+mod etcd_peers;
 mod file_limit;
+mod force;
 pub mod local;
 pub mod log;
 pub mod notify;
@@ -20,7 +22,7 @@ use futures_util::future::select_all;
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_server::engine::{
-    AuthOptions, JoinError, Jwt, KnownMember, MemberConfig, MemberOptions, PeerMember, StartError,
+    AuthOptions, JoinError, Jwt, KnownMember, MemberConfig, MemberOptions, PeerMember,
 };
 use synod_server::http::Listener;
 use synod_server::metrics::Metrics;
@@ -30,11 +32,11 @@ use synod_transport::{Address, Reloadable, TlsFiles as PeerTlsFiles, TlsOptions}
 use tokio::runtime::Runtime;
 
 use crate::config::certificates::TlsFiles;
-use crate::config::cluster::ClusterState;
 use crate::config::serve::ServeConfig;
 use crate::config::urls::Url;
 use crate::failure::{Exit, Failure};
 pub use file_limit::raise_limit as raise_file_limit;
+pub use force::{check_forced, force_new_cluster};
 pub use restore::restore;
 pub use shutdown::{Shutdown, Signals, exit_on_panic};
 pub use take_over::take_over_etcd;
@@ -142,7 +144,10 @@ pub async fn start_with(
     let mut listeners = sockets::for_clients(config)?;
     listeners.extend(listener);
     let running = Running::start_with_options(options, member, listeners, metrics).await;
-    running.map_err(|error| Failure::internal(format!("member {} does not start: {error}", config.name)))
+    let running = running
+        .map_err(|error| Failure::internal(format!("member {} does not start: {error}", config.name)))?;
+    force::note_start(config);
+    Ok(running)
 }
 
 /// Starts several members at once. If one fails, the others are stopped.
@@ -193,64 +198,6 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
             Stop::Failed(name, reason)
         }
     }
-}
-
-/// Makes a member the only one of its cluster if its flag is set. Returns a note for the user.
-pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, Failure> {
-    use synod_server::engine::{
-        can_be_forced, force_new_cluster_with, forget_forced, serving_member, survivors,
-    };
-    let failed = |error: StartError| Failure::internal(format!("{}: {error}", config.name));
-    if !config.force_new_cluster {
-        forget_forced(&config.data_dir).map_err(failed)?;
-        return Ok(None);
-    }
-    if !config.has_identity() {
-        return Ok(Some(
-            "--force-new-cluster: the data directory is empty, so this member creates a cluster WITHOUT \
-             DATA, as etcd does. If you expected data, stop the member and check --data-dir and its \
-             disk",
-        ));
-    }
-    let member = member(config)?;
-    if !can_be_forced(&config.data_dir) {
-        return Ok(Some(
-            "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
-             restored. It works again after one start without it",
-        ));
-    }
-    let (runtime, tls) = (runtime_to_ask()?, peer_options(config)?);
-    let survivors = runtime.block_on(survivors(&member, &tls));
-    if let Some(url) = runtime.block_on(serving_member(&member, &tls)) {
-        return Err(Failure::usage(format!(
-            "--force-new-cluster: the member at {url} still has a leader, so this would create a second \
-             cluster. Remove the flag, or stop all other members first if you want to keep only this \
-             member's data"
-        )));
-    }
-    force_new_cluster_with(&member, &survivors).map_err(failed)?;
-    Ok(Some(if survivors.is_empty() {
-        "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, \
-         delete the data directories of the other members, and add them again"
-    } else {
-        "--force-new-cluster: this member is now the only voter. The other members that run stay in the \
-         cluster, and get votes when they have caught up. Remove the flag, delete the data directories of \
-         the members that `synod member list` lacks, and add them again"
-    }))
-}
-
-/// Refuses `--force-new-cluster` without data if the flags name other members: their data is the
-/// cluster's, and this member's disk is probably not mounted.
-pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
-    let is_alone = config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
-    if !config.force_new_cluster || is_alone || config.has_identity() {
-        return Ok(());
-    }
-    Err(Failure::usage(format!(
-        "--force-new-cluster: {} contains no data. Is its disk mounted? To start without data, remove \
-         the flag",
-        config.data_dir.display()
-    )))
 }
 
 /// Refuses to found a cluster that runs and knows this member, whose directory is empty.

@@ -10,6 +10,7 @@ use synod_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use synod_api::etcdserverpb::watch_client::WatchClient;
 use synod_api::etcdserverpb::watch_request::RequestUnion;
 use synod_api::etcdserverpb::{self as wire, AuthenticateRequest, StatusRequest};
+use synod_api::summary::{SummaryClient, SummaryRequest, SummaryResponse};
 use synod_check::specification::key_value::{Pair, Span};
 use synod_harness::Cluster;
 use synod_load::convert::{ends, pairs, range, signed, unsigned};
@@ -112,6 +113,16 @@ impl Connection {
         Ok((found.header.map_or(0, |header| unsigned(header.revision)), pairs(found.kvs)))
     }
 
+    /// The member's status and its own list of members. This needs no login.
+    pub async fn summary(&self) -> Result<(wire::StatusResponse, Vec<wire::Member>), Status> {
+        let summary = SummaryClient::new(self.service.clone()).summary(SummaryRequest::WANTED).await?;
+        if let SummaryResponse { status: Some(status), list: Some(list), .. } = summary.into_inner() {
+            return Ok((status, list.members));
+        }
+        // etcd and earlier versions have no summary, and tell their status to any client.
+        Ok((self.maintenance.clone().status(StatusRequest {}).await?.into_inner(), Vec::new()))
+    }
+
     /// The number of keys in a span, by a linearizable read.
     pub async fn count(&mut self, span: &Span) -> Result<i64, Status> {
         Ok(self.kv.range(wire::RangeRequest { count_only: true, ..range(span) }).await?.into_inner().count)
@@ -146,11 +157,8 @@ pub async fn leader(cluster: &Cluster) -> Option<(usize, u64)> {
     let mut by_id: Vec<(u64, usize)> = Vec::new();
     for index in cluster.running() {
         let endpoint = cluster.members[index].endpoint();
-        let asking = async {
-            anyhow::Ok(Connection::open(&endpoint).await?.maintenance.status(StatusRequest {}).await?)
-        };
+        let asking = async { anyhow::Ok(Connection::open(&endpoint).await?.summary().await?.0) };
         let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, asking).await else { continue };
-        let status = status.into_inner();
         let Some(header) = status.header else { continue };
         by_id.push((header.member_id, index));
         claims.push((status.raft_term, status.leader));

@@ -86,9 +86,7 @@ async fn snapshot(mut connection: Connection) -> Gain {
 }
 
 async fn remove_member(mut connection: Connection, rng: &mut Rng) -> Gain {
-    // Any user may list the members, as in etcd.
-    let request = wire::MemberListRequest { linearizable: false };
-    let members = connection.cluster.member_list(request).await?.into_inner().members;
+    let (_, members) = connection.summary().await?;
     if members.is_empty() {
         return Ok(None);
     }

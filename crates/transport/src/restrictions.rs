@@ -1,7 +1,8 @@
 //! Restrictions on verified certificates: revocation lists and names.
 //!
-//! As in etcd, a list is trusted because only an operator can write its file. Its signature and its
-//! dates are not checked, and authorities without a list revoke nothing.
+//! As in etcd, a list is trusted because only an operator can write its file. Its signature, its
+//! dates and its issuer are not checked. An issuer's name has many encodings (RFC 5280, 7.1), and
+//! programs in Go write another one into a list than the certificates have.
 
 use std::collections::BTreeSet;
 
@@ -10,16 +11,15 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName};
-use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 
 use crate::stand_in::{parse, stand_in};
 
-/// Certificates that their authorities have revoked, by issuer and serial number.
+/// Certificates that their authorities have revoked, by serial number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Revoked(BTreeSet<(Vec<u8>, Vec<u8>)>);
+pub struct Revoked(BTreeSet<Vec<u8>>);
 
 impl Revoked {
     /// Reads revocation lists: several in PEM, or one in DER.
@@ -36,19 +36,14 @@ impl Revoked {
         for list in &lists {
             let (_, list) = CertificateRevocationList::from_der(list)
                 .map_err(|_| "there is no revocation list in it".to_owned())?;
-            let issuer = list.issuer().as_raw().to_vec();
-            revoked.extend(
-                list.iter_revoked_certificates().map(|entry| (issuer.clone(), entry.raw_serial().to_vec())),
-            );
+            revoked.extend(list.iter_revoked_certificates().map(|entry| entry.serial().to_bytes_be()));
         }
         Ok(Revoked(revoked))
     }
 
     fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
         // A certificate that cannot be read was not verified either.
-        X509Certificate::from_der(certificate).is_ok_and(|(_, certificate)| {
-            self.0.contains(&(certificate.issuer().as_raw().to_vec(), certificate.raw_serial().to_vec()))
-        })
+        parse(certificate).is_ok_and(|certificate| self.0.contains(&certificate.serial.to_bytes_be()))
     }
 }
 

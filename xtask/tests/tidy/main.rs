@@ -6,6 +6,7 @@
 
 mod boundaries;
 mod drivers;
+mod durability;
 mod generated;
 mod guarantees;
 mod leftovers;
@@ -36,6 +37,13 @@ fn pure_code_is_pure() {
 #[test]
 fn every_driver_uses_the_runner() {
     apply(&[drivers::own_sinks]);
+}
+
+// Guarantee (node): A member syncs each of its files on the descriptor that wrote it, so that no
+// failed write goes unnoticed.
+#[test]
+fn durable_files_are_synced_where_they_are_written() {
+    apply(&[durability::unsynced_writes]);
 }
 
 #[test]

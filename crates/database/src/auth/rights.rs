@@ -58,8 +58,17 @@ impl<'s> Rights<'s> {
         keys.iter().try_for_each(|key| self.read(&KeyRange::key(key.clone())))
     }
 
-    /// Checks a change. Leases may be granted, and history be compacted, by every user. Ending a
-    /// lease, or attaching a key to it, needs permission to write all its keys.
+    /// # Errors
+    /// Fails unless all of these keys may be written.
+    pub fn write_keys(&self, keys: &[Bytes]) -> Result<(), AuthError> {
+        keys.iter().try_for_each(|key| self.write(&KeyRange::key(key.clone())))
+    }
+
+    /// Checks a change. Every user may grant leases. Ending a lease, or attaching a key to it,
+    /// needs permission to write all its keys.
+    ///
+    /// Every replica must judge an entry of the log alike, whatever its version. So any user's
+    /// compaction passes here, and a server checks for root before it proposes one.
     ///
     /// # Errors
     /// When a part of it is not permitted, whether or not it would be executed.
@@ -105,7 +114,7 @@ impl<'s> Rights<'s> {
         if self.all().is_ok() {
             return Ok(());
         }
-        lease_keys(id).iter().try_for_each(|key| self.write(&KeyRange::key(key.clone())))
+        self.write_keys(&lease_keys(id))
     }
 }
 

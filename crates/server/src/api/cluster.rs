@@ -7,12 +7,14 @@ use synod_database::PEER_URLS_MAX;
 use synod_machine::NodeId;
 use tonic::Status;
 
+use super::MaintenanceService;
 use super::edge::Edge;
 use super::{convert, errors};
 use crate::backend::{Backend, BackendError, Consistency, ListedMember, Member, MembershipAction};
 use crate::engine::peer_url;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::observers::{ListRequest, ListResponse};
+use crate::proto::summary::SummaryResponse;
 
 /// The Cluster service.
 pub struct ClusterService<B>(pub Arc<Edge<B>>);
@@ -40,6 +42,17 @@ impl<B: Backend> ClusterService<B> {
         let listed = self.member_list(pb::MemberListRequest { linearizable: request.linearizable }).await?;
         let observers = if request.observers { self.0.backend.observers() } else { Vec::new() };
         Ok(ListResponse { header: listed.header, members: listed.members, observers })
+    }
+
+    /// This member's status and its own list of members, as far as any client may know them.
+    pub(crate) async fn summary(&self) -> Result<SummaryResponse, Status> {
+        let request = ListRequest { linearizable: false, observers: true };
+        let mut list = self.member_list_with_observers(request).await?;
+        list.members.iter_mut().for_each(|member| member.peer_ur_ls.clear());
+        let mut summary = SummaryResponse::default();
+        summary.status = Some(MaintenanceService(Arc::clone(&self.0)).status(pb::StatusRequest {}).await?);
+        summary.list = Some(list);
+        Ok(summary)
     }
 
     /// Adds a member. The operator starts it afterwards.

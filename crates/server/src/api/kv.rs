@@ -94,6 +94,9 @@ impl<B: Backend> KvService<B> {
 
     /// Compacts history.
     pub async fn compact(&self, request: pb::CompactionRequest) -> Result<pb::CompactionResponse, Status> {
+        // Replicas accept any user's compaction, because older logs have such entries. So this is
+        // the last check, and it waits for the newest roles.
+        self.0.check_root().await?;
         let pb::CompactionRequest { revision, physical } = request;
         let applied = match self.0.backend.propose(Operation::Compact { revision }).await {
             // etcd accepts it before the first compaction.

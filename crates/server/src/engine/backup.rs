@@ -231,7 +231,7 @@ fn create(
     let mut founding = match source {
         Source::Etcd(file) => {
             let importing = file.begin_import(engine, notes)?;
-            file.import_keys(importing, &mut |_| ControlFlow::Continue(()))?
+            file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
         }
         Source::Synod(snapshot) => {
             if snapshot.is_divided && divides {
@@ -260,7 +260,7 @@ fn create(
         engine.views().defragment()?;
     }
     notes.extend(super::quota::check_new_store(engine, config.quota_bytes).map_err(StartError::Store)?);
-    complete(config, fresh, &restored)?;
+    complete(config, fresh, &restored, restored.point.term)?;
     Ok(restored)
 }
 
@@ -277,9 +277,15 @@ pub(super) fn open_engine(fresh: &Path) -> Result<FjallKv, KvError> {
     FjallKv::open(&fresh.join("store"), FjallOptions::default())
 }
 
-/// Adds all other files of a member to its store in the directory `fresh`, durably.
-pub(super) fn complete(config: &MemberConfig, fresh: &Path, restored: &Restored) -> Result<(), RestoreError> {
-    create_log(&fresh.join("wal"), restored)?;
+/// Adds all other files of a member to its store in the directory `fresh`, durably. The member
+/// begins in `term`.
+pub(super) fn complete(
+    config: &MemberConfig,
+    fresh: &Path,
+    restored: &Restored,
+    term: raft::Term,
+) -> Result<(), RestoreError> {
+    create_log(&fresh.join("wal"), restored, term)?;
     let directory_id = identity::create(fresh, config)?;
     LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
     placeholder::create(fresh)?;
@@ -293,12 +299,9 @@ enum Source {
 }
 
 /// Creates a log that begins after the snapshot.
-fn create_log(path: &Path, restored: &Restored) -> Result<(), LogError> {
+fn create_log(path: &Path, restored: &Restored, term: raft::Term) -> Result<(), LogError> {
     let (mut log, _) = Log::open(path, LogOptions::default())?;
-    let writes = [
-        raft::Write::Vote { term: restored.point.term, vote: None },
-        raft::Write::Reset(restored.point.clone()),
-    ];
+    let writes = [raft::Write::Vote { term, vote: None }, raft::Write::Reset(restored.point.clone())];
     for write in writes {
         log.append(&[wire::record_of(&Write::Raft { group: GroupId::default(), write })])?;
     }

@@ -1,7 +1,7 @@
 //! Text files with a checksum, which are replaced as a whole and durably.
 
 use std::fs;
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 
 use super::config::{StartError, directory_error};
@@ -12,10 +12,23 @@ const CHECKSUM: &str = " checksum ";
 pub fn write(directory: &Path, name: &str, text: &str) -> Result<(), StartError> {
     let failed = directory_error(directory);
     let fresh = directory.join(format!("{name}.new"));
-    fs::write(&fresh, with_checksum(text)).map_err(failed)?;
-    fs::File::open(&fresh).and_then(|file| file.sync_all()).map_err(failed)?;
+    fill(&fresh, with_checksum(text).as_bytes()).map_err(failed)?;
     fs::rename(&fresh, directory.join(name)).map_err(failed)?;
     fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)
+}
+
+/// Creates a file without a checksum, durably but not atomically.
+pub fn create(path: &Path, content: impl Read) -> io::Result<()> {
+    fill(path, content)?;
+    path.parent().map_or(Ok(()), |directory| fs::File::open(directory)?.sync_all())
+}
+
+/// The sync is made on the descriptor that wrote. Some file systems report a failed write only
+/// there or at its close, whose result is lost (close(2)).
+fn fill(path: &Path, mut content: impl Read) -> io::Result<()> {
+    let mut file = fs::File::create(path)?;
+    io::copy(&mut content, &mut file)?;
+    file.sync_all()
 }
 
 /// The content of a file; `None` if it is missing.

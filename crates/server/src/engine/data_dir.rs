@@ -109,6 +109,13 @@ fn open_log(
     if let Some(torn) = recovered.torn() {
         tracing::warn!(file = torn.file, offset = torn.offset, "cut off a torn write at the end of the log");
     }
+    for file in recovered.leftovers() {
+        tracing::warn!(
+            file,
+            "an older copy was laid over the data directory, and the member continues from that copy. This \
+             later part of the log is set aside; delete it when you no longer need it"
+        );
+    }
     let mut saved = Vec::new();
     for record in recovered {
         let (number, bytes) = record?;

@@ -22,7 +22,7 @@ use synod_machine::NodeId;
 use super::config::{MemberConfig, StartError, directory_error};
 use super::data_dir::{self, DataDir};
 use super::membership::{self, Membership};
-use super::peer_url;
+use super::{checked_file, peer_url};
 use crate::metrics::Metrics;
 
 const MARK: &str = "forced";
@@ -104,19 +104,29 @@ pub fn can_be_forced(data_dir: &Path) -> bool {
 
 /// Makes the flag do nothing in this directory, durably.
 pub(super) fn mark(directory: &Path) -> Result<(), StartError> {
-    let path = directory.join(MARK);
-    let marked = fs::write(&path, "").and_then(|()| fs::File::open(directory)?.sync_all());
-    marked.map_err(directory_error(&path))
+    checked_file::create(&directory.join(MARK), io::empty()).map_err(directory_error(directory))
 }
 
-/// Allows [`force_new_cluster`] again.
+/// Makes [`force_new_cluster`] do nothing, for a member that has started with the flag. Call it
+/// while the member runs, so that the directory is locked.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn mark_forced(data_dir: &Path) -> Result<(), StartError> {
+    if can_be_forced(data_dir) { mark(&data_dir.join("member")) } else { Ok(()) }
+}
+
+/// Allows [`force_new_cluster`] again. Call it while the member runs, so that the directory is
+/// locked: a process that is then refused must not arm the flag of the one that runs.
 ///
 /// # Errors
 /// When the directory cannot be written.
 pub fn forget_forced(data_dir: &Path) -> Result<(), StartError> {
-    let path = data_dir.join("member").join(MARK);
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(directory_error(&path)(error)),
-        _ => Ok(()),
+    let directory = data_dir.join("member");
+    match fs::remove_file(directory.join(MARK)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => {
+            removed.and_then(|()| fs::File::open(&directory)?.sync_all()).map_err(directory_error(&directory))
+        }
     }
 }

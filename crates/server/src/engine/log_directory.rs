@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use super::checked_file;
 use super::etcd_files::is_segment;
 use super::restore_error::{RestoreError, file_error, sync_directory};
 
@@ -81,7 +82,7 @@ impl LogDirectory {
         fs::create_dir_all(&target).map_err(file_error(&target))?;
         for name in names(&log)? {
             let copy = target.join(&name);
-            let copied = fs::copy(log.join(&name), &copy).and_then(|_| File::open(&copy)?.sync_all());
+            let copied = File::open(log.join(&name)).and_then(|file| checked_file::create(&copy, file));
             copied.map_err(file_error(&copy))?;
         }
         target.ancestors().take(2).try_for_each(sync_directory)?;

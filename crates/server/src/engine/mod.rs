@@ -87,9 +87,11 @@ pub use config::{MemberConfig, MemberOptions, PeerMember, StartError};
 pub use defragment::defragment_offline;
 pub use etcd_files::{
     ImportProgress, RestoreOptions, SnapshotStatus, TakeOverError, TakeOverOptions, TakenOver,
-    has_data_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
+    has_data_of_etcd, members_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
 };
-pub use force::{Survivors, can_be_forced, force_new_cluster, force_new_cluster_with, forget_forced};
+pub use force::{
+    Survivors, can_be_forced, force_new_cluster, force_new_cluster_with, forget_forced, mark_forced,
+};
 pub use identity::cluster_id_of;
 pub use join::{JoinError, check_founder, join, serving_member, survivors};
 pub use member::Member;

@@ -386,6 +386,10 @@ impl Backend for MemberBackend {
     }
 
     async fn lease_keep_alive(&self, id: LeaseId) -> Result<Option<i64>, BackendError> {
+        if self.is_restricted() {
+            // Boxed, so that it does not enlarge the future of every renewal.
+            Box::pin(self.permit_renewal(id)).await?;
+        }
         let time = self.lease(Command::LeaseRenew(id)).await?;
         Ok(time.map(|time| time.granted.as_secs() as i64))
     }
@@ -592,6 +596,10 @@ impl Backend for MemberBackend {
 
     async fn identify(&self, credentials: Credentials, need: Need) -> Result<Caller, BackendError> {
         self.identify_client(credentials, need).await
+    }
+
+    async fn identify_now(&self, credentials: Credentials) -> Result<Caller, BackendError> {
+        self.identify_by_known_users(credentials, Need::User).await
     }
 
     fn for_caller(&self, caller: Caller) -> Option<Self> {

@@ -5,7 +5,6 @@
 //! file in the data directory says that this program was there from the beginning.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::time::Duration;
 
 use synod_database::auth::{AuthChange, Caller};
@@ -31,10 +30,8 @@ pub(super) fn note_founding(
     if has_started || known.index > 0 || known.founders.len() <= VOTERS_MAX {
         return Ok(());
     }
-    let directory = config.data_dir.join("member");
-    let path = directory.join(MARK);
-    let marked = fs::write(&path, "").and_then(|()| fs::File::open(&directory)?.sync_all());
-    marked.map_err(directory_error(&path))
+    let path = config.data_dir.join("member").join(MARK);
+    super::checked_file::create(&path, std::io::empty()).map_err(directory_error(&path))
 }
 
 /// Limits the votes of a cluster that this program has founded, and ends when that is done. The

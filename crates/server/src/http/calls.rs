@@ -97,6 +97,8 @@ pub(super) enum CallState<B: Backend> {
     LeaseKeepAlive {
         inbound: Inbound,
         requires_leader: bool,
+        /// They are kept even without authentication, which may be enabled later.
+        credentials: Credentials,
         /// A renewal is under way: they are answered one by one.
         is_busy: bool,
     },
@@ -258,11 +260,11 @@ impl<B: Backend> Calls<B> {
             }
             Method::LeaseKeepAlive => {
                 http.begin_answer(stream);
-                let inbound = Inbound::new(encoding);
+                let (inbound, credentials) = (Inbound::new(encoding), self.credentials(&request));
                 self.insert(
                     stream,
                     rpc,
-                    CallState::LeaseKeepAlive { inbound, requires_leader, is_busy: false },
+                    CallState::LeaseKeepAlive { inbound, requires_leader, credentials, is_busy: false },
                 );
             }
             _ => {

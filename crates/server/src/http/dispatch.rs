@@ -97,8 +97,8 @@ impl<B: Backend> Dispatch<B> {
 
     /// Finds the user of a call, and fails if that user may not call the method.
     pub fn identify(&self, method: Method, credentials: Credentials) -> CallerFuture {
-        let (backend, need) = (Arc::clone(&self.edge.backend), methods::need(method, &credentials));
-        Box::pin(async move { Ok(backend.identify(credentials, need).await?) })
+        let backend = Arc::clone(&self.edge.backend);
+        Box::pin(async move { Ok(methods::identify(&*backend, method, credentials).await?) })
     }
 
     /// The services' state for a caller. There is a caller only while authentication is enabled.
@@ -193,9 +193,10 @@ impl<B: Backend> Dispatch<B> {
     }
 
     /// Handles one request message of a LeaseKeepAlive call.
-    pub fn renew(&self, message: Bytes) -> ResponseFuture {
-        let edge = Arc::clone(&self.edge);
-        Box::pin(async move { encode(LeaseService(edge).renew(decode(message)?).await) })
+    pub fn renew(&self, message: Bytes, credentials: &Credentials) -> ResponseFuture {
+        let identify = || self.identify(Method::LeaseKeepAlive, credentials.clone());
+        let edge = self.edge_for(self.edge.backend.is_guarded().then(identify));
+        Box::pin(async move { encode(LeaseService(edge.await?).renew(decode(message)?).await) })
     }
 
     fn byte_permit(&self, message: &Bytes) -> Result<Option<OwnedSemaphorePermit>, Status> {

@@ -1,6 +1,7 @@
 //! The requests and the clients that a listener serves.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
@@ -25,7 +26,7 @@ pub enum Scope {
 /// Restrictions on requests without gRPC, which web pages can make a browser send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// `--cors`: origins whose scripts may read responses; `None` for all.
+    /// `--cors`: origins whose pages may send requests; `None` for all.
     pub origins: Option<BTreeSet<String>>,
     /// `--host-whitelist`: names by which clients without TLS may call this server; `None` for all.
     pub hosts: Option<BTreeSet<String>>,
@@ -47,6 +48,8 @@ pub struct Door {
     pub is_tls: bool,
     /// Whether connections without TLS are served too: the port has an http and an https URL.
     pub accepts_plain: bool,
+    /// Whether IP addresses and names without a dot count as whitelisted. No web site has those.
+    pub accepts_local_names: bool,
     /// One permit for each open call of the gateway, if their number is limited.
     pub gateway_calls: Option<Arc<Semaphore>>,
 }
@@ -72,7 +75,9 @@ impl Door {
     pub fn refuse_host(&self, host: Option<&str>) -> Option<Response<Body>> {
         let hosts = self.access.hosts.as_ref().filter(|_| !self.is_tls)?;
         let name = host_name(host.unwrap_or(""));
-        if hosts.contains(name) {
+        let is_local = || name.parse::<IpAddr>().is_ok() || !name.contains('.');
+        if hosts.iter().any(|host| host.eq_ignore_ascii_case(name)) || self.accepts_local_names && is_local()
+        {
             return None;
         }
         let body = format!(
@@ -80,6 +85,14 @@ impl Door {
              or serve with TLS.\n"
         );
         Some(plain::text(StatusCode::MISDIRECTED_REQUEST, body))
+    }
+
+    /// The refusal of a request from a page that `--cors` keeps out. It is not enough to hide the
+    /// response: browsers send a plain POST, and open a WebSocket, without asking first.
+    pub fn refuse_origin(&self, request: &HeaderMap) -> Option<Response<Body>> {
+        let refusal = "Pages of this origin may not call this server. If they may, add it to --cors.\n";
+        (self.access.origins.is_some() && self.is_foreign_page(request))
+            .then(|| plain::text(StatusCode::FORBIDDEN, refusal))
     }
 
     /// Waits until the gateway may open another call.
@@ -136,13 +149,17 @@ mod tests {
     fn only_known_names_are_answered_to_without_tls() {
         let access = Arc::new(Access { hosts: set(&["n1", "10.0.0.1", "::1"]), ..Access::default() });
         let door = Door { access, ..Door::default() };
-        for host in ["n1", "n1:2379", "10.0.0.1:2379", "[::1]:2379", "[::1]"] {
+        for host in ["n1", "N1:2379", "10.0.0.1:2379", "[::1]:2379", "[::1]"] {
             assert!(door.refuse_host(Some(host)).is_none(), "{host}");
         }
         for host in [Some("evil.example"), Some("n1.evil.example:2379"), Some(""), None] {
             let refusal = door.refuse_host(host).unwrap_or_else(|| panic!("{host:?} is no name of this"));
             assert_eq!(refusal.status(), 421);
         }
+        let wide = Door { accepts_local_names: true, ..door.clone() };
+        let refused = ["n2:2379", "10.0.0.2", "[::2]:2379", "evil.example"].map(Some);
+        assert_eq!(refused.map(|host| door.refuse_host(host).is_some()), [true; 4]);
+        assert_eq!(refused.map(|host| wide.refuse_host(host).is_some()), [false, false, false, true]);
         assert!(Door { is_tls: true, ..door }.refuse_host(Some("evil.example")).is_none());
         assert!(Door::default().refuse_host(None).is_none(), "by default all names are");
     }

@@ -106,6 +106,13 @@ impl Listener {
         self
     }
 
+    /// Answers to IP addresses and to names without a dot, beside those in [`Access::hosts`].
+    #[must_use]
+    pub fn accepting_local_names(mut self) -> Listener {
+        self.door.accepts_local_names = true;
+        self
+    }
+
     /// The bound address.
     ///
     /// # Errors

@@ -2,8 +2,7 @@
 //!
 //! The compiler demands a row for every [`Method`]. The callers matter while authentication is
 //! enabled; permissions for keys are checked later, where the keys are read or changed. The rules
-//! are etcd's, with those of later versions of etcd 3.5: an anonymous client may not grant leases,
-//! compact history or end an alarm, and only root may move the leader.
+//! are those of etcd 3.7.1, except that only root may ask whether authentication is enabled.
 
 use std::sync::Arc;
 
@@ -11,13 +10,15 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use prost::Message;
 use synod_api::Method;
+use synod_api::etcdserverpb::StatusRequest;
+use synod_api::summary::SummaryRequest;
 use tonic::Status;
 
 use crate::api::{
     AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, InspectService, KvService,
     LeaseService, LockService, MaintenanceService, ShardsService,
 };
-use crate::backend::{Backend, Credentials, Need};
+use crate::backend::{Backend, BackendError, Caller, Credentials, Need};
 
 /// An encoded response message.
 pub type ResponseFuture = BoxFuture<'static, Result<Bytes, Status>>;
@@ -42,8 +43,11 @@ pub enum Handler<B> {
 enum Callers {
     Anybody,
     Users,
-    /// Users, and clients without any credentials. The service answers those itself, as etcd does:
-    /// they may list alarms, and locks and elections refuse them at the first key.
+    /// Users, unless the member knows of none. It answers without catching up first, because an
+    /// operator needs these calls when there is no leader.
+    KnownUsers,
+    /// Users, and clients without any credentials. As in etcd, locks and elections refuse those at
+    /// the first key.
     UsersOrAnonymous,
     Root,
 }
@@ -93,13 +97,13 @@ table! {
     Put: Users, ["kv/put"], unary!(KvService.put);
     DeleteRange: Users, ["kv/deleterange"], unary!(KvService.delete_range);
     Txn: Users, ["kv/txn"], unary!(KvService.txn);
-    Compact: Users, ["kv/compaction"], unary!(KvService.compact);
+    Compact: Root, ["kv/compaction"], unary!(KvService.compact);
     Watch: Users, ["watch"], Handler::Watch;
 
     LeaseGrant: Users, ["lease/grant"], unary!(LeaseService.lease_grant);
     LeaseRevoke: Users, ["lease/revoke", "kv/lease/revoke"], unary!(LeaseService.lease_revoke);
-    // A client whose token has expired must not lose its keys for that.
-    LeaseKeepAlive: Anybody, ["lease/keepalive"], Handler::LeaseKeepAlive;
+    // The user is identified anew for each renewal.
+    LeaseKeepAlive: Users, ["lease/keepalive"], Handler::LeaseKeepAlive;
     LeaseTimeToLive: Users, ["lease/timetolive", "kv/lease/timetolive"],
         unary!(LeaseService.lease_time_to_live);
     LeaseLeases: Users, ["lease/leases", "kv/lease/leases"], unary!(LeaseService.lease_leases);
@@ -107,12 +111,13 @@ table! {
     MemberAdd: Root, ["cluster/member/add"], unary!(ClusterService.member_add);
     MemberRemove: Root, ["cluster/member/remove"], unary!(ClusterService.member_remove);
     MemberUpdate: Root, ["cluster/member/update"], unary!(ClusterService.member_update);
-    MemberList: Anybody, ["cluster/member/list"], unary!(ClusterService.member_list_with_observers);
+    MemberList: KnownUsers, ["cluster/member/list"], unary!(ClusterService.member_list_with_observers);
     MemberPromote: Root, ["cluster/member/promote"], unary!(ClusterService.member_promote);
 
     // The service lets only root change alarms.
-    Alarm: UsersOrAnonymous, ["maintenance/alarm"], unary!(MaintenanceService.alarm);
-    Status: Anybody, ["maintenance/status"], unary!(MaintenanceService.status);
+    Alarm: KnownUsers, ["maintenance/alarm"], unary!(MaintenanceService.alarm);
+    // Anybody may ask it for a summary.
+    Status: KnownUsers, ["maintenance/status"], Handler::Unary(status);
     Defragment: Root, ["maintenance/defragment"], unary!(MaintenanceService.defragment);
     Hash: Root, ["maintenance/hash"], unary!(MaintenanceService.hash);
     HashKv: Root, ["maintenance/hashkv"], unary!(MaintenanceService.hash_kv);
@@ -155,7 +160,7 @@ table! {
     InspectRecord: Root, [], Handler::Record;
 
     ShardsList: Root, [], unary!(ShardsService.list);
-    // It shows no keys. Like the list of members, it is for the status of the cluster.
+    // It shows no keys. Like a summary, it is for the status of the cluster.
     ShardsReplicas: Anybody, [], unary!(ShardsService.replicas);
     ShardsCut: Root, [], unary!(ShardsService.cut);
     ShardsPlan: Root, [], unary!(ShardsService.plan);
@@ -164,14 +169,25 @@ table! {
     HealthWatch: Anybody, [], Handler::HealthWatch;
 }
 
-/// The requirement that a client with these credentials must meet to call a method.
-pub fn need(method: Method, credentials: &Credentials) -> Need {
-    match callers(method) {
+/// Finds the user of a call, and fails if that user may not call the method.
+pub async fn identify<B: Backend>(
+    backend: &B,
+    method: Method,
+    credentials: Credentials,
+) -> Result<Caller, BackendError> {
+    let need = match callers(method) {
+        Callers::KnownUsers => return backend.identify_now(credentials).await,
         Callers::Anybody => Need::Nothing,
-        Callers::UsersOrAnonymous if *credentials == Credentials::default() => Need::Nothing,
+        Callers::UsersOrAnonymous if credentials == Credentials::default() => Need::Nothing,
         Callers::Users | Callers::UsersOrAnonymous => Need::User,
         Callers::Root => Need::Root,
-    }
+    };
+    backend.identify(credentials, need).await
+}
+
+/// Whether a request asks for a [summary](synod_api::summary), which needs no user.
+pub fn is_summary(method: Method, message: &[u8]) -> bool {
+    method == Method::Status && SummaryRequest::decode(message).is_ok_and(|request| request.summary)
 }
 
 /// Whether a learner passes a call on to its service.
@@ -218,6 +234,16 @@ pub fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
 
 pub fn encode(response: Result<impl Message, Status>) -> Result<Bytes, Status> {
     Ok(response?.encode_to_vec().into())
+}
+
+fn status<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
+    Box::pin(async move {
+        if decode::<SummaryRequest>(message)?.summary {
+            encode(ClusterService(edge).summary().await)
+        } else {
+            encode(MaintenanceService(edge).status(StatusRequest {}).await)
+        }
+    })
 }
 
 fn check_health<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {

@@ -16,7 +16,7 @@ const NO_API_2: &str = "404 page not found: Synod does not have the API of etcd 
 pub async fn respond<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
     let door = &gateway.door;
     let host = call.headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    if let Some(refusal) = door.refuse_host(host) {
+    if let Some(refusal) = door.refuse_host(host).or_else(|| door.refuse_origin(&call.headers)) {
         return refusal;
     }
     // As in etcd, the ports for metrics and for gRPC alone are not for web pages.

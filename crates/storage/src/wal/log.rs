@@ -4,6 +4,7 @@
 use super::buffer::{AlignedBuffer, TailBuffer};
 use super::directory::{Directory, DiskDirectory, File, write_blocks};
 use super::error::LogError;
+use super::extent::Extent;
 use super::format::{
     self, BLOCK_BYTES, DATA_OFFSET, END_RESERVE_BYTES, FrameKind, Framer, LogId, MARK_FRAME_BYTES,
     RecordNumber, SECTOR_BYTES, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader,
@@ -11,9 +12,11 @@ use super::format::{
 };
 
 use super::recovery::{LogFiles, Recovered};
-use super::segment_pool::{PREPARING_NAME, SegmentPipeline, SegmentPool, segment_name, spare_name};
+use super::segment_pool::{
+    PREPARING_NAME, SegmentPipeline, SegmentPool, leftover_name, segment_name, spare_name,
+};
 use crate::Progress;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::ops::Range;
@@ -116,7 +119,7 @@ impl Log {
 
         let files = LogFiles::of(&*directory)?;
         let reading = Arc::new(());
-        let (recovered, end) = Recovered::begin(directory.clone(), &files.headers, reading.clone())?;
+        let (recovered, end) = Recovered::begin(directory.clone(), &files, reading.clone())?;
         let next = recovered.next_number();
         let previous = match files.headers.last() {
             Some(header) => Some((*header, open_durable(&*directory, header.sequence)?)),
@@ -129,7 +132,9 @@ impl Log {
             first: next,
             segment_bytes: size as u64,
         };
-        let mut pool = create_pool(directory.clone(), &options, &files)?;
+        let first = files.headers.first().unwrap_or(&header).sequence;
+        let extent = Extent { log_id: header.log_id, first, last: header.sequence };
+        let mut pool = create_pool(directory.clone(), &options, &files, extent)?;
         let file = pool.prepare(header.sequence).map_err(|source| LogError::NoSegment { source })?;
         write_header(&*file, &header).map_err(|source| {
             if lacks_room(&source) {
@@ -277,7 +282,7 @@ impl Log {
             sequences.extend(self.segments.pop_front().map(|segment| segment.sequence));
         }
         if !sequences.is_empty() {
-            self.pipeline.retire(sequences);
+            self.pipeline.retire(sequences, self.segments[0].sequence);
         }
         Ok(())
     }
@@ -445,6 +450,7 @@ fn create_pool(
     directory: Arc<dyn Directory>,
     options: &LogOptions,
     files: &LogFiles,
+    extent: Extent,
 ) -> Result<SegmentPool, LogError> {
     let tidy = LogError::io("tidying the log directory");
     let gather = || -> io::Result<Vec<String>> {
@@ -452,10 +458,16 @@ fn create_pool(
         if files.preparing {
             directory.remove(PREPARING_NAME)?;
         }
+        for sequence in &files.later {
+            directory.rename(&segment_name(*sequence), &leftover_name(*sequence))?;
+            // They are recognized only as long as the unused segments and the extent stay.
+            directory.sync()?;
+        }
         for sequence in &files.unused {
             directory.rename(&segment_name(*sequence), &spare_name(*sequence))?;
         }
-        for sequence in files.spares.iter().chain(&files.unused) {
+        // A copy of the directory may have a file under both names.
+        for sequence in files.spares.iter().chain(&files.unused).collect::<BTreeSet<_>>() {
             let name = spare_name(*sequence);
             let whole = directory.open_to_read(&name)?.size()? == options.segment_bytes as u64;
             if whole && spares.len() < options.spares_max.max(1) {
@@ -470,6 +482,7 @@ fn create_pool(
     let stop = Arc::new(AtomicBool::new(false));
     Ok(SegmentPool {
         directory,
+        extent,
         segment_bytes: options.segment_bytes as u64,
         spares_max: options.spares_max,
         spares,

@@ -81,6 +81,18 @@
 //! checksum. The reader of the log knows from which record on it needs them, and has to check that
 //! the log does not begin after it.
 //!
+//! # One copy over another
+//!
+//! A directory is often moved in two passes, and a backup is often unpacked over newer files. The
+//! copy that comes last is whole, but segments of the other remain. The file `EXTENT` names the
+//! first and the last segment of the copy that came last.
+//!
+//! - Segments before the first were forgotten, and are recycled.
+//! - Segments after the last are set aside as `<sequence>.leftover`, but only if the segments
+//!   themselves confirm the end: the newest one in use was not cut by a later opening, and the last
+//!   one is unused or closed. An outdated `EXTENT` alone therefore costs no record.
+//! - A prepared segment that was never used is skipped if the segments around it fit together.
+//!
 //! # Direct writes
 //!
 //! Blocks of 4,096 bytes are written past the page cache where the file system allows it
@@ -111,6 +123,8 @@ mod buffer;
 pub mod directory;
 #[cfg(feature = "disk")]
 mod error;
+#[cfg(feature = "disk")]
+mod extent;
 #[cfg(feature = "disk")]
 mod log;
 #[cfg(feature = "disk")]

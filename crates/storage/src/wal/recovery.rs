@@ -7,12 +7,13 @@
 
 use super::directory::{Directory, read_start};
 use super::error::LogError;
+use super::extent::{EXTENT_NAME, Extent};
 use super::format::{
     BLOCK_BYTES, DATA_OFFSET, FORMAT_VERSION, Framer, HeaderDamage, RecordNumber, SEGMENT_BYTES_MAX,
     SegmentHeader,
 };
 use super::scan::{Corruption, Records, Scan, scan};
-use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
+use super::segment_pool::{PREPARING_NAME, leftover_name, segment_name, sequence_of};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,6 +35,7 @@ pub struct Recovered {
     next: RecordNumber,
     torn: Option<TornTail>,
     clean: bool,
+    leftovers: Vec<String>,
     /// Shared with the log, which counts the references.
     _reading: Arc<()>,
 }
@@ -78,11 +80,18 @@ impl Recovered {
         self.clean
     }
 
+    /// The files that hold later segments, which were set aside because an older copy of the log
+    /// had been laid over them. The log does not need them.
+    #[must_use]
+    pub fn leftovers(&self) -> &[String] {
+        &self.leftovers
+    }
+
     /// Reads the last segment, and prepares to read the others. Returns where the records of the
     /// last segment end.
     pub(super) fn begin(
         directory: Arc<dyn Directory>,
-        headers: &[SegmentHeader],
+        LogFiles { headers, later, .. }: &LogFiles,
         reading: Arc<()>,
     ) -> Result<(Recovered, usize), LogError> {
         let first = headers.first().map_or(RecordNumber::FIRST, |header| header.first);
@@ -97,6 +106,7 @@ impl Recovered {
             next: first,
             torn: None,
             clean: true,
+            leftovers: later.iter().copied().map(leftover_name).collect(),
             _reading: reading,
         };
         let Some(header) = headers.last() else { return Ok((recovered, DATA_OFFSET)) };
@@ -168,8 +178,12 @@ fn load(
 pub(super) struct LogFiles {
     /// The headers of the segments in use, oldest first.
     pub headers: Vec<SegmentHeader>,
-    /// Prepared segments that were never used.
+    /// Segments that were never used, or whose records were forgotten.
     pub unused: Vec<u64>,
+    /// Segments of a newer log, over which this one was copied.
+    pub later: Vec<u64>,
+    /// The first segment without a header since the last one in use.
+    skipped: Option<u64>,
     /// The sequence numbers of spare files.
     pub spares: Vec<u64>,
     /// Whether the preparation of a segment was interrupted.
@@ -187,15 +201,45 @@ impl LogFiles {
             found.sort_unstable();
             found
         };
-        let segments = sequences("wal");
+        let mut segments = sequences("wal");
         let spares = sequences("spare");
         let highest = segments.last().max(spares.last()).copied().unwrap_or(0);
         let preparing = names.iter().any(|name| name == PREPARING_NAME);
         let mut files = LogFiles { spares, highest, preparing, ..LogFiles::default() };
+        let extent = Extent::read(directory).map_err(LogError::io(format!("reading {EXTENT_NAME}")))?;
+        if let Some(extent) = extent {
+            files.take_leftovers(directory, &extent, &mut segments);
+        }
         for sequence in segments {
             files.add(directory, sequence)?;
         }
         Ok(files)
+    }
+
+    /// Takes the segments that are outside the extent, as far as it can be trusted.
+    fn take_leftovers(&mut self, directory: &dyn Directory, extent: &Extent, segments: &mut Vec<u64>) {
+        let within = segments.iter().rev().filter(|sequence| (extent.first..=extent.last).contains(sequence));
+        let newest = within.copied().find_map(|sequence| header_of(directory, sequence));
+        let Some(newest) = newest.filter(|header| header.log_id == extent.log_id) else { return };
+        self.unused.extend(segments.extract_if(.., |sequence| *sequence < extent.first));
+        // Only a segment that was not cut can be loaded as the last one.
+        let is_end = |(_, found): (_, Scan)| {
+            if newest.sequence == extent.last { found.closed } else { segments.contains(&extent.last) }
+        };
+        if segments.last() > Some(&extent.last) && load(directory, &newest, None).is_ok_and(is_end) {
+            self.later.extend(segments.extract_if(.., |sequence| *sequence > extent.last));
+        }
+    }
+
+    /// Fails if records are missing before a segment that follows an unused one.
+    fn check_skipped(&self, directory: &dyn Directory, next: &SegmentHeader) -> Result<(), LogError> {
+        let Some(skipped) = self.skipped else { return Ok(()) };
+        let fits = match self.headers.last() {
+            Some(previous) => load(directory, previous, Some(next.first)).is_ok(),
+            None => next.first == RecordNumber::FIRST,
+        };
+        let reason = "its header is unreadable, but a later segment was written".into();
+        if fits { Ok(()) } else { Err(LogError::Unusable { file: segment_name(skipped), offset: 0, reason }) }
     }
 
     fn add(&mut self, directory: &dyn Directory, sequence: u64) -> Result<(), LogError> {
@@ -208,11 +252,6 @@ impl LogFiles {
             |offset, reason: &str| LogError::Unusable { file: file.clone(), offset, reason: reason.into() };
         match SegmentHeader::decode(&start) {
             Ok(header) if header.sequence == sequence => {
-                if let Some(skipped) = self.unused.first() {
-                    let file = segment_name(*skipped);
-                    let reason = "its header is unreadable, but a later segment was written".into();
-                    return Err(LogError::Unusable { file, offset: 0, reason });
-                }
                 if let Some(previous) = self.headers.last() {
                     if previous.log_id != header.log_id {
                         return Err(unusable(0, "it belongs to another log than the segment before it"));
@@ -221,6 +260,8 @@ impl LogFiles {
                         return Err(unusable(0, "it begins before the segment that it follows"));
                     }
                 }
+                self.check_skipped(directory, &header)?;
+                self.skipped = None;
                 self.headers.push(header);
                 return Ok(());
             }
@@ -247,6 +288,13 @@ impl LogFiles {
             return Err(unusable(0, "both copies of its header are damaged"));
         }
         self.unused.push(sequence);
+        self.skipped.get_or_insert(sequence);
         Ok(())
     }
+}
+
+/// The header of a segment that was begun, if it can be read.
+fn header_of(directory: &dyn Directory, sequence: u64) -> Option<SegmentHeader> {
+    let start = read_start(&*directory.open_to_read(&segment_name(sequence)).ok()?, DATA_OFFSET).ok()?;
+    SegmentHeader::decode(&start).ok().filter(|header| header.sequence == sequence)
 }

@@ -17,6 +17,7 @@
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
+use super::extent::Extent;
 use crate::Progress;
 
 use std::collections::VecDeque;
@@ -44,6 +45,11 @@ pub(super) fn spare_name(sequence: u64) -> String {
     format!("{sequence:016x}.spare")
 }
 
+/// The name of a segment that was set aside.
+pub(super) fn leftover_name(sequence: u64) -> String {
+    format!("{sequence:016x}.leftover")
+}
+
 /// The sequence in a name that ends in `.` and `extension`.
 pub(super) fn sequence_of(name: &str, extension: &str) -> Option<u64> {
     let digits = name.strip_suffix(extension)?.strip_suffix('.')?;
@@ -55,6 +61,7 @@ pub(super) fn sequence_of(name: &str, extension: &str) -> Option<u64> {
 #[derive(Debug)]
 pub(super) struct SegmentPool {
     pub directory: Arc<dyn Directory>,
+    pub extent: Extent,
     pub segment_bytes: u64,
     pub spares_max: usize,
     /// The names of prepared files that are not in use.
@@ -79,6 +86,8 @@ impl SegmentPool {
                 PREPARING_NAME.to_owned()
             }
         };
+        self.extent.last = sequence;
+        self.extent.write(&*self.directory)?;
         if source != name {
             self.directory.rename(&source, &name)?;
         }
@@ -125,6 +134,15 @@ impl SegmentPool {
         Ok(())
     }
 
+    /// Retires these segments. The log then begins with the segment `first`.
+    fn forget(&mut self, sequences: Vec<u64>, first: u64) {
+        self.extent.first = first;
+        // An extent that begins too early does no harm, and the next segment writes it again.
+        let _ = self.extent.write(&*self.directory);
+        self.retiring.extend(sequences);
+        self.retire(RETIRED_KEPT);
+    }
+
     /// Removes or recycles retired segments except the newest `keep`, until a step fails.
     fn retire(&mut self, keep: usize) {
         while self.retiring.len() > keep
@@ -156,7 +174,7 @@ impl SegmentPool {
 
 pub(super) enum Task {
     Prepare(u64),
-    Retire(Vec<u64>),
+    Retire { sequences: Vec<u64>, first: u64 },
 }
 
 /// Gives the log its next segments. Prepares them in a thread, or when they are requested.
@@ -192,10 +210,7 @@ impl SegmentPipeline {
                         // An error means that the log was dropped and does not need the segment.
                         let _ = outgoing.send(pool.prepare(sequence));
                     }
-                    Task::Retire(sequences) => {
-                        pool.retiring.extend(sequences);
-                        pool.retire(RETIRED_KEPT);
-                    }
+                    Task::Retire { sequences, first } => pool.forget(sequences, first),
                 }
                 pool.progress.step();
                 pool.progress.set_work(false);
@@ -260,16 +275,13 @@ impl SegmentPipeline {
         }
     }
 
-    /// Retires segments, given oldest first.
-    pub fn retire(&mut self, sequences: Vec<u64>) {
+    /// Retires segments, given oldest first. The log then begins with the segment `first`.
+    pub fn retire(&mut self, sequences: Vec<u64>, first: u64) {
         match self {
-            SegmentPipeline::Inline { pool, .. } => {
-                pool.retiring.extend(sequences);
-                pool.retire(RETIRED_KEPT);
-            }
+            SegmentPipeline::Inline { pool, .. } => pool.forget(sequences, first),
             SegmentPipeline::Background { tasks: Some(tasks), .. } => {
                 // If the thread has died, the files stay until the log is opened again.
-                let _ = tasks.send(Task::Retire(sequences));
+                let _ = tasks.send(Task::Retire { sequences, first });
             }
             SegmentPipeline::Background { tasks: None, .. } => {}
         }

@@ -82,16 +82,21 @@ pub async fn log_in(channel: transport::Channel, user: Option<&User>) -> Result<
     Ok(InterceptedService::new(channel, token))
 }
 
+/// Whether a server's error says that the token is missing or no longer valid.
+pub fn is_cured_by_login(error: &str) -> bool {
+    [errors::INVALID_AUTH_TOKEN.text, errors::AUTH_OLD_REVISION.text, errors::USER_EMPTY.text]
+        .contains(&error)
+}
+
 /// Sends a request with the last token, and logs in if there is none or the server refuses it.
 pub async fn call(
     channel: transport::Channel,
     user: Option<&User>,
     send: &Attempt<'_>,
 ) -> Result<(), Status> {
-    let outdated = [errors::INVALID_AUTH_TOKEN.text, errors::AUTH_OLD_REVISION.text, errors::USER_EMPTY.text];
     if let Some(token) = user.and_then(|user| user.last_token().clone()) {
         match send(InterceptedService::new(channel.clone(), token)).await {
-            Err(status) if outdated.contains(&status.message()) => {}
+            Err(status) if is_cured_by_login(status.message()) => {}
             answer => return answer,
         }
     }

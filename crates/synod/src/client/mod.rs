@@ -15,11 +15,13 @@ mod endpoint;
 #[cfg(test)]
 pub mod fake;
 mod happy_eyeballs;
+mod http1;
 mod http2_check;
 mod login;
 mod metrics;
 mod precise_sleep;
 mod stream;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -49,10 +51,12 @@ use happy_eyeballs::HappyEyeballs;
 pub use connection::{ClientConnection, Dialer};
 pub use discovery::Discovery;
 pub use endpoint::Endpoint;
-pub use login::{Channel, User, with_token};
+pub use http1::get;
+pub use login::{Channel, User, is_cured_by_login, with_token};
 pub use metrics::resident_bytes;
 pub use precise_sleep::PreciseSleep;
 pub use stream::Stream;
+pub use summary::Summary;
 
 /// The largest accepted answer, in bytes. Go's client has the same limit.
 const ANSWER_BYTES_MAX: usize = i32::MAX as usize;

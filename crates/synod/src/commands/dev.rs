@@ -3,7 +3,11 @@
 //! The members are as separate as processes: each has its own store, and they communicate through
 //! sockets. Member i (from 0) serves clients on port P + 2i and other members on port P + 2i + 1,
 //! where P is the port of `--listen`. The web pages are on port P - 1.
+//!
+//! The cluster runs beside a browser, on known ports. So unlike `synod serve` it refuses by default
+//! the requests of other sites' pages, and host names that such a site could point here.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -43,6 +47,12 @@ pub struct Arguments {
     /// pages use the port below
     #[arg(long, default_value = "127.0.0.1:2379", value_name = "ADDRESS")]
     listen: SocketAddr,
+    /// Web origins whose pages may use the JSON gateway. * allows all [default: none]
+    #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
+    cors: Vec<String>,
+    /// Further host names that HTTP requests may use. * allows all
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    host_whitelist: Vec<String>,
 }
 
 /// The configuration of the cluster.
@@ -188,7 +198,18 @@ fn member(arguments: &Arguments, data: &Path, index: u16) -> Result<ServeConfig,
     ] {
         settings.set(Setting::new(setting, value, Origin::Default));
     }
-    ServeConfig::from_settings(&settings).map(|loaded| loaded.config)
+    let mut config = ServeConfig::from_settings(&settings)?.config;
+    let own_names = ["localhost", "127.0.0.1", "::1", &listen_ip.to_string()].map(str::to_owned);
+    config.cors = unless_all(arguments.cors.iter());
+    config.host_whitelist = unless_all(arguments.host_whitelist.iter().chain(&own_names));
+    // Other machines and containers call it by names that it cannot know.
+    config.accepts_local_names = !listen_ip.is_loopback();
+    Ok(config)
+}
+
+/// The set of these names; `None` if `*` is among them.
+fn unless_all<'n>(names: impl Iterator<Item = &'n String>) -> Option<BTreeSet<String>> {
+    Some(names.cloned().collect::<BTreeSet<_>>()).filter(|names| !names.contains("*"))
 }
 
 /// Fails if a port is taken, before any member starts.
@@ -214,7 +235,8 @@ mod tests {
     use super::*;
 
     fn arguments(nodes: u16, data: Option<&str>, listen: &str) -> Arguments {
-        Arguments { nodes, data: data.map(PathBuf::from), listen: listen.parse().expect("an address") }
+        let (data, listen) = (data.map(PathBuf::from), listen.parse().expect("an address"));
+        Arguments { nodes, data, listen, cors: Vec::new(), host_whitelist: Vec::new() }
     }
 
     fn home(name: &str) -> Option<OsString> {

@@ -9,9 +9,7 @@ use bytes::Bytes;
 use clap::Subcommand;
 use futures_util::future::join_all;
 use synod_server::api::errors;
-use synod_server::proto::etcdserverpb::{
-    AlarmRequest, HashKvRequest, MemberListRequest, RangeRequest, StatusRequest,
-};
+use synod_server::proto::etcdserverpb::{AlarmRequest, HashKvRequest, RangeRequest};
 
 use super::{Context, block_on};
 use crate::cli::example;
@@ -66,15 +64,13 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 
 /// A client of the endpoints of all members.
 pub async fn all_members(context: &Context, client: &Client) -> Result<Client, Failure> {
-    let request = MemberListRequest { linearizable: false };
-    let answer = call!(client, Allowed, cluster.member_list(request)).await?;
+    let answer = client.members(false).await?;
     let urls: Vec<String> = answer.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
     Client::with_endpoints(&context.client_options()?, &urls)
 }
 
 async fn status(context: &Context, client: &Client) -> Result<Exit, Failure> {
-    let answers =
-        ask_all(client, async |one| call!(one, Allowed, maintenance.status(StatusRequest {})).await);
+    let answers = ask_all(client, async |one| one.status().await);
     let mut missing = Missing::default();
     let answers = missing.keep_answers("get the status of endpoint", answers.await);
     context.printer().print(&EndpointStatuses(answers))?;

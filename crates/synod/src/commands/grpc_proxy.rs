@@ -13,7 +13,6 @@ use std::time::Duration;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use synod_server::proto::etcdserverpb::MemberListRequest;
 use synod_server::tls::{ClientRestrictions, ServerFiles};
 use synod_transport::{CipherSuites, Reloadable, common_name};
 
@@ -143,9 +142,7 @@ async fn follow<T>(members: &Members, options: &client::Options, interval: Durat
 
 async fn synchronize(members: &Members, options: &client::Options) -> Result<(), Failure> {
     let known = members.names();
-    let request = MemberListRequest { linearizable: true };
-    let listed =
-        call!(Client::with_endpoints(options, &known)?, Allowed, cluster.member_list(request)).await?.members;
+    let listed = Client::with_endpoints(options, &known)?.members(true).await?.members;
     // A learner refuses most requests.
     let voters = listed.into_iter().filter(|member| !member.is_learner);
     let endpoints: Vec<String> = voters.flat_map(|member| member.client_ur_ls).collect();

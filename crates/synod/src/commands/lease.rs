@@ -161,7 +161,19 @@ struct Renewals {
 }
 
 impl Renewals {
+    /// A stream may outlive its token. Then a new one is opened, with a new login.
     async fn renew(&mut self, client: &Client, id: i64) -> Result<LeaseKeepAliveResponse, Failure> {
+        let was_open = self.stream.is_some();
+        match self.send(client, id).await {
+            Err(Failure { message: Some(error), .. }) if was_open && client::is_cured_by_login(&error) => {
+                self.stream = None;
+                self.send(client, id).await
+            }
+            answer => answer,
+        }
+    }
+
+    async fn send(&mut self, client: &Client, id: i64) -> Result<LeaseKeepAliveResponse, Failure> {
         let ended = || Failure::unreachable("the server ended the stream");
         let request = LeaseKeepAliveRequest { id };
         if let Some((requests, _)) = &self.stream {

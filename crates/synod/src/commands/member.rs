@@ -3,8 +3,8 @@
 use clap::Subcommand;
 use synod_server::api::errors;
 use synod_server::proto::etcdserverpb::{
-    Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest,
-    MemberRemoveRequest, MemberUpdateRequest,
+    Member, MemberAddRequest, MemberAddResponse, MemberPromoteRequest, MemberRemoveRequest,
+    MemberUpdateRequest,
 };
 use tonic::Status;
 
@@ -99,8 +99,10 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     }
     match arguments.action {
         Action::List => {
-            let request = MemberListRequest { linearizable: true };
-            let members = block_on(call!(client, Allowed, cluster.member_list(request)))?;
+            let members = block_on(client.members(true))?;
+            if members.members.iter().all(|member| member.peer_ur_ls.is_empty()) {
+                note!("Note: without --user, the list has no peer URLs and may be out of date");
+            }
             printer.print(&members)?;
         }
         Action::Add { name, peer_urls, learner } => {

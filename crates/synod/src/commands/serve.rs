@@ -56,7 +56,8 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     loaded.config.cipher_suites.clone().use_everywhere();
     self_signed::create(&loaded.config)?;
     check_files(&loaded.config)?;
-    if serving::take_over_etcd(&loaded.config)? {
+    let is_taken_over = serving::take_over_etcd(&loaded.config)?;
+    if is_taken_over {
         loaded = load()?;
     }
     serving::check_forced(&loaded.config)?;
@@ -66,7 +67,10 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     } else if !loaded.config.data_dir.join("member").exists() {
         serving::check_founder(&loaded.config)?;
     }
-    loaded.notes.extend(serving::force_new_cluster(&loaded.config)?.map(str::to_owned));
+    // A take-over has acted on the flag itself.
+    if !is_taken_over {
+        loaded.notes.extend(serving::force_new_cluster(&loaded.config)?.map(str::to_owned));
+    }
     for message in &loaded.notes {
         if loaded.config.log.is_json {
             tracing::warn!("{message}");

@@ -77,6 +77,8 @@ pub struct ServeConfig {
     pub cors: Option<BTreeSet<String>>,
     /// Names by which HTTP requests without TLS may call this member; `None` for all.
     pub host_whitelist: Option<BTreeSet<String>>,
+    /// Whether IP addresses and names without a dot count as whitelisted. Only `synod dev` sets it.
+    pub accepts_local_names: bool,
     /// Whether the JSON gateway is served.
     pub enable_grpc_gateway: bool,
     /// The initial members, including this one, sorted by name.
@@ -190,6 +192,7 @@ impl ServeConfig {
             peer_tls: read.peer_tls(&data_dir, &listen_peer_urls)?,
             cors: read.names("cors"),
             host_whitelist: read.names("host-whitelist"),
+            accepts_local_names: false,
             enable_grpc_gateway: read.switch("enable-grpc-gateway")?,
             log: read.log()?,
             has_extensive_metrics: read.has_extensive_metrics(),

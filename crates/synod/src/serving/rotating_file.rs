@@ -132,7 +132,7 @@ fn compress(path: &Path) -> io::Result<()> {
     let unfinished = compressed.with_extension("gz-unfinished");
     let mut encoder = GzEncoder::new(File::create(&unfinished)?, Compression::default());
     io::copy(&mut File::open(path)?, &mut encoder)?;
-    encoder.finish()?;
+    encoder.finish()?.sync_all()?;
     fs::rename(&unfinished, &compressed)?;
     fs::remove_file(path)
 }

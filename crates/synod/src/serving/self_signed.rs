@@ -49,7 +49,7 @@ pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> 
     let write = || {
         fs::create_dir_all(files.certificate.parent().expect("it is in a folder"))?;
         // The key last: without it both are made anew.
-        fs::write(&files.certificate, certificate)?;
+        write_privately(&files.certificate, &certificate)?;
         write_privately(&files.private_key, &key)
     };
     write().map_err(|error: io::Error| failed(&error))

@@ -38,7 +38,10 @@ pub fn for_clients(config: &ServeConfig) -> Result<Vec<Listener>, Failure> {
                     "member {name} does not start: {error}; stop the program that uses it, or change {flag}"
                 ))
             };
-            let listener = bound.map_err(failed)?.restricted(scope, Arc::clone(&access));
+            let mut listener = bound.map_err(failed)?.restricted(scope, Arc::clone(&access));
+            if config.accepts_local_names {
+                listener = listener.accepting_local_names();
+            }
             listeners.push(if socket.has_tls && socket.has_plain {
                 listener.accepting_plain()
             } else {

@@ -6,10 +6,12 @@
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use synod_server::engine::{ImportProgress, TakeOverError, TakeOverOptions, take_over_etcd_with};
+use synod_server::engine::{
+    ImportProgress, TakeOverError, TakeOverOptions, members_of_etcd, take_over_etcd_with,
+};
 
-use super::notify;
 use super::shutdown::Shutdown;
+use super::{force, notify};
 use crate::config::ServeConfig;
 use crate::failure::{Exit, Failure};
 use crate::format::cluster::size;
@@ -28,6 +30,11 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     options.wal_dir.clone_from(&config.wal_dir);
     options.force_new_cluster = config.force_new_cluster;
     options.quota_bytes = config.quota_bytes.unwrap_or(0);
+    if config.force_new_cluster {
+        let etcd =
+            members_of_etcd(&config.data_dir, &options).map_err(|error| Failure::usage(error.to_string()))?;
+        etcd.map_or(Ok(()), |etcd| force::check_take_over(config, &etcd))?;
+    }
     let (mut shutdown, mut reported) = (None, None::<Instant>);
     let taken = take_over_etcd_with(&config.data_dir, &options, |progress| {
         // Signals are caught only from here on. Before, there is no work to save, and a signal may

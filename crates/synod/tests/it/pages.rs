@@ -243,7 +243,7 @@ fn a_development_cluster_takes_another_port_and_ends_while_its_member_is_stopped
     });
 }
 
-// Guarantee (pages): Open pages share one question a second to each member.
+// Guarantee (pages): Open pages share one round of questions a second.
 #[test]
 fn members_are_asked_only_for_open_pages_and_once_a_second() {
     let machine = Machine::new();
@@ -264,4 +264,29 @@ fn members_are_asked_only_for_open_pages_and_once_a_second() {
     }
     let (asked, seconds) = (questions(), began.elapsed().as_secs());
     assert!((1..=seconds + 1).contains(&asked), "{asked} questions in {seconds} s");
+}
+
+// Guarantee (pages): No page of another site can call the client ports of `synod dev`, and no
+// foreign host name reaches them.
+#[test]
+fn a_development_cluster_refuses_other_sites() {
+    let machine = Machine::new();
+    let flags = "--listen 127.0.0.1:$PEER --cors http://own.example --host-whitelist db.example";
+    let mut cluster = machine.start(&format!("exec synod dev --nodes 1 --data data {flags}"));
+    cluster.wait_until_ready();
+    let status = |line: &str, fields: &str| {
+        let stream = TcpStream::connect(("127.0.0.1", machine.port("PEER"))).expect("it listens");
+        let body = r#"{"key":"YQ=="}"#;
+        let head = format!("{line} HTTP/1.0\r\n{fields}\r\nContent-Length: {}", body.len());
+        exchange(stream, &format!("{head}\r\n\r\n{body}"))[9..12].to_owned()
+    };
+    for line in ["POST /v3/kv/put", "GET /v3/watch", "GET /metrics"] {
+        assert_eq!(status(line, "Host: localhost\r\nOrigin: http://other.example"), "403", "{line}");
+        assert_eq!(status(line, "Host: localhost\r\nOrigin: null"), "403", "{line}");
+        assert_eq!(status(line, "Host: other.example\r\nOrigin: http://other.example"), "421", "{line}");
+    }
+    assert_eq!(machine.ok("synod get a --endpoints 127.0.0.1:$PEER"), "");
+    for fields in ["Host: 127.0.0.1", "Host: db.example", "Host: localhost\r\nOrigin: http://own.example"] {
+        assert_eq!(status("POST /v3/kv/put", fields), "200", "{fields}");
+    }
 }

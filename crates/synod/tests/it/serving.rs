@@ -157,3 +157,61 @@ fn a_take_over_asks_for_more_time_and_a_signal_ends_it_in_order() {
         "expected etcd's files in their place"
     );
 }
+
+// Guarantee (recovery): `--force-new-cluster` that is left in place has no effect, also after a
+// first start without data and after a refused start without the flag.
+#[test]
+fn a_forgotten_force_flag_does_nothing() {
+    let machine = Machine::new();
+    let member = machine.serve("", "--force-new-cluster");
+    machine.ok("synod member add b --learner --peer-urls http://127.0.0.1:$PEER2");
+    let second = serve("a", "http://127.0.0.1:$CLIENT2", "http://127.0.0.1:$EXTRA", "");
+    assert_ne!(machine.run(&second).0, 0, "the directory is locked");
+    member.stop();
+    let member = machine.serve("", "--force-new-cluster");
+    assert!(member.log().contains("--force-new-cluster is ignored"), "{}", member.log());
+    assert_eq!(machine.ok("synod member list").lines().count(), 2);
+    member.stop();
+    machine.serve("", "").stop();
+    let _member = machine.serve("", "--force-new-cluster");
+    assert_eq!(machine.ok("synod member list").lines().count(), 1);
+}
+
+// Guarantee (recovery): A data directory that is copied over an older or a newer copy serves what
+// it had.
+#[test]
+fn a_directory_may_be_copied_over_another_copy() {
+    let machine = Machine::new();
+    for (value, copy) in [("old", "first"), ("new", "second")] {
+        let member = machine.serve("", "");
+        machine.ok(&format!("synod put k {value}; synod defrag"));
+        member.stop();
+        machine.ok(&format!("cp -a a.etcd {copy}"));
+    }
+    for (bottom, top, value) in [("first", "second", "new\n"), ("second", "first", "old\n")] {
+        machine.ok(&format!("rm -r a.etcd; cp -a {bottom} a.etcd; cp -a {top}/. a.etcd"));
+        let _member = machine.serve("", "");
+        assert_eq!(machine.ok("synod get k --print-value-only"), value, "{top} over {bottom}");
+    }
+}
+
+// Guarantee (users): `synod status` needs no user, and a lease is renewed beyond its token's life.
+#[test]
+fn the_status_and_renewals_work_with_users() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "--bcrypt-cost 4");
+    machine.ok("synod user add root:r; synod auth enable");
+    assert!(machine.ok("synod status").starts_with("Healthy: 1 of 1"));
+    machine.ok("synod endpoint status --cluster");
+    let urls = |flags| machine.ok(&format!("synod member list {flags}")).matches("http://").count();
+    assert_eq!([urls(""), urls("--user root:r")], [1, 2], "only a user sees the peer URL");
+    let granted = machine.ok("synod --user root:r lease grant 3");
+    let id = granted.split(' ').nth(1).expect("an id");
+    let mut renewing = machine.start(&format!("exec synod --user root:r lease keep-alive {id}"));
+    renewing.wait_for_words("keepalived");
+    // This ends all tokens of the user.
+    machine.ok("echo r | synod --user root:r user passwd root --interactive=false");
+    let renewals = renewing.log().lines().count();
+    wait_until(|| renewing.has_ended() || renewing.log().lines().count() > renewals + 1);
+    assert!(!renewing.log().contains("token"), "{}", renewing.log());
+}

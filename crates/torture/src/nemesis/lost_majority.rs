@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use synod_api::etcdserverpb::StatusRequest;
 use synod_harness::ServerKind;
 use synod_load::convert::unsigned;
 
@@ -91,8 +90,7 @@ impl Nemesis {
         let noticed = tokio::time::timeout(NOTICE_MAX, until_noticed).await;
         noticed.with_context(|| format!("{} still passes /health without a majority", member.name))?;
         // This needs no login, which would be impossible without a majority.
-        let mut connection = Connection::open(&member.endpoint()).await?;
-        let status = connection.maintenance.status(StatusRequest {}).await?.into_inner();
+        let (status, _) = Connection::open(&member.endpoint()).await?.summary().await?;
         Ok((status.raft_index, status.header.map_or(0, |header| unsigned(header.revision))))
     }
 

@@ -69,7 +69,7 @@ impl Pki {
         self.issue(&self.ca, common_name, &[LOOPBACK], 1)
     }
 
-    /// A list on which the authority revokes the certificate of this number.
+    /// A list that revokes the certificate of this number, and spells its issuer in another way.
     fn revoke(&self, number: u64) -> PathBuf {
         let revoked = RevokedCertParams {
             serial_number: SerialNumber::from(number),
@@ -85,7 +85,7 @@ impl Pki {
             revoked_certs: vec![revoked],
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        self.write("crl.pem", &list.signed_by(&self.ca.issuer).unwrap().pem().unwrap())
+        self.write("crl.pem", &list.signed_by(&self.authority("CA").issuer).unwrap().pem().unwrap())
     }
 
     /// A certificate with this serial number for these hosts.

@@ -100,6 +100,7 @@ impl Permissions {
             Operation::Delete(delete) => need_for_delete(&delete.range, delete.prev_kv, &mut needs),
             Operation::Txn(txn) => need_for_txn(txn, lease_keys, &mut needs),
             Operation::LeaseRevoke { id } => need_for_lease(*id, lease_keys, &mut needs),
+            // The server lets only root propose a compaction. In the log any user's counts.
             Operation::LeaseGrant { .. } | Operation::Compact { .. } => {}
         }
         self.check(caller, &needs)

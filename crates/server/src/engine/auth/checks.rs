@@ -27,6 +27,12 @@ impl MemberBackend {
         Ok(check(state.rights(&self.caller)?)?)
     }
 
+    /// Whether there is anything that the caller may not do, as far as this member knows.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.shared.auth.is_guarded()
+            && self.shared.auth.state().rights(&self.caller).and_then(|rights| rights.all()).is_err()
+    }
+
     /// Whether the caller may watch keys, as far as this member knows.
     pub(crate) fn permit_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
         if !self.shared.auth.is_guarded() {
@@ -64,6 +70,15 @@ impl MemberBackend {
                 (error, _) => error,
             })?;
         }
+        self.identify_by_known_users(credentials, need).await
+    }
+
+    /// As [`MemberBackend::identify_client`], with users that may be out of date.
+    pub(crate) async fn identify_by_known_users(
+        &self,
+        credentials: Credentials,
+        need: Need,
+    ) -> Result<Caller, BackendError> {
         let state = self.shared.auth.state();
         if !state.version().enabled {
             return Ok(Caller::Nobody);

@@ -180,10 +180,11 @@ impl EtcdFile {
     }
 
     /// Imports the history that `importing` lacks. After an interruption all that was read is
-    /// durable.
+    /// durable. The new log begins after the file's last entry, or after `index_min`.
     pub fn import_keys<K: Kv>(
         &self,
         mut importing: Importing<K>,
+        index_min: u64,
         observer: Observer<'_>,
     ) -> Result<Founding<K>, RestoreError> {
         let reader = self.reader()?;
@@ -223,7 +224,8 @@ impl EtcdFile {
                 }
             }
         }
-        importing.into_founding(revision, (raft::Index(meta.index), raft::Term(meta.term))).map_err(refused)
+        let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
+        importing.into_founding(revision, last).map_err(refused)
     }
 
     /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.

@@ -46,9 +46,11 @@ pub(super) struct Metadata {
     pub cluster: u64,
 }
 
-/// Raft's durable state, without the term and the vote.
+/// Raft's durable state, without the vote.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct HardState {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
     #[prost(uint64, tag = "3")]
     pub commit: u64,
 }
@@ -71,6 +73,8 @@ pub(super) struct EtcdLog {
     pub cluster_id: u64,
     /// Whether a leader was ever elected. A member that was only restored has none.
     pub has_served: bool,
+    /// The highest term that the member has seen.
+    pub term: u64,
     /// The last entry that is known to be committed.
     pub committed: u64,
     /// The last entry; 0 if there is none.
@@ -168,7 +172,10 @@ impl EtcdLog {
                 let Metadata { member, cluster } = Metadata::decode(record.data)?;
                 (self.member_id, self.cluster_id) = (member, cluster);
             }
-            STATE => self.committed = HardState::decode(record.data)?.commit,
+            STATE => {
+                let HardState { term, commit } = HardState::decode(record.data)?;
+                (self.term, self.committed) = (self.term.max(term), commit);
+            }
             SNAPSHOT => {
                 let mark = SnapshotMark::decode(record.data)?;
                 self.has_served |= mark.term > FIRST_TERM;
@@ -177,6 +184,7 @@ impl EtcdLog {
             ENTRY => {
                 let entry = Entry::decode(record.data)?;
                 self.has_served |= entry.term > FIRST_TERM;
+                self.term = self.term.max(entry.term);
                 let before = entry.index.saturating_sub(1);
                 if before > self.last || before < self.complete_after {
                     self.complete_after = before;

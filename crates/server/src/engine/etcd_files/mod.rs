@@ -39,7 +39,8 @@ pub(super) use replay::warn_of_log;
 pub(super) use sorter::free_bytes;
 pub use status::{SnapshotStatus, snapshot_status};
 pub use take_over::{
-    TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, take_over_etcd, take_over_etcd_with,
+    TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, members_of_etcd, take_over_etcd,
+    take_over_etcd_with,
 };
 
 /// etcd creates all of them, in this order.

@@ -8,13 +8,16 @@
 //! that was interrupted continues if the database file is unchanged. Then etcd's directory is
 //! renamed, and stays for the way back. The next start completes what a crash leaves undone after
 //! that.
+//!
+//! The cluster keeps its id, so no number that clients have seen may fall. The term and the index
+//! come from etcd's log: the database file has no term in 3.4, and lags behind in all versions.
 
 use std::fs;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use synod_database::{Importing, ListedMember, MemberList, Restored};
+use synod_database::{Importing, ListedMember, MemberList, Restored, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::FjallKv;
 
@@ -157,11 +160,25 @@ pub fn take_over_etcd_with(
     options: &TakeOverOptions,
     mut observer: impl FnMut(ImportProgress) -> ControlFlow<()>,
 ) -> Result<Option<TakenOver>, TakeOverError> {
-    let [member, fresh, kept] = ["member", FRESH, KEPT].map(|name| data_dir.join(name));
-    let wal_dir = LogDirectory::of(data_dir, options.wal_dir.as_deref())?;
-    let (is_forced, quota_bytes) = (options.force_new_cluster, options.quota_bytes);
-    let take_over = TakeOver { data_dir, member, fresh, kept, wal_dir, is_forced, quota_bytes };
-    take_over.run(&mut observer)
+    TakeOver::new(data_dir, options)?.run(&mut observer)
+}
+
+/// The cluster that the data of an etcd in `data_dir` belongs to; `None` if there is no such data.
+/// Its other members may still serve, so ask them before a forced take-over. Nothing is changed.
+///
+/// # Errors
+/// [`TakeOverError`].
+pub fn members_of_etcd(
+    data_dir: &Path,
+    options: &TakeOverOptions,
+) -> Result<Option<Membership>, TakeOverError> {
+    if !has_data_of_etcd(data_dir) {
+        return Ok(None);
+    }
+    let take_over = TakeOver::new(data_dir, options)?;
+    let Some((file, log)) = take_over.open(&mut |_| ControlFlow::Continue(()))? else { return Ok(None) };
+    let cluster = EtcdCluster::read(&file, &log, &take_over.member.join("snap"))?;
+    Ok(Some(Membership::of(&take_over.config(&log, &cluster))))
 }
 
 /// The directories of a take-over.
@@ -175,7 +192,14 @@ struct TakeOver<'a> {
     quota_bytes: u64,
 }
 
-impl TakeOver<'_> {
+impl<'a> TakeOver<'a> {
+    fn new(data_dir: &'a Path, options: &TakeOverOptions) -> Result<Self, RestoreError> {
+        let [member, fresh, kept] = ["member", FRESH, KEPT].map(|name| data_dir.join(name));
+        let wal_dir = LogDirectory::of(data_dir, options.wal_dir.as_deref())?;
+        let (is_forced, quota_bytes) = (options.force_new_cluster, options.quota_bytes);
+        Ok(TakeOver { data_dir, member, fresh, kept, wal_dir, is_forced, quota_bytes })
+    }
+
     fn run(&self, observer: Observer<'_>) -> Result<Option<TakenOver>, TakeOverError> {
         let taken = |revision, notes| Ok(Some(TakenOver { revision, kept: self.kept.clone(), notes }));
         if !self.member.exists() && identity::exists(&self.fresh) && self.kept.exists() {
@@ -268,7 +292,8 @@ impl TakeOver<'_> {
         }
         if self.is_forced && cluster.members.len() > 1 {
             cluster.members.retain(|id, _| *id == log.member_id);
-            let note = "--force-new-cluster: the other members were given up. Add them anew.";
+            let note =
+                "--force-new-cluster: the other members were given up. Remove the flag, and add them anew.";
             notes.push(note.to_owned());
         }
         let others = || cluster.members.iter().filter(|(id, _)| **id != log.member_id);
@@ -314,7 +339,9 @@ impl TakeOver<'_> {
         if replay::changes_users(file, log, &importing)? {
             return Err(TakeOverError::Behind(self.data_dir.to_owned()));
         }
-        let mut founding = file.import_keys(importing, observer)?;
+        // Members that never served are taken over one by one, and must all begin at one index.
+        let index_min = if log.has_served { log.last.max(log.committed) } else { 0 };
+        let mut founding = file.import_keys(importing, index_min, observer)?;
         if !replay::apply(file, log, &mut founding)? {
             return Err(TakeOverError::Behind(self.data_dir.to_owned()));
         }
@@ -332,19 +359,23 @@ impl TakeOver<'_> {
         notes.extend(quota::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?);
         let source = self.fresh.join(SOURCE);
         fs::remove_file(&source).map_err(file_error(&source))?;
-        let member = |(id, member): (&u64, &EtcdMember)| {
-            PeerMember::at(*id, member.name.clone(), member.peer_urls.clone())
-        };
-        let members = cluster.members.iter().map(member).collect();
-        let config =
-            MemberConfig::of_directory(self.data_dir.to_owned(), log.cluster_id, log.member_id, members);
+        let config = self.config(log, cluster);
         if has_learners {
             let founders = restored.point.configuration.voters.iter().map(|id| id.0).collect();
             let known = Membership { index: restored.point.index.0, founders, ..Membership::of(&config) };
             membership::replace(&self.fresh, &known).map_err(RestoreError::from)?;
         }
-        backup::complete(&config, &self.fresh, &restored)?;
+        backup::complete(&config, &self.fresh, &restored, restored.point.term.max(raft::Term(log.term)))?;
         Ok(restored)
+    }
+
+    /// The configuration of the log's member in this cluster.
+    fn config(&self, log: &EtcdLog, cluster: &EtcdCluster) -> MemberConfig {
+        let member = |(id, member): (&u64, &EtcdMember)| {
+            PeerMember::at(*id, member.name.clone(), member.peer_urls.clone())
+        };
+        let members = cluster.members.iter().map(member).collect();
+        MemberConfig::of_directory(self.data_dir.to_owned(), log.cluster_id, log.member_id, members)
     }
 
     /// Continues an import of the same file, or begins one.

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prost::Message as _;
 use serde_json::{Value, json};
-use synod_database::member_list_of;
+use synod_database::{Write, member_list_of, raft, wire};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions};
 use synod_storage::mvcc::{KeyRange, RangeRequest, Store};
+use synod_storage::wal::{Log, LogOptions};
 use tempfile::TempDir;
 
 use super::log::{self, HardState, Metadata, Record, SnapshotMark};
@@ -21,8 +22,8 @@ use super::request::{
 };
 use super::tests::{Entry as Stored, put, snapshot, users};
 use super::{
-    EtcdFile, RestoreOptions, TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, take_over_etcd,
-    take_over_etcd_with, warn_of_log,
+    EtcdFile, RestoreOptions, TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, members_of_etcd,
+    take_over_etcd, take_over_etcd_with, warn_of_log,
 };
 use crate::engine::{Membership, placeholder};
 use crate::proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
@@ -35,6 +36,8 @@ struct Etcd {
     stored: Vec<Stored>,
     /// The last entry in the database file.
     applied: u64,
+    /// The term in the log's state.
+    term: u64,
     entries: Vec<Entry>,
     snapshot: SnapshotMark,
 }
@@ -46,6 +49,7 @@ impl Etcd {
             directory: tempfile::tempdir().expect("a directory"),
             stored: vec![put(2, "a", 1, "one"), put(3, "b", 1, "two")],
             applied: members,
+            term: 1,
             entries: Vec::new(),
             snapshot: SnapshotMark::default(),
         };
@@ -131,7 +135,7 @@ impl Etcd {
             (log::CHECKSUM, Vec::new()),
             (log::METADATA, Metadata { member: 1, cluster: 0xc1 }.encode_to_vec()),
             (log::SNAPSHOT, self.snapshot.encode_to_vec()),
-            (log::STATE, HardState { commit: self.applied }.encode_to_vec()),
+            (log::STATE, HardState { term: self.term, commit: self.applied }.encode_to_vec()),
         ];
         records.extend(self.entries.iter().map(|entry| (log::ENTRY, entry.encode_to_vec())));
         let (mut file, mut checksum) = (Vec::new(), 0);
@@ -209,6 +213,37 @@ fn a_member_alone_goes_on_with_its_ids() {
     assert!(taken.kept.join("snap/db").exists(), "expected etcd's files to be kept");
     assert_eq!(etcd.members(), ["n1=http://n1:2380"]);
     assert!(take_over_etcd(etcd.directory.path()).expect("the next start").is_none());
+}
+
+// Guarantee (configuration): Neither the term nor the index of the log falls at a take-over, even
+// if etcd's database file lacks them.
+#[test]
+fn the_term_and_the_index_come_from_the_log() {
+    let forced = TakeOverOptions { force_new_cluster: true, ..TakeOverOptions::default() };
+    for (mut etcd, index) in [(Etcd::served(1), 7), (Etcd::served(3), 9), (Etcd::restored(3), 3)] {
+        let has_served = etcd.applied > 3;
+        // Each election leaves an empty entry, and a member that campaigns in vain only a term.
+        (0..3).filter(|_| has_served).for_each(|_| etcd.append(0, Vec::new()));
+        etcd.term = 9;
+        etcd.write();
+        etcd.take_over_with(&if has_served { forced.clone() } else { TakeOverOptions::default() }).unwrap();
+        let (_, records) = Log::open(&etcd.path("member/wal"), LogOptions::default()).unwrap();
+        let writes = records.map(|record| match wire::decode_write(record.unwrap().1) {
+            Some(Write::Raft { write: raft::Write::Vote { term, .. }, .. }) => term.0,
+            Some(Write::Raft { write: raft::Write::Reset(point), .. }) => point.index.0,
+            other => panic!("expected a term and an index, found {other:?}"),
+        });
+        assert_eq!(writes.collect::<Vec<_>>(), [9, index]);
+    }
+}
+
+#[test]
+fn the_members_of_etcd_are_known_before_a_take_over() {
+    let (etcd, options) = (Etcd::served(3), TakeOverOptions::default());
+    let known = members_of_etcd(etcd.write(), &options).unwrap().unwrap();
+    assert_eq!((known.cluster_id, known.member_id, known.members.len()), (0xc1, 1, 3));
+    assert_eq!(known.members[2].peer_urls, [url(3)]);
+    assert!(has_data_of_etcd(etcd.directory.path()));
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn bucket(snapshot: &[u8], name: &str) -> Vec<(Bytes, Bytes)> {
 
 fn import(file: &EtcdFile, engine: FjallKv, notes: &mut Vec<String>) -> Result<Restored, RestoreError> {
     let importing = file.begin_import(engine, notes)?;
-    let founding = file.import_keys(importing, &mut |_| std::ops::ControlFlow::Continue(()))?;
+    let founding = file.import_keys(importing, 0, &mut |_| std::ops::ControlFlow::Continue(()))?;
     Ok(founding.finish(raft::Configuration::default()).unwrap())
 }
 

@@ -1,16 +1,16 @@
-//! Lists the leases, and the keys of one.
+//! Lists the leases and the keys of one, and checks who may see or renew them.
 //!
 //! In etcd's order the lease that expires first comes first. Only the leader knows the deadlines.
 //! Other members, where etcd has no order at all, list the leases by their time to live. So does
 //! the leader if there are very many.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_database::auth::AuthError;
 use synod_database::{Command, Reply};
 use synod_storage::kv::Span;
-use synod_storage::mvcc::LeaseId;
+use synod_storage::mvcc::{LeaseId, StoreError};
 use tokio::sync::oneshot;
 
 use super::super::clients::{ClientResponse, Waiter};
@@ -26,19 +26,55 @@ impl MemberBackend {
     /// The keys of a lease, if the caller may read all of them.
     pub(super) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
         self.wait_for(Consistency::Linearizable).await?;
+        let keys = self.attached_keys(id).await?;
+        self.permit_now(|rights| rights.read_keys(&keys))?;
+        Ok(keys)
+    }
+
+    /// Fails unless the caller may write all keys of a lease.
+    ///
+    /// A lease must not expire because a shard is down that may have none of its keys. So if the
+    /// other members take longer than an election timeout, only this member's keys count.
+    pub(super) async fn permit_renewal(&self, id: LeaseId) -> Result<(), BackendError> {
+        self.wait_for(Consistency::Linearizable).await?;
+        let keys = match tokio::time::timeout(self.config.election, self.attached_keys(id)).await {
+            Ok(Err(BackendError::Auth(AuthError::Shards(_)))) | Err(_) => self.own_attached_keys(id).await,
+            Ok(keys) => keys,
+        };
+        let keys = none_if_ended(keys)?;
+        self.permit_now(|rights| rights.write_keys(&keys))
+    }
+
+    /// Fails unless the caller may read all keys of these leases.
+    async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), BackendError> {
+        for id in ids {
+            let keys = none_if_ended(self.attached_keys(*id).await)?;
+            self.permit_now(|rights| rights.read_keys(&keys))?;
+        }
+        Ok(())
+    }
+
+    /// The keys of a lease in all shards, whoever asks.
+    async fn attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
         let held = self.shared.held_view()?;
         if !held.holds_span(&Span::ALL) {
             return self.gather_lease_keys(id).await;
         }
-        let keys = read_view(Arc::clone(&held.view), true, move |view| view.lease_keys(id)).await?.response;
-        self.permit(&held.view, |rights| rights.read_keys(&keys))?;
-        Ok(keys)
+        Ok(read_view(held.view, true, move |view| view.lease_keys(id)).await?.response)
+    }
+
+    /// The keys of a lease in this member's store.
+    async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+        Ok(read_view(self.shared.view()?, true, move |view| view.lease_keys(id)).await?.response)
     }
 
     pub(super) async fn list_leases(&self) -> Result<Vec<LeaseId>, BackendError> {
         let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
         leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
         let ids: Vec<LeaseId> = leases.into_iter().map(|(id, _)| id).collect();
+        if self.is_restricted() {
+            self.permit_listing(&ids).await?;
+        }
         if !self.leads() || !(2..=BY_DEADLINE_MAX).contains(&ids.len()) {
             return Ok(ids);
         }
@@ -66,5 +102,13 @@ impl MemberBackend {
             });
         }
         times
+    }
+}
+
+/// A lease that does not exist has no keys.
+fn none_if_ended(keys: Result<Vec<Bytes>, BackendError>) -> Result<Vec<Bytes>, BackendError> {
+    match keys {
+        Err(BackendError::Store(StoreError::LeaseNotFound(_))) => Ok(Vec::new()),
+        keys => keys,
     }
 }

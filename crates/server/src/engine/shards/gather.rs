@@ -70,14 +70,14 @@ impl MemberBackend {
         Ok(Read { revision, response: (Tally::of_read(&request, &response), response) })
     }
 
+    /// The caller checks the permissions.
     pub(in crate::engine) async fn gather_lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
         let read = self.gather(Query::LeaseKeys(id), Consistency::Linearizable).await?;
         let Answer::LeaseKeys(keys) = read.response else { return Err(unexpected_reply()) };
-        self.permit_now(|rights| rights.read_keys(&keys))?;
         Ok(keys)
     }
 
-    fn permit_now(
+    pub(in crate::engine) fn permit_now(
         &self,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
     ) -> Result<(), BackendError> {

@@ -262,14 +262,15 @@ impl<B: Backend> Calls<B> {
     /// Renews the next lease of a stream, unless a renewal is in progress.
     fn renew(&mut self, http: &mut Connection, stream: StreamId) {
         let bytes_max = self.dispatch.edge.limits.message_bytes_max();
-        let Some(CallState::LeaseKeepAlive { inbound, is_busy, .. }) = self.state(stream) else { return };
+        let Some(call) = self.open.get_mut(&stream) else { return };
+        let CallState::LeaseKeepAlive { inbound, credentials, is_busy, .. } = &mut call.state else { return };
         if *is_busy {
             return;
         }
         match inbound.next(http, stream, bytes_max) {
             Ok(Some(message)) => {
                 *is_busy = true;
-                let response = self.dispatch.renew(message);
+                let response = self.dispatch.renew(message, credentials);
                 self.wait_for(http, stream, Some(Pending::Response(stream, response)));
             }
             Ok(None) if inbound.ended => self.end(http, stream, &Status::ok("")),

@@ -75,6 +75,7 @@ impl<B: Backend> Calls<B> {
             Ok(message) => message,
             Err(status) => return end(http, stream, rpc, &status),
         };
+        let credentials = credentials.filter(|_| !methods::is_summary(rpc.method, &message));
         let dispatch = &self.dispatch;
         let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
         let dispatched = match methods::handler(rpc.method) {

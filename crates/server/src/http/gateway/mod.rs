@@ -56,7 +56,7 @@ impl<B: Backend> Gateway<B> {
     pub async fn respond(&self, request: &PlainCall, input: Input) -> Response<Body> {
         let PlainCall { method, uri, headers } = request;
         if websocket::is_requested(headers) {
-            return websocket::handshake(&self.door, method, headers);
+            return websocket::handshake(method, headers);
         }
         let answer = if method != ::http::Method::POST && find(uri.path()).is_some() {
             Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)

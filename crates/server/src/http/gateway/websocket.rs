@@ -45,7 +45,7 @@ pub fn is_requested(headers: &HeaderMap) -> bool {
 }
 
 /// Answers the opening handshake: with status 101, or with a refusal.
-pub fn handshake(door: &Door, method: &Method, headers: &HeaderMap) -> Response<Body> {
+pub fn handshake(method: &Method, headers: &HeaderMap) -> Response<Body> {
     if method != Method::GET {
         return text(StatusCode::METHOD_NOT_ALLOWED, "Expected the method GET for a WebSocket.\n");
     }
@@ -55,13 +55,6 @@ pub fn handshake(door: &Door, method: &Method, headers: &HeaderMap) -> Response<
         let expected = "Expected Sec-WebSocket-Version: 13 and a Sec-WebSocket-Key.\n";
         return with_header(text(StatusCode::BAD_REQUEST, expected), header::SEC_WEBSOCKET_VERSION, VERSION);
     };
-    // Browsers leave this check to the server.
-    if door.access.origins.is_some() && door.is_foreign_page(headers) {
-        return text(
-            StatusCode::FORBIDDEN,
-            "This origin may not open a WebSocket. If it should, add it to --cors.\n",
-        );
-    }
     let accept = STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &[key.as_bytes(), KEY_SUFFIX].concat()));
     let mut response = Response::builder()
         .status(StatusCode::SWITCHING_PROTOCOLS)

@@ -99,10 +99,12 @@ fn root(text: &'static str) -> [&'static str; 4] {
 /// The key `a` is ann's, and lease 2 is attached to `z`.
 fn about_keys() -> Vec<Row> {
     let put_z = json!({ "request_put": { "key": "eg==" } });
+    let from_a = json!({ "key": "YQ==", "range_end": "AA==" });
     let future = errors::FUTURE_REVISION.text;
     let no_user = "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";
     let denied = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
     vec![
+        ("Lease/LeaseKeepAlive", "lease/keepalive", json!({ "ID": 1 }), ANN),
         ("KV/Range", "kv/range", json!({ "key": "YQ==" }), ANN),
         ("KV/Range", "kv/range", json!({ "key": "YQ==", "serializable": true }), ANN),
         ("KV/Range", "kv/range", json!({ "key": "YQ==", "range_end": "AA==" }), ROOT),
@@ -117,13 +119,16 @@ fn about_keys() -> Vec<Row> {
         ("KV/Txn", "kv/txn", json!({ "failure": [{ "request_range": { "key": "eg==" } }] }), ROOT),
         ("KV/Txn", "kv/txn", json!({ "failure": [put_z] }), ROOT),
         ("KV/Txn", "kv/txn", json!({ "failure": [{ "request_txn": { "failure": [put_z] } }] }), ROOT),
-        ("KV/Compact", "kv/compaction", json!({ "revision": 99 }), [NO_USER, future, future, future]),
+        ("KV/Txn", "kv/txn", json!({ "failure": [{ "request_put": { "key": "YQ==", "lease": 2 } }] }), ROOT),
+        ("KV/Compact", "kv/compaction", json!({ "revision": 99 }), root(future)),
         ("Watch/Watch", "watch", json!({ "create_request": { "key": "YQ==" } }), [no_user, denied, OK, OK]),
         ("Lease/LeaseGrant", "lease/grant", json!({ "TTL": 60 }), USERS),
-        ("Lease/LeaseKeepAlive", "lease/keepalive", json!({ "ID": 2 }), OPEN),
+        ("Watch/Watch", "watch", json!({ "create_request": from_a }), [no_user, denied, denied, OK]),
+        ("Lease/LeaseKeepAlive", "lease/keepalive", json!({ "ID": 2 }), ROOT),
+        ("Lease/LeaseKeepAlive", "lease/keepalive", json!({ "ID": 99 }), USERS),
         ("Lease/LeaseTimeToLive", "lease/timetolive", json!({ "ID": 2 }), USERS),
         ("Lease/LeaseTimeToLive", "lease/timetolive", json!({ "ID": 2, "keys": true }), ROOT),
-        ("Lease/LeaseLeases", "lease/leases", json!({}), USERS),
+        ("Lease/LeaseLeases", "lease/leases", json!({}), ROOT),
         ("Lease/LeaseRevoke", "lease/revoke", json!({ "ID": 2 }), ROOT),
         // These read and write keys for their clients.
         ("Lock/Lock", "lock/lock", json!({ "name": "eA==" }), ROOT),
@@ -139,13 +144,13 @@ fn about_members() -> Vec<Row> {
     let alarm = json!({ "action": "ACTIVATE", "memberID": 9, "alarm": "NOSPACE" });
     let move_leader = "maintenance/transfer-leadership";
     vec![
-        ("Cluster/MemberList", "cluster/member/list", json!({}), OPEN),
+        ("Cluster/MemberList", "cluster/member/list", json!({}), USERS),
         ("Cluster/MemberAdd", "cluster/member/add", json!({}), root(ANYTHING)),
         ("Cluster/MemberRemove", "cluster/member/remove", json!({}), root(ANYTHING)),
         ("Cluster/MemberUpdate", "cluster/member/update", json!({}), root(ANYTHING)),
         ("Cluster/MemberPromote", "cluster/member/promote", json!({}), root(ANYTHING)),
-        ("Maintenance/Status", "maintenance/status", json!({}), OPEN),
-        ("Maintenance/Alarm", "maintenance/alarm", json!({}), OPEN),
+        ("Maintenance/Status", "maintenance/status", json!({}), USERS),
+        ("Maintenance/Alarm", "maintenance/alarm", json!({}), USERS),
         ("Maintenance/Alarm", "maintenance/alarm", alarm, ROOT),
         ("Maintenance/Defragment", "maintenance/defragment", json!({}), ROOT),
         ("Maintenance/Hash", "maintenance/hash", json!({}), ROOT),
@@ -216,6 +221,40 @@ async fn each_method_is_for_whom_it_is() {
     let tested: BTreeSet<&str> = rows.iter().map(|(method, ..)| *method).collect();
     let untested: Vec<String> = methods.filter(|method| !tested.contains(&method[..])).collect();
     assert_eq!(untested, [""; 0], "these methods need a row with their permissions");
+}
+
+// Guarantee (users): A stream that renews a lease ends when its user may no longer write the keys.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_renewal_of_a_stream_is_checked() {
+    let cluster = Cluster::start(1).await;
+    let address = cluster.address(0);
+    post(address, None, "lease/grant", &json!({ "ID": 1, "TTL": 600 })).await;
+    post(address, None, "kv/put", &json!({ "key": "YQ==", "lease": 1 })).await;
+    let mut client = pb::lease_client::LeaseClient::new(cluster.channel(0).await);
+    let mut open = async |token: Option<&str>| {
+        let (requests, queue) = tokio::sync::mpsc::channel(1);
+        let queue = tokio_stream::wrappers::ReceiverStream::new(queue);
+        let request = match token {
+            Some(token) => with_token(queue, token),
+            None => tonic::Request::new(queue),
+        };
+        let mut responses = soon(client.lease_keep_alive(request)).await.unwrap().into_inner();
+        async move || {
+            requests.send(pb::LeaseKeepAliveRequest { id: 1 }).await.unwrap();
+            soon(responses.message()).await.map(|response| response.unwrap().ttl)
+        }
+    };
+    let mut early = open(None).await;
+    assert_eq!(early().await.unwrap(), 600);
+    add_users(address).await;
+    assert_refused(early().await, errors::USER_EMPTY);
+
+    let (ann, root) = (log_in(address, "ann", "a").await, log_in(address, "root", "r").await);
+    let mut own = open(Some(&ann)).await;
+    assert_eq!(own().await.unwrap(), 600);
+    assert_eq!(post(address, Some(&ann), "lease/leases", &json!({})).await["leases"][0]["ID"], "1");
+    post(address, Some(&root), "auth/user/revoke", &json!({ "name": "ann", "role": "r" })).await;
+    assert_refused(own().await, errors::PERMISSION_DENIED);
 }
 
 pub fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {

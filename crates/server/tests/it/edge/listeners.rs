@@ -60,7 +60,7 @@ async fn foreign_hosts_and_origins_are_refused_where_that_is_configured() {
         (response.status().as_u16(), allowed.map(|allowed| allowed.to_str().unwrap().to_owned()))
     };
     assert_eq!(ask("n1:2379", "https://ui").await, (200, Some("https://ui".to_owned())));
-    assert_eq!(ask("n1", "https://evil").await, (200, None));
+    assert_eq!(ask("n1", "https://evil").await, (403, None));
     assert_eq!(ask("evil", "https://evil").await.0, 421);
     server.kv().await.range(get("a")).await.expect("the restrictions do not apply to gRPC");
 }

@@ -122,6 +122,8 @@ async fn with_an_authority_a_client_must_show_what_it_signed() {
     }
 }
 
+// Guarantee (tls): A certificate on a revocation list is refused, however the list spells its
+// issuer.
 #[tokio::test]
 async fn revoked_clients_and_those_with_other_names_are_refused() {
     let authority = Authority::new();
@@ -144,7 +146,10 @@ async fn revoked_clients_and_those_with_other_names_are_refused() {
         }],
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    let list = list.signed_by(&authority.issuer).unwrap();
+    // The name of a list's issuer need not have the bytes that the certificates have.
+    let mut issuer = CertificateParams::default();
+    issuer.distinguished_name.push(rcgen::DnType::OrganizationName, "spelled in another way");
+    let list = list.signed_by(&rcgen::Issuer::new(issuer, authority.issuer.key())).unwrap();
     let crl_file = authority.write("crl.pem", &list.pem().unwrap());
     let files = ServerFiles { trusted_ca_file: Some(authority.path("ca.pem")), ..authority.server() };
     let serve = async |restrictions: &ClientRestrictions| {

@@ -263,7 +263,7 @@ fn recycled_segments_show_nothing_of_their_former_life() {
             assert!(records.iter().rev().cloned().eq(written.take(records.len())));
         }
     }
-    assert!(disk.names().len() <= 5, "segments are recycled, not piled up: {:?}", disk.names());
+    assert!(disk.names().len() <= 6, "segments are recycled, not piled up: {:?}", disk.names());
 }
 
 #[test]

@@ -118,7 +118,7 @@ fn a_segment_that_is_not_ready_yet_is_seen_and_holds_nobody_up() {
     let disk = MemoryDirectory::new();
     let (mut log, _) = Log::open_in(disk.clone(), LogOptions { background: true, ..options() }).unwrap();
     let preparation = log.preparation().clone();
-    wait_until(|| disk.names().len() == 2 && preparation.steps().is_none());
+    wait_until(|| disk.names().contains(&"0000000000000002.wal".to_owned()) && preparation.steps().is_none());
     let gate = Arc::new(Mutex::new(()));
     let closed = gate.lock().unwrap();
     disk.set_faults(Faults { creating_waits_for: Some(gate.clone()), ..Faults::default() });
@@ -181,7 +181,10 @@ fn a_segment_that_cannot_go_keeps_the_later_ones() {
     let stuck: Vec<String> = disk.names().into_iter().filter(|name| name.ends_with(".wal")).take(1).collect();
     disk.set_faults(Faults { stuck_name: Some(stuck[0].clone()), ..Faults::default() });
     log.forget(durable_to).unwrap();
-    assert_eq!(reopen(&disk.image()).unwrap().1.len(), 150, "a gap would be refused");
+    // Earlier versions read all segments.
+    let all = disk.image();
+    all.remove_now("EXTENT");
+    assert_eq!(reopen(&all).unwrap().1.len(), 150, "a gap would be refused");
     disk.set_faults(Faults::default());
     fill(&mut log, 150..300);
     assert!(!disk.names().contains(&stuck[0]), "it goes with the next occasion");

@@ -1,5 +1,6 @@
 //! The write-ahead log on a simulated disk with all faults that it must survive, and on a real one.
 
+mod copies;
 mod crash;
 mod damage;
 mod disk;

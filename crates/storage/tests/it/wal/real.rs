@@ -37,7 +37,7 @@ fn a_life_on_a_real_disk() {
     drop(recovered);
     log.forget(log.next_number()).unwrap();
     drop(log);
-    assert!(files(&path) <= 5, "{} files are left of a log that was forgotten", files(&path));
+    assert!(files(&path) <= 6, "{} files are left of a log that was forgotten", files(&path));
     let (_, recovered) = Log::open(&path, options()).unwrap();
     assert_eq!(recovered.next_number(), next, "numbers are never used again");
 }

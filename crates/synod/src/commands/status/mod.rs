@@ -1,23 +1,25 @@
 //! `synod status`: the health of the cluster in one sentence, and its members.
 //!
 //! Every listed member gets a status request, all concurrently. Members that do not respond in time
-//! stay in the table.
+//! stay in the table. Every endpoint is asked too, because a member that was forced to be a new
+//! cluster does not list the others.
 
 pub mod report;
+pub mod split;
 
 use std::io::Write as _;
 
 use futures_util::future::join_all;
-use synod_server::proto::etcdserverpb::{Member, StatusRequest, StatusResponse};
-use synod_server::proto::observers::{ListRequest, ListResponse};
+use synod_server::proto::etcdserverpb::Member;
+use synod_server::proto::observers::ListResponse;
 use synod_server::proto::shards::ReplicasRequest;
 
 use super::shard::health::Health;
 use super::{Context, block_on};
-use crate::client::{Client, Options};
+use crate::client::{Client, Options, Repeat, Summary};
 use crate::failure::{Exit, Failure};
 use crate::format::Format;
-use report::{MemberStatus, Report};
+use report::Report;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -26,7 +28,8 @@ Examples:
   synod status --json
 
 The exit code is 0 if the cluster is healthy, 1 if it is unhealthy, 2 if it
-works but some members are down or stalled, and 69 if no member responds.
+works but some members are down, stalled or recovering, and 69 if no member
+responds.
 ";
 
 #[derive(Debug, clap::Args)]
@@ -41,13 +44,17 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     // The status needs no login, and a login would need a leader.
     let options = Options { user: None, ..context.client_options()? };
     let report = block_on(async {
-        // The list is read without a quorum, because it is needed most when there is none.
-        let request = ListRequest { linearizable: false, observers: true };
+        let client = Client::new(&options)?;
         let ListResponse { mut members, observers, .. } =
-            call!(Client::new(&options)?, Allowed, observers.member_list(request)).await?;
+            client.call(Repeat::Allowed, Summary::ask_list).await?;
         members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
-        let status = async |member| MemberStatus { answer: ask(&options, &member).await, member };
-        let mut report = Report::new(join_all(members.into_iter().map(status)).await, observers);
+        let of_endpoint = async |(_, one): (_, Client)| one.call(Repeat::Allowed, Summary::ask).await.ok();
+        let (answers, others) = tokio::join!(
+            join_all(members.iter().map(|member| ask(&options, member))),
+            join_all(client.each().map(of_endpoint))
+        );
+        let mut report = Report::of_summaries(members.into_iter().zip(answers), observers);
+        others.iter().flatten().for_each(|summary| report.views.add(summary));
         if let Some(informant) = report.informant() {
             let client = Client::with_endpoints(&options, &informant.client_ur_ls)?;
             // etcd and earlier versions have no such method.
@@ -67,13 +74,13 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(report.verdict().exit())
 }
 
-/// The member's own status, or why it has none.
-async fn ask(options: &Options, member: &Member) -> Result<StatusResponse, String> {
+/// The member's own summary, or why it has none.
+async fn ask(options: &Options, member: &Member) -> Result<Summary, String> {
     if member.client_ur_ls.is_empty() {
         return Err("not started yet".into());
     }
-    let client = Client::with_endpoints(options, &member.client_ur_ls);
-    call!(client?, Allowed, maintenance.status(StatusRequest {}))
-        .await
-        .map_err(|failure: Failure| failure.message.unwrap_or_default())
+    let asking = async {
+        Client::with_endpoints(options, &member.client_ur_ls)?.call(Repeat::Allowed, Summary::ask).await
+    };
+    asking.await.map_err(|failure| failure.message.unwrap_or_default())
 }

@@ -5,6 +5,8 @@ use std::io::{self, Write};
 use synod_server::api::errors::NO_LEADER;
 use synod_server::proto::etcdserverpb::{Member, StatusResponse};
 
+use super::split::Views;
+use crate::client::Summary;
 use crate::commands::shard::health::Health;
 use crate::failure::Exit;
 use crate::format::cluster::size;
@@ -13,6 +15,10 @@ use crate::format::table::Table;
 
 /// Prefix of errors about a stalled part of a member.
 const STALLED: &str = "stalled: ";
+/// Prefix of the error of a member that has lost data, and has no vote until it has caught up.
+const RECOVERING: &str = "recovering:";
+/// The cause of the verdict on a split cluster.
+const SPLIT: &str = "but they form separate clusters, which accept different writes";
 
 /// If more members report the same alarms, the sentence gives only their number.
 const REPEATED_ALARMS_MAX: usize = 5;
@@ -28,11 +34,11 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    /// A sentence about its stalled part, with a space before it.
-    fn stalled(&self) -> Option<String> {
+    /// A sentence about its stalled part or its recovery, with a space before it.
+    fn ailment(&self) -> Option<String> {
         let errors = &self.answer.as_ref().ok()?.errors;
-        let said = errors.iter().find_map(|error| error.strip_prefix(STALLED))?;
-        Some(format!(" {} is stalled: {said}.", name(&self.member)))
+        let said = errors.iter().find(|error| is_ailment(error))?;
+        Some(format!(" {} is {}.", name(&self.member), said.trim_end_matches('.')))
     }
 }
 
@@ -45,6 +51,7 @@ pub struct Report {
     pub observers: Vec<u64>,
     /// Present if the keyspace is divided.
     pub shards: Option<Health>,
+    pub views: Views,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -52,9 +59,10 @@ pub struct Report {
 pub enum Verdict {
     /// Every member answers, one leads, and there is no alarm.
     Healthy,
-    /// The cluster serves, but a member or a copy is missing, or a member is stalled or cut off.
+    /// The cluster serves, but a member or a copy is missing, or a member is stalled, recovering,
+    /// cut off or unknown to the leader.
     Degraded,
-    /// The cluster or one of its shards cannot serve, or a member has an alarm.
+    /// The cluster or one of its shards cannot serve, it is split, or a member has an alarm.
     Unhealthy,
 }
 
@@ -70,7 +78,20 @@ impl Verdict {
 
 impl Report {
     pub fn new(members: Vec<MemberStatus>, observers: Vec<u64>) -> Report {
-        Report { members, observers, shards: None }
+        Report { members, observers, shards: None, views: Views::default() }
+    }
+
+    /// The report on members with their answers.
+    pub fn of_summaries(
+        answers: impl Iterator<Item = (Member, Result<Summary, String>)>,
+        observers: Vec<u64>,
+    ) -> Report {
+        let mut report = Report::new(Vec::new(), observers);
+        for (member, answer) in answers {
+            answer.iter().for_each(|summary| report.views.add(summary));
+            report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
+        }
+        report
     }
 
     /// The member to ask for the shard map: the one that has applied most.
@@ -85,7 +106,9 @@ impl Report {
     fn verdict_on_members(&self) -> Verdict {
         if self.failures_allowed().is_none() || self.leader().is_none() || !self.alarms().is_empty() {
             Verdict::Unhealthy
-        } else if self.members.iter().any(|member| !self.is_working(member)) {
+        } else if self.views.complaint().is_some()
+            || self.members.iter().any(|member| !self.is_working(member))
+        {
             Verdict::Degraded
         } else {
             Verdict::Healthy
@@ -119,18 +142,19 @@ impl Report {
                 (heading, format!("and {} leads", self.name_of(leader)))
             }
             (Some(_), None) => ("no member leads".into(), self.cause()),
+            (None, _) if self.views.is_split() => ("the cluster is split".into(), self.cause()),
             (None, _) => ("the majority is lost".into(), self.cause()),
         };
         (format!("{verdict:?}: {heading}"), format!("{counted}, {standing}.{}", self.complaints()))
     }
 
-    /// Whether a member answers, has no stalled part, and knows the leader if there is one.
+    /// Whether a member answers, has no ailment, and knows the leader if there is one.
     fn is_working(&self, member: &MemberStatus) -> bool {
-        member.answer.is_ok() && member.stalled().is_none() && !self.is_cut_off(member)
+        member.answer.is_ok() && member.ailment().is_none() && !self.is_cut_off(member)
     }
 
     fn is_cut_off(&self, member: &MemberStatus) -> bool {
-        self.leader().is_some() && member.answer.as_ref().is_ok_and(|status| status.leader == 0)
+        self.leader().zip(member.answer.as_ref().ok()).is_some_and(|(leader, status)| status.leader != leader)
     }
 
     fn counted(&self) -> String {
@@ -142,6 +166,7 @@ impl Report {
     /// Why the cluster cannot serve, if it cannot.
     fn cause(&self) -> String {
         match self.failures_allowed() {
+            None if self.views.is_split() => SPLIT.to_owned(),
             None if !self.observers.is_empty() => {
                 let (voters, working) = (self.voters().count(), self.working_voters());
                 format!("but the cluster needs {} of its {voters} voters, and has {working}", voters / 2 + 1)
@@ -174,11 +199,15 @@ impl Report {
 
     /// Sentences about shards, single members and alarms, each with a space before it.
     fn complaints(&self) -> String {
-        let cut_off = self.members.iter().filter(|member| self.is_cut_off(member));
-        let cut_off = cut_off.map(|member| format!(" {} knows no leader.", name(&member.member)));
-        let stalled = self.members.iter().filter_map(MemberStatus::stalled);
+        let cut_off = self.members.iter().filter(|member| self.is_cut_off(member) && !self.views.is_split());
+        let cut_off = cut_off.map(|member| match member.answer.as_ref().map_or(0, |status| status.leader) {
+            0 => format!(" {} knows no leader.", name(&member.member)),
+            former => format!(" {} takes {} for the leader.", name(&member.member), self.name_of(former)),
+        });
+        let ailments = self.members.iter().filter_map(MemberStatus::ailment);
         let shards = self.shards.iter().map(|shards| shards.text.clone());
-        let members: String = shards.chain(stalled).chain(cut_off).collect();
+        let members: String =
+            self.views.complaint().into_iter().chain(shards).chain(ailments).chain(cut_off).collect();
         match self.alarms() {
             alarms if alarms.is_empty() => members,
             alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
@@ -227,10 +256,11 @@ impl Report {
         self.members.iter().filter_map(|member| Some((&member.member, member.answer.as_ref().ok()?)))
     }
 
-    /// How many more voters may fail without losing the majority; `None` if it is lost.
+    /// How many more voters may fail without losing the majority; `None` if it is lost, or if the
+    /// cluster is split.
     fn failures_allowed(&self) -> Option<usize> {
         let majority = self.voters().count() / 2 + 1;
-        self.working_voters().checked_sub(majority)
+        self.working_voters().checked_sub(majority).filter(|_| !self.views.is_split())
     }
 
     /// The leader of the newest known term, if it answers.
@@ -248,7 +278,7 @@ impl Report {
 
     fn alarms(&self) -> Vec<String> {
         let of_member = |(member, status): (&Member, &StatusResponse)| {
-            let is_alarm = |error: &&String| !error.starts_with(STALLED) && *error != NO_LEADER.text;
+            let is_alarm = |error: &&String| !is_ailment(error) && *error != NO_LEADER.text;
             let raised = status.errors.iter().filter(is_alarm);
             let raised: Vec<&str> = raised.map(String::as_str).collect();
             (!raised.is_empty()).then(|| (name(member), raised.join(", ")))
@@ -271,6 +301,7 @@ impl Report {
             Err(_) => "no answer",
             Ok(_) if member.member.is_learner => "learner",
             Ok(_) if self.leader() == Some(member.member.id) => "leader",
+            Ok(status) if status.leader == member.member.id && self.views.is_split() => "leader",
             Ok(_) if self.is_observer(member) => "observer",
             Ok(_) => "follower",
         }
@@ -323,6 +354,11 @@ impl Report {
         }
         .finish()
     }
+}
+
+/// Whether an error of a member says that it does not count for a majority now.
+fn is_ailment(error: &str) -> bool {
+    error.starts_with(STALLED) || error.starts_with(RECOVERING)
 }
 
 /// The name of a member, or its id until it has one.
@@ -469,6 +505,56 @@ mod tests {
             "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. \
              n3 is stalled: the disk does not answer for 9 s."
         );
+    }
+
+    #[test]
+    fn a_recovering_member_is_named_and_has_no_vote_that_may_fail() {
+        let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+        report.members[2].answer.as_mut().expect("answered").errors.push("recovering: it lost data".into());
+        assert_eq!(
+            report.sentence(),
+            "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. n3 is recovering: it lost data."
+        );
+    }
+
+    /// The report on members that each name a cluster, a leader, a term and the members they list.
+    fn of_views(views: [(u64, u64, u64, &[u64]); 3]) -> Report {
+        let answer = |((cluster_id, leader, raft_term, listed), id): ((u64, u64, u64, &[u64]), u64)| {
+            let header = Some(ResponseHeader { cluster_id, member_id: id, ..ResponseHeader::default() });
+            let status = StatusResponse { header, leader, raft_term, ..StatusResponse::default() };
+            let members = listed.iter().map(|id| member(*id, silent()).member).collect();
+            let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
+            (member(id, silent()).member, Ok(Summary { status, list }))
+        };
+        Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
+    }
+
+    // Guarantee (recovery): `synod status` and the Cluster page never call members healthy that
+    // disagree on the cluster's id or its leader, or that the leader does not list.
+    #[test]
+    fn a_split_cluster_is_never_healthy() {
+        let all = &[1, 2, 3][..];
+        let usual = (0xc, 1, 2, all);
+        for (third, verdict, said) in [
+            // Its list lags.
+            ((0xc, 1, 2, &[1, 3][..]), Verdict::Healthy, "1 member may fail."),
+            ((0xc, 3, 1, all), Verdict::Degraded, "n3 takes n3 for the leader."),
+            ((0xc, 3, 3, &[3]), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+            ((0xc, 3, 1, &[3]), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+            ((0xc, 3, 2, all), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+            ((0xd, 1, 2, all), Verdict::Unhealthy, "n1, n2 in cluster c. n1 leads n3 in cluster d."),
+        ] {
+            let report = of_views([usual, usual, third]);
+            assert_eq!(report.verdict(), verdict, "{}", report.sentence());
+            assert!(report.sentence().contains(said), "{}", report.sentence());
+        }
+        let split = of_views([usual, usual, (0xc, 3, 3, &[3])]);
+        assert_eq!(split.heading_and_text().0, "Unhealthy: the cluster is split");
+        assert_eq!([0, 1, 2].map(|at| split.role(&split.members[at])), ["leader", "follower", "leader"]);
+        // The others have not noticed yet that their leader was forced.
+        let early = of_views([(0xc, 1, 3, &[1]), usual, usual]);
+        assert_eq!(early.verdict(), Verdict::Degraded);
+        assert!(early.sentence().contains("The leader n1 does not list n2, n3."), "{}", early.sentence());
     }
 
     #[test]
