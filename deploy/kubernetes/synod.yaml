@@ -10,13 +10,7 @@
 #
 #   kubectl set env statefulset/synod ETCD_INITIAL_CLUSTER_STATE=existing
 #
-# A member that has lost its disk no longer knows its votes, so the others reject it. Find its ID in its
-# log and replace it, as shown here for synod-1. Its pod then joins at the next start:
-#
-#   kubectl exec synod-0 -- synod member remove ID
-#   kubectl exec synod-0 -- synod member add synod-1 --peer-urls=http://synod-1.synod-peers.default.svc:2380
-#
-# If you use a namespace other than `default`, put its name into the URL in the last command.
+# A member that has lost its disk copies the data from the others, and has no vote until it has caught up.
 apiVersion: v1
 kind: Service
 metadata:

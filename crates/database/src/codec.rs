@@ -169,6 +169,9 @@ forms! {
     for raft::Message:
         |message, out| raft::wire::encode_message(message, out),
         |bytes| raft::wire::decode_message(std::mem::take(bytes)).ok();
+    for raft::RecoveryMessage:
+        |message, out| raft::wire::encode_recovery_message(message, out),
+        |bytes| raft::wire::decode_recovery_message(std::mem::take(bytes)).ok();
     for raft::Write:
         |write, out| raft::wire::encode_write(write, out),
         |bytes| raft::wire::decode_write(std::mem::take(bytes)).ok();

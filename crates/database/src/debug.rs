@@ -107,6 +107,7 @@ impl Debug for Message {
             Message::LeaseAnswer { lease, time: None, .. } => write!(f, "lease {lease:x} has ended"),
             Message::LeaseRefused { .. } => f.write_str("lease refused"),
             Message::Member(MemberMessage::Reads { level, .. }) => write!(f, "level {}", level.0),
+            Message::Member(MemberMessage::Recovery(message)) => write!(f, "{message:?}"),
         }
     }
 }
@@ -310,6 +311,7 @@ impl Debug for Job {
                 Some(ToReplica::Link { peer, up }) => {
                     write!(f, "{peer} is {}", if up { "up" } else { "down" })
                 }
+                Some(ToReplica::LastBoot) => f.write_str("find the last boot"),
                 None => job.fmt(f),
             },
             Job::Persist { .. } => f.write_str("persist"),
@@ -337,6 +339,7 @@ impl Debug for Done {
                 Some(ToNode::Decided { decided, .. }) => {
                     write!(f, "decided {}", operation(&decided.operation))
                 }
+                Some(ToNode::LastBoot(boot)) => write!(f, "last boot {boot}"),
                 None => done.fmt(f),
             },
         }

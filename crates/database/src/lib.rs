@@ -50,7 +50,7 @@
 //!
 //! # Before there is a leader
 //! A driver brings a replica up to its log with [`Replica::replay`], keeps links to the members
-//! that [`peers`] names, and admits only those that pass the checks of [`lives`].
+//! that [`peers`] names, and admits only those that the [`guard`] lets pass.
 
 pub mod auth;
 pub mod backup;
@@ -60,6 +60,7 @@ mod debug;
 pub mod decided;
 mod flaws;
 mod group;
+pub mod guard;
 pub mod lessor;
 pub mod level;
 pub mod limits;

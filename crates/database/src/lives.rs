@@ -17,6 +17,9 @@
 //! - A copy of a stopped member lacks the lives that the original had since. Its own next lives
 //!   have their numbers and other tags, so restarts do not make up for them.
 //! - A copy of a running member ends its life with fewer records than the peer has seen.
+//! - A virtual machine that is reverted with its memory has fewer records in its present life.
+//!
+//! The [`guard`](crate::guard) decides what follows.
 //!
 //! # Assumptions
 //! A peer can check only against its own sightings: a member is admitted by one that has been away
@@ -33,9 +36,9 @@ use crate::codec::{Codec, decode, record};
 /// The most lives in the list of a directory.
 pub const LIVES_MAX: usize = 256;
 
-/// The advice for a member that has lost data.
-pub const REPLACE: &str =
-    "replace the member with `synod member remove`, `synod member add`, and a start on an empty directory";
+/// The advice for a member whose directory cannot be used.
+pub const REPLACE: &str = "start the member on an empty directory, and it copies the data from the others; or replace \
+    it with `synod member remove` and `synod member add`";
 
 /// The time from one start of a member to its end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -169,12 +172,17 @@ impl Lives {
             return Err(Estrangement::Own(mismatch));
         }
         theirs.check(&ours).map_err(Estrangement::Peer)?;
-        let known = self.sightings.entry(peer).or_insert(theirs.present);
-        if known.life != theirs.present.life {
-            *known = theirs.present;
-        }
-        self.advance(peer, theirs.present);
+        self.note_sighting(peer, theirs.present);
         Ok(())
+    }
+
+    /// Records the sighting of an admitted peer, which may be in a new life.
+    pub(crate) fn note_sighting(&mut self, peer: NodeId, sighting: Sighting) {
+        let known = self.sightings.entry(peer).or_insert(sighting);
+        if known.life != sighting.life {
+            *known = sighting;
+        }
+        self.advance(peer, sighting);
     }
 
     /// Records that an admitted peer has progressed in its life.
@@ -191,8 +199,21 @@ impl Lives {
 }
 
 impl Credentials {
+    pub(crate) fn present(&self) -> Sighting {
+        self.present
+    }
+
+    /// As [`Credentials::check`], and the present life must not have gone back. Only the member
+    /// itself can check that: at the witness, news of its progress may overtake its credentials.
+    pub(crate) fn check_own(&self, witness: &Credentials) -> Result<(), Mismatch> {
+        self.check(witness)?;
+        let is_ahead =
+            |seen: &Sighting| seen.life == self.present.life && seen.records > self.present.records;
+        witness.peer.filter(is_ahead).map_or(Ok(()), |seen| Err(Mismatch::OlderCopy(seen)))
+    }
+
     /// Checks that this member has all that the `witness` has seen of it.
-    fn check(&self, witness: &Credentials) -> Result<(), Mismatch> {
+    pub(crate) fn check(&self, witness: &Credentials) -> Result<(), Mismatch> {
         if witness.peer_directory.is_some_and(|directory| directory != self.present.directory) {
             return Err(Mismatch::OtherDirectory);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Ticket, View};
-use synod_protocols::consensus::raft::Raft;
+use synod_protocols::consensus::raft::{Index, Raft, RecoveryFlaw};
 
 use crate::group::{Fx, Group, GroupBoot, GroupConfig, LogUsage};
 use crate::level::PeerLevels;
@@ -12,6 +12,10 @@ use crate::{
     Command, Done, Event, GroupId, Job, Level, MemberMessage, Message, Remembered, Reply, Timer, VoteConfig,
     Write,
 };
+
+/// A member that has lost data skips this many boot numbers. Its last boots may have proposed
+/// changes that are still on their way to the log.
+const FORGOTTEN_BOOTS_MAX: u64 = 1_000;
 
 /// The configuration of a node.
 #[derive(Clone, Debug)]
@@ -99,6 +103,39 @@ impl Node {
         self.groups.values_mut().for_each(Group::leave_writes_uncut);
     }
 
+    /// Makes this node start as a member that has lost data. It follows without a vote, refuses
+    /// changes and knows no leader until it has caught up. Call this before each start, until
+    /// [`Node::recovered_at`] has had a value.
+    pub fn recover(&mut self) {
+        self.recover_with(None);
+    }
+
+    /// The same with a known bug.
+    #[doc(hidden)]
+    pub fn recover_with(&mut self, flaw: Option<RecoveryFlaw>) {
+        self.groups.values_mut().for_each(|group| group.recover(flaw));
+    }
+
+    /// The barrier of this start's recovery, once all that it has brought is durable.
+    pub fn recovered_at(&self) -> Option<Index> {
+        let group = self.group(GroupId::default())?;
+        group.raft().recovered_at().filter(|_| self.boot_durable && !group.is_recovering())
+    }
+
+    /// Begins a boot after all that this member had before its loss, if it has caught up.
+    fn finish_recovery(&mut self, cx: &Context<'_>, group: GroupId, fx: &mut Effects<'_, Node>) {
+        let Some(last) = self.groups.get(&group.or_default_for_router()).and_then(Group::last_boot) else {
+            return;
+        };
+        self.boot = self.boot.max(last) + FORGOTTEN_BOOTS_MAX;
+        self.boot_ticket = fx.write(Write::Boot { number: self.boot });
+        (self.log.last, self.boot_durable) = (self.boot_ticket, false);
+        let boot = self.boot;
+        fx.hold(self.boot_ticket, |fx| {
+            self.with_group(group, fx, |group, fx| group.finish_recovery(cx, boot, fx));
+        });
+    }
+
     fn start(&mut self, cx: &Context<'_>, saved: Vec<Write>, fx: &mut Effects<'_, Node>) {
         let mut by_group: BTreeMap<GroupId, Vec<_>> = BTreeMap::new();
         for write in saved {
@@ -123,7 +160,7 @@ impl Node {
         match input {
             Input::Start { .. } => panic!("a node starts once: expected another input, found Start"),
             Input::Receive { from, message: Message::Member(message) } => {
-                self.receive_member_message(from, message, fx)
+                self.receive_member_message(cx, from, message, fx)
             }
             Input::Receive { from, message } => {
                 let group = message.group();
@@ -143,6 +180,7 @@ impl Node {
             Input::Done(done) => {
                 let group = done.group();
                 self.with_group(group, fx, |group, fx| group.done(cx, done, fx));
+                self.finish_recovery(cx, group, fx);
             }
             Input::Link { peer, up } => self.link(cx, peer, up, fx),
         }
@@ -190,11 +228,23 @@ impl Node {
         }
     }
 
-    fn receive_member_message(&mut self, from: NodeId, message: MemberMessage, fx: &mut Effects<'_, Node>) {
-        let MemberMessage::Reads { level, asks } = message;
-        self.peers.set(from, level);
-        if asks {
-            fx.send(from, reads(false));
+    fn receive_member_message(
+        &mut self,
+        cx: &Context<'_>,
+        from: NodeId,
+        message: MemberMessage,
+        fx: &mut Effects<'_, Node>,
+    ) {
+        match message {
+            MemberMessage::Reads { level, asks } => {
+                self.peers.set(from, level);
+                if asks {
+                    fx.send(from, reads(false));
+                }
+            }
+            MemberMessage::Recovery(message) => self.with_group(GroupId::default(), fx, |group, fx| {
+                group.receive_recovery_message(cx, from, message, fx)
+            }),
         }
     }
 

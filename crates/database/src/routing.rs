@@ -71,6 +71,8 @@ pub(crate) enum ToReplica {
         keys_only: bool,
         is_serializable: bool,
     },
+    /// Asks for [`ToNode::LastBoot`]. A whole keyspace has this, too.
+    LastBoot,
 }
 
 /// From the replica to its node.
@@ -104,6 +106,8 @@ pub(crate) enum ToNode {
         version: Index,
         observers: BTreeSet<NodeId>,
     },
+    /// The last boot of this node that has changed something.
+    LastBoot(u64),
 }
 
 /// The facts about a divided keyspace that the node needs.
@@ -137,6 +141,7 @@ variants!(ToReplica {
     1 => Receive { from, messages },
     2 => Link { peer, up },
     9 => Page { id, span, revision, limit, keys_only, is_serializable },
+    30 => LastBoot,
 });
 variants!(ToNode {
     0 => Status(status),
@@ -146,6 +151,7 @@ variants!(ToNode {
     7 => Observers { version, observers },
     20 => Awaits(index),
     21 => Denied { origin, boot, sequence },
+    30 => LastBoot(boot),
 });
 record!(Status {
     tick,

@@ -86,6 +86,8 @@ pub enum MemberMessage {
         /// Whether the receiver should answer with its own level.
         asks: bool,
     },
+    /// The recovery of a member that has lost data; see [`guard`](crate::guard).
+    Recovery(raft::RecoveryMessage),
 }
 
 impl Message {

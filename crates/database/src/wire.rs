@@ -24,16 +24,21 @@ record!(GroupId { 0 });
 record!(LeaseTime { granted, remaining });
 record!(Level { 0 });
 
-/// It begins with a group like all messages, and that is always the default one.
+/// Its kind has 32 bits. Versions that know only the first kind drop the others.
 impl Codec for MemberMessage {
     fn encode(&self, out: &mut impl BufMut) {
-        let MemberMessage::Reads { level, asks } = *self;
-        (GroupId::default(), (level, asks)).encode(out);
+        match *self {
+            MemberMessage::Reads { level, asks } => (0u32, (level, asks)).encode(out),
+            MemberMessage::Recovery(message) => (1u32, message).encode(out),
+        }
     }
 
     fn decode(bytes: &mut Bytes) -> Option<Self> {
-        let (group, (level, asks)) = Codec::decode(bytes)?;
-        (GroupId::default() == group).then_some(MemberMessage::Reads { level, asks })
+        match u32::decode(bytes)? {
+            0 => Codec::decode(bytes).map(|(level, asks)| MemberMessage::Reads { level, asks }),
+            1 => Codec::decode(bytes).map(MemberMessage::Recovery),
+            _ => None,
+        }
     }
 }
 

@@ -177,6 +177,12 @@ pub trait Backend: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Sentences for the operator: that this member recovers from a loss of data, and what to do
+    /// if the cluster cannot repair itself.
+    fn losses(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Hands leadership to `target`, and resolves once it leads.
     fn move_leader(&self, target: u64) -> impl Future<Output = Result<(), BackendError>> + Send {
         async { Err(BackendError::Unsupported("moving the leader")) }

@@ -94,6 +94,8 @@ metrics! {
     is_learner: Gauge = "etcd_server_is_learner";
     /// Whether this member answers all requests without a vote.
     is_observer: Gauge = "synod_server_is_observer";
+    /// Whether this member has lost data, and has no vote until it has caught up.
+    is_recovering: Gauge = "synod_server_is_recovering";
     /// Members that vote.
     voters: Gauge = "synod_cluster_voters";
     /// Members that answer all requests without a vote.

@@ -6,6 +6,7 @@ mod force;
 pub mod local;
 pub mod log;
 pub mod notify;
+pub mod recovery;
 mod restore;
 mod rotating_file;
 pub mod self_signed;
@@ -50,6 +51,8 @@ pub enum Stop {
     Signal,
     /// A member has failed: its name, and the reason.
     Failed(String, String),
+    /// A member has learned that it has lost data, and repairs itself at its next start.
+    LostData,
 }
 
 /// Overrides the number of threads that serve connections. tokio reads this variable too.
@@ -182,7 +185,7 @@ pub async fn until_ready(members: &[(String, Running)]) {
 pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -> Stop {
     let failures = members.iter().map(|(name, running)| {
         shutdown.add_member(name, running);
-        Box::pin(async move { (name.clone(), running.failure().await) })
+        Box::pin(async move { (name.clone(), running.failure().await, running.backend()) })
     });
     // They are polled here, and not by tasks, because the runtime may be the part that has failed.
     let failed = async {
@@ -191,27 +194,17 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
     };
     tokio::select! {
         () = shutdown.requested() => Stop::Signal,
-        ((name, reason), ..) = failed => {
+        ((name, reason, backend), ..) = failed => {
+            if backend.must_restart() {
+                tracing::warn!(name, "{reason}");
+                return Stop::LostData;
+            }
             // Logged now, because stopping may take a while.
             tracing::error!(name, reason, "a member has failed");
             shutdown.fail(&name, &reason);
             Stop::Failed(name, reason)
         }
     }
-}
-
-/// Refuses to found a cluster that runs and knows this member, whose directory is empty.
-pub fn check_founder(config: &ServeConfig) -> Result<(), Failure> {
-    let member = member(config)?;
-    let tls = peer_options(config)?;
-    let asking = synod_server::engine::check_founder(&member, &tls);
-    runtime_to_ask()?.block_on(asking).map_err(|error| {
-        Failure::usage(format!(
-            "{}: {error}. Is the disk of {} mounted?",
-            config.name,
-            config.data_dir.display()
-        ))
-    })
 }
 
 fn runtime_to_ask() -> Result<Runtime, Failure> {
@@ -228,13 +221,7 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
     let others = member.members.iter().filter(|other| other.id != member.member_id);
     let others: Vec<String> = others.flat_map(|other| other.urls.clone()).collect();
     let tls = peer_options(config)?;
-    let own = &config.initial_advertise_peer_urls;
-    let is_own = |known: &KnownMember| {
-        let urls: Option<Vec<Url>> = known.peer_urls.iter().map(|url| Url::parse(url).ok()).collect();
-        urls.is_some_and(|urls| {
-            urls.len() == own.len() && urls.iter().all(|url| own.iter().any(|own| own.may_equal(url)))
-        })
-    };
+    let is_own = |known: &KnownMember| is_at_own_urls(config, known);
     tracing::info!(name = config.name, "joining a running cluster: requesting its member list");
     let joining = synod_server::engine::join(
         &config.data_dir,
@@ -242,7 +229,11 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
         member.peer_tls.as_ref().map(|files| (files, &tls)),
         is_own,
     );
-    runtime_to_ask()?.block_on(joining).map_err(|error| {
+    let joined = runtime_to_ask()?.block_on(joining);
+    if matches!(joined, Err(JoinError::StartedBefore { .. })) && recovery::rejoin(config)? {
+        return Ok(());
+    }
+    joined.map_err(|error| {
         // A service manager tries again after this exit code: the others may be starting too.
         let is_transient = matches!(error, JoinError::Unreachable(_)) && !others.is_empty();
         let failure: fn(String) -> Failure = if is_transient { Failure::unreachable } else { Failure::usage };
@@ -252,6 +243,15 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
             config.name,
             config.data_dir.display()
         ))
+    })
+}
+
+/// Whether a member has the peer URLs that this one advertises.
+fn is_at_own_urls(config: &ServeConfig, known: &KnownMember) -> bool {
+    let own = &config.initial_advertise_peer_urls;
+    let urls: Option<Vec<Url>> = known.peer_urls.iter().map(|url| Url::parse(url).ok()).collect();
+    urls.is_some_and(|urls| {
+        urls.len() == own.len() && urls.iter().all(|url| own.iter().any(|own| own.may_equal(url)))
     })
 }
 

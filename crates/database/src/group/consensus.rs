@@ -1,10 +1,10 @@
 //! Runs the group's Raft.
 //!
-//! Raft is stepped in one place, [`Group::run_raft`]. Inputs that arise while the group handles
+//! Raft is stepped in one place, [`Group::with_raft`]. Inputs that arise while the group handles
 //! Raft's outputs are queued. A step at that moment would put its outputs before the remaining ones
 //! of the last step.
 
-use synod_machine::{Context, Input, Machine, RequestId};
+use synod_machine::{Context, Effects, Input, Machine, RequestId};
 use synod_protocols::consensus::raft::{self, Raft, Role};
 
 use super::scope::{RaftOutput, RaftScope};
@@ -34,7 +34,7 @@ impl Group {
             if self.raft_inputs.is_empty() {
                 self.resume_member_changes(cx, fx);
             }
-            let Some(mut input) = self.raft_inputs.pop_front() else { return };
+            let Some(mut input) = self.raft_inputs.pop_front() else { return self.advance_recovery(fx) };
             if let Input::Command { id, command: raft::Command::ProposeBatch(batch) } = &mut input {
                 if self.is_backlogged(fx) {
                     fx.note("proposal to a node that is backlogged", 1);
@@ -47,12 +47,21 @@ impl Group {
                     continue;
                 }
             }
-            let Group { group, raft, raft_outputs, .. } = self;
-            let mut scope =
-                RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log, write_bytes: 0 };
-            fx.effects.scope(&mut scope, |fx| raft.step(cx, input, fx));
-            self.check_leader();
+            self.with_raft(fx, |raft, fx| raft.step(cx, input, fx));
         }
+    }
+
+    /// Makes one step of Raft, whose outputs are queued. Earlier outputs must have been handled.
+    pub(super) fn with_raft(
+        &mut self,
+        fx: &mut Fx<'_, '_>,
+        step: impl FnOnce(&mut Raft, &mut Effects<'_, Raft>),
+    ) {
+        let Group { group, raft, raft_outputs, .. } = self;
+        let mut scope = RaftScope { group: *group, outputs: raft_outputs, log: &mut *fx.log, write_bytes: 0 };
+        fx.effects.scope(&mut scope, |fx| step(raft, fx));
+        self.check_leader();
+        self.send_recovery_message(fx);
     }
 
     /// Queues a command for Raft.
@@ -72,6 +81,7 @@ impl Group {
             }
             raft::Event::Role { role, term, leader } => {
                 assert!(term >= self.term, "expected at least {}, found {term}", self.term);
+                let leader = leader.filter(|leader| *leader == self.me || !self.is_recovering());
                 let led = self.role == Role::Leader;
                 let changed = (leader, term) != (self.leader, self.term);
                 (self.role, self.term, self.leader) = (role, term, leader);

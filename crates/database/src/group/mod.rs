@@ -8,6 +8,7 @@
 //! - [`votes`]: observers get the votes of silent members;
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
 //! - [`routing`], [`validation`], [`removals`] and [`truncation`]: the work for a divided keyspace;
+//! - [`recovery`]: a member that has lost data serves nobody until it has caught up;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
 //!
 //! The number of pending requests is limited ([`GroupConfig`]); further ones are refused at once.
@@ -21,6 +22,7 @@ mod leases;
 mod members;
 mod proposals;
 mod reads;
+mod recovery;
 mod removals;
 mod routing;
 mod scope;
@@ -46,6 +48,7 @@ use crate::{Command, Consistency, Done, Flaws, GroupId, GroupTimer, Job, Level, 
 
 use self::flow_control::Backlog;
 use self::members::Inquiry;
+use self::recovery::Recovery;
 use self::scope::RaftOutput;
 use self::validation::Reservations;
 use self::votes::Votes;
@@ -116,6 +119,9 @@ pub struct Group {
     /// The number of this boot.
     boot: u64,
     started: Mono,
+    recovery: Recovery,
+    /// See [`Group::has_lost_data`].
+    has_lost_data: bool,
     role: Role,
     term: Term,
     leader: Option<NodeId>,
@@ -202,6 +208,8 @@ impl Group {
             raft,
             boot: 0,
             started: Mono::ZERO,
+            recovery: Recovery::None,
+            has_lost_data: false,
             role: Role::Follower,
             term: Term::default(),
             leader: None,
@@ -265,6 +273,7 @@ impl Group {
 
     /// Starts the group, with the writes that are in the log.
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
+        let boot = if self.is_recovering() { 0 } else { boot };
         (self.boot, self.started) = (boot, cx.now);
         // This passes the boot number to the replica. It comes before any entry, because a snapshot
         // may be installed first and answer clients of this boot.
@@ -347,6 +356,7 @@ impl Group {
                 fx.note("append to a node that is backlogged", 1)
             }
             Message::Raft { message, .. } => self.raft_inputs.push_back(Input::Receive { from, message }),
+            Message::Forward { group: ROUTER, .. } if self.is_recovering() => {}
             Message::Forward { group: ROUTER, envelopes } => self.receive_routed(from, envelopes, fx),
             // Otherwise the message is dropped. Its sender sends it again when it knows the leader.
             Message::Forward { envelopes, .. } if self.role == Role::Leader => {

@@ -29,6 +29,9 @@ impl Group {
         assert!(id.0 >= self.next_sequence, "command ids must grow: {} after {}", id.0, self.next_sequence);
         self.first_sequence.get_or_insert(id.0);
         self.next_sequence = id.0 + 1;
+        if self.is_recovering() {
+            return fx.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
         if self.proposals.len() >= self.config.proposals_max
             || self.proposals.bytes() >= self.config.pending_bytes_max()
             || (self.is_log_full() && change.operation().is_some())

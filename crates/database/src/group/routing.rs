@@ -5,6 +5,7 @@ use bytes::Bytes;
 use synod_machine::{Context, NodeId, RequestId};
 use synod_storage::mvcc::{KeyRange, Operation};
 
+use super::recovery::Recovery;
 use super::{Fx, Group, RaftRequest};
 use crate::auth::{AuthChange, AuthError, Caller};
 use crate::decided::Decided;
@@ -29,6 +30,8 @@ impl Group {
                     None => self.tick(cx, fx),
                 }
             }
+            ToNode::LastBoot(boot) => self.recovery = Recovery::Answered(boot),
+            ToNode::Send { .. } if self.is_recovering() => {}
             ToNode::Send { to, messages } => fx.send(to, carrier(messages)),
             ToNode::Propose(change) if self.established.is_some() => {
                 let change = AuthChange::Shards(change);

@@ -177,7 +177,8 @@ impl<K: Kv> Replica<K> {
         let fits = self.point == point || (is_shared && self.point.index > point.index);
         assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", self.point);
         let boot = self.sessions.boot(self.config.me);
-        if boot > self.boot {
+        // A recovering member has no boot number.
+        if boot > self.boot && self.boot > 0 {
             exit_with(format!(
                 "expected a snapshot with changes of this member's start number {} or earlier ones, found one of \
                  start {boot}. Its data directory is an older copy: {REPLACE}",

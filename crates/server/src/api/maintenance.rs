@@ -32,6 +32,7 @@ impl<B: Backend> MaintenanceService<B> {
         if position.leader.is_none() {
             problems.push(errors::NO_LEADER.text.to_owned());
         }
+        problems.extend(self.0.backend.losses());
         problems.extend(self.0.backend.alarms().iter().map(describe));
         let stalled = self.0.metrics.health.complaints();
         problems.extend(stalled.iter().map(|complaint| format!("stalled: {complaint}")));

@@ -1,21 +1,21 @@
-//! Admits peers by their lives, and ends this member when its peers know that it has lost data.
+//! Admits peers by the verdicts of the [guard](synod_database::guard).
 //!
-//! A greeting has the sender's [`Credentials`] and its [`Roster`]. Afterwards a member sends its
-//! peers the length of its log four times a second, if it has grown, and records theirs: this shows
-//! a copy that was taken while a member ran.
+//! After the greetings a member sends its peers its progress and its standing four times a second,
+//! if they have changed, and records theirs: this shows a copy that was taken while a member ran,
+//! and the end of a recovery.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::codec::Codec;
-use synod_database::lives::{Credentials, Estrangement, Mismatch, REPLACE, Sighting};
-use synod_database::peers::Roster;
+use synod_database::guard::{Condition, Greeting, Standing, Verdict};
+use synod_database::lives::{Mismatch, Sighting};
 use synod_machine::NodeId;
 use synod_transport::Greeter;
 
 use super::config::MemberConfig;
+use super::recovery;
 use super::requests::MemberBackend;
 use super::shared::Shared;
 
@@ -28,13 +28,11 @@ const NOTE_PROGRESS_EVERY: Duration = Duration::from_millis(250);
 pub struct Admission {
     config: Arc<MemberConfig>,
     shared: Arc<Shared>,
-    /// The peers that refuse this member.
-    refusing: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Admission {
     pub fn new(config: Arc<MemberConfig>, shared: Arc<Shared>) -> Admission {
-        Admission { config, shared, refusing: Mutex::default() }
+        Admission { config, shared }
     }
 
     /// Handles a frame if it reports a peer's progress. Returns whether it does.
@@ -42,93 +40,119 @@ impl Admission {
         if frame.first() != Some(&PROGRESS_FRAME) {
             return false;
         }
-        if let Some(sighting) = Sighting::decode(&mut frame.slice(1..)) {
-            self.shared.lives.record().lives.advance(NodeId(peer), sighting);
+        let (peer, mut bytes) = (NodeId(peer), frame.slice(1..));
+        if let Some(sighting) = Sighting::decode(&mut bytes) {
+            // Versions that cannot recover send none.
+            let standing = Standing::decode(&mut bytes);
+            self.shared.lives.record().guard.advance(peer, sighting, standing.as_ref());
+            self.shared.recovery.hear(peer, standing);
         }
         true
     }
 
-    /// Handles a peer's report that this member has lost data, and returns the message for it.
-    ///
-    /// One report is enough at a start: the member must not vote with those that have seen less.
-    /// But the peer may be left over from a cluster that was given up for a snapshot or for copies.
-    /// So a restored member, and one that has had a leader, ends only when no majority is left for
-    /// it.
-    pub fn refused_by(&self, peer: u64, mismatch: Mismatch) -> String {
-        let state = self.shared.members.state();
-        let name = state.describe(&self.config, peer);
-        let sentence = match mismatch {
-            Mismatch::OlderCopy(seen) => format!(
-                "member {name} has seen this member go on (start number {}, {} records in its log) beyond what its data \
-                 directory has: that is an older copy, without the votes and entries since, and must not take the \
-                 original's place. Start it with the original. If that is lost, {REPLACE}; the others go on without it. If \
-                 most members were put back on purpose, stop {name} for good",
-                seen.life.number, seen.records
-            ),
-            _ => format!(
-                "member {name} knows this member with another data directory: this one lacks its votes and entries, and must \
-                 not take its place. Start it with its own directory (is its disk mounted?). If that is lost, {REPLACE}; the \
-                 others go on without it"
-            ),
+    /// Handles the report of a peer without greetings that it knows another directory.
+    pub fn disowned_by(&self, peer: u64) {
+        let situation = self.shared.situation();
+        let verdict = {
+            let guard = &mut self.shared.lives.record().guard;
+            let pair = (NodeId(self.config.member_id), NodeId(peer));
+            // Such a peer knows no incarnations, and admits the member when it has been upgraded.
+            let standing = guard.standing(&situation);
+            let is_news = standing.condition == Condition::Sound && standing.incarnation.0 == 0;
+            is_news.then(|| guard.accused(pair, Mismatch::OtherDirectory, &situation))
         };
-        let mut refusing = self.refusing.lock().unwrap_or_else(PoisonError::into_inner);
-        refusing.insert(NodeId(peer));
-        let voters = &state.configuration.voters;
-        let has_majority = voters.difference(&refusing).count() > voters.len() / 2;
-        let is_restored = mismatch == Mismatch::OtherDirectory && self.shared.lives.record().is_restored;
-        if !(has_majority && (is_restored || self.shared.freshness.was_confirmed())) {
-            self.shared.fail(sentence.clone());
+        if let Some(verdict) = verdict {
+            let _ = self.follow(NodeId(peer), verdict);
         }
-        sentence
+    }
+
+    /// Does what a verdict demands. The error is the reason for refusing the peer.
+    fn follow(&self, peer: NodeId, verdict: Verdict) -> Result<(), String> {
+        let name = || self.shared.members.state().describe(&self.config, peer.0);
+        match verdict {
+            Verdict::Admit => {
+                save_life_of(&self.shared, peer);
+                Ok(())
+            }
+            Verdict::Recover(loss) | Verdict::SetAside(loss) => {
+                let reason = describe_loss(&name(), loss);
+                let sets_aside = matches!(verdict, Verdict::SetAside(_));
+                recovery::begin(&self.shared, &self.config.data_dir, &reason, sets_aside);
+                Err(reason)
+            }
+            Verdict::PeerHasLost(loss) => {
+                let found = match loss {
+                    Mismatch::OtherDirectory => "another data directory",
+                    _ => "an older copy of its directory",
+                };
+                Err(format!(
+                    "{} runs on {found}, and lacks votes and entries that it once had. It is admitted when it has started \
+                     again without a vote",
+                    name()
+                ))
+            }
+            Verdict::Foreign => Err(format!(
+                "{} knows this member with another data directory, so one of the two is left over from an earlier \
+                 cluster with the same id: stop that one, and delete its data directory",
+                name()
+            )),
+            _ => Err(format!(
+                "{} or this member has lost data, and cannot follow before it has restarted and the others have a leader",
+                name()
+            )),
+        }
+    }
+}
+
+fn describe_loss(peer: &str, loss: Mismatch) -> String {
+    match loss {
+        Mismatch::OlderCopy(seen) => format!(
+            "member {peer} has seen this member go on (start number {}, {} records in its log) beyond what its data \
+             directory has: that is an older copy, without the votes and entries since",
+            seen.life.number, seen.records
+        ),
+        _ => format!(
+            "member {peer} knows this member with another data directory (is its disk mounted?): this one lacks its votes \
+             and entries"
+        ),
+    }
+}
+
+fn save_life_of(shared: &Shared, peer: NodeId) {
+    if let Err(error) = shared.lives.save_life_of(peer) {
+        tracing::warn!(%error, "cannot save the lives of the members: after a crash an older copy of one may be admitted");
     }
 }
 
 impl Greeter for Admission {
     fn greet(&self, peer: u64) -> Bytes {
-        let (peer, records) = (NodeId(peer), self.shared.raft_status().durable_records);
+        let (peer, situation) = (NodeId(peer), self.shared.situation());
         let (published, roster) =
             self.shared.members.with_peers(|peers| (peers.directory(peer), peers.roster()));
-        let credentials = self.shared.lives.record().lives.credentials(peer, published, records);
-        (credentials, roster).to_bytes()
+        self.shared.lives.record().guard.greet(peer, published, roster, &situation).to_bytes()
     }
 
     fn judge(&self, id: u64, mut greeting: Bytes) -> Result<(), String> {
-        let (peer, Shared { members, lives, .. }) = (NodeId(id), &*self.shared);
-        // Later versions may append more.
-        let (credentials, roster): (Credentials, Roster) =
-            Codec::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
-        let (is_member, published) =
-            members.with_peers(|peers| (peers.members().contains_key(&peer), peers.directory(peer)));
-        if !is_member {
-            // The transport refuses it as unknown, unless its roster makes it a member meanwhile.
-            let retry = "its roster makes it a member, so it must connect again";
-            return if members.learn(roster) { Err(retry.to_owned()) } else { Ok(()) };
+        let (peer, Shared { members, lives, recovery, .. }) = (NodeId(id), &*self.shared);
+        let greeting = Greeting::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
+        let is_member = members.with_peers(|peers| peers.members().contains_key(&peer));
+        if !is_member && !members.learn(greeting.roster.clone()) {
+            // The transport refuses it as unknown.
+            return Ok(());
         }
-        let verdict = lives.record().lives.meet(peer, published, &credentials);
-        let saved = match verdict {
-            Err(Estrangement::Own(_)) => lives.save(),
-            _ => lives.save_life_of(peer),
-        };
-        if let Err(error) = saved {
-            tracing::warn!(%error, "cannot save the lives of the members: after a crash an older copy of one may be admitted");
+        let (published, situation) =
+            (members.with_peers(|peers| peers.directory(peer)), self.shared.situation());
+        let pair = (NodeId(self.config.member_id), peer);
+        let verdict = lives.record().guard.meet(pair, published, &greeting, &situation);
+        if verdict != Verdict::Foreign {
+            recovery.hear(peer, greeting.standing);
         }
-        match verdict {
-            Ok(()) => {
-                self.refusing.lock().unwrap_or_else(PoisonError::into_inner).remove(&peer);
-                members.learn(roster);
-                Ok(())
-            }
-            Err(Estrangement::Own(mismatch)) => Err(self.refused_by(id, mismatch)),
-            Err(Estrangement::Peer(mismatch)) => {
-                let name = members.state().describe(&self.config, id);
-                let found = match mismatch {
-                    Mismatch::OtherDirectory => "another data directory",
-                    _ => "an older copy of its directory",
-                };
-                Err(format!(
-                    "{name} runs on {found}, and lacks votes and entries that it once had: {REPLACE}"
-                ))
-            }
+        self.follow(peer, verdict)?;
+        members.learn(greeting.roster);
+        if is_member {
+            Ok(())
+        } else {
+            Err("its roster makes it a member, so it must connect again".to_owned())
         }
     }
 }
@@ -137,21 +161,27 @@ impl Greeter for Admission {
 /// member stops.
 pub async fn note_progress(backend: MemberBackend) {
     let shared = &backend.shared;
-    let (mut sent, mut noted, mut has_failed) = (0, None, false);
+    let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
     loop {
         tokio::time::sleep(NOTE_PROGRESS_EVERY).await;
-        let status = shared.raft_status();
-        let (present, sightings) = {
+        let (status, situation) = (shared.raft_status(), shared.situation());
+        let (present, standing, sightings) = {
             let mut record = shared.lives.record();
             record.committed = record.committed.max(status.last_committed);
-            (record.lives.present(status.durable_records), record.lives.sightings().clone())
+            let guard = &record.guard;
+            (
+                guard.lives.present(situation.records),
+                guard.standing(&situation),
+                guard.lives.sightings().clone(),
+            )
         };
-        if std::mem::replace(&mut sent, present.records) != present.records
+        let frame = (PROGRESS_FRAME, (present, standing)).to_bytes();
+        if std::mem::replace(&mut sent, frame.clone()) != frame
             && let Some(transport) = backend.transport.upgrade()
         {
-            let frame = (PROGRESS_FRAME, present).to_bytes();
-            for peer in sightings.keys().filter(|peer| transport.is_greeted(peer.0)) {
+            let peers = shared.members.with_peers(|peers| peers.members());
+            for peer in peers.keys().filter(|peer| transport.is_greeted(peer.0)) {
                 // The next greeting makes up for a frame that is lost.
                 let _ = transport.send(peer.0, frame.clone());
             }
@@ -164,11 +194,16 @@ pub async fn note_progress(backend: MemberBackend) {
                 tracing::warn!(%error, "cannot note the commit index: after a crash clients may have to wait for a leader");
             }
         }
+        let peers: Vec<NodeId> = sightings.keys().copied().collect();
         let progress = Some((status.last_committed, sightings));
         if saving.is_none() && noted != progress {
             noted = progress;
             let shared = Arc::clone(shared);
-            saving = Some(tokio::task::spawn_blocking(move || shared.lives.save_recent()));
+            saving = Some(tokio::task::spawn_blocking(move || {
+                // A peer that has recovered is in a life that no greeting has recorded.
+                peers.into_iter().for_each(|peer| save_life_of(&shared, peer));
+                shared.lives.save_recent()
+            }));
         }
     }
 }

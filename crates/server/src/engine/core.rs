@@ -1,6 +1,7 @@
 //! Runs the node's state machine: feeds it inputs and carries out its effects.
 
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
@@ -20,7 +21,8 @@ use super::inputs::{ClientCommand, CoreInput, DiskWork};
 use super::inspect::{LogView, Mark, OwnCommits};
 use super::outbox::{Network, Outbox};
 use super::recorder::Words;
-use super::shared::Shared;
+use super::recovery;
+use super::shared::{Shared, panic_text};
 use crate::proto::inspect::{Item, Step, record};
 
 /// Commands in one step.
@@ -158,7 +160,13 @@ impl Core {
         }
         let credit = TransportCredit(&self.network.transport);
         let context = Context { me: self.me, now: self.stepped, wall: wall(), credit: &credit };
-        self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
+        let step = || self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(step)) {
+            if self.group().is_some_and(Group::has_lost_data) {
+                recovery::begin_in_place(&self.shared, &panic_text(&*panic));
+            }
+            resume_unwind(panic);
+        }
     }
 
     #[cold]
@@ -304,6 +312,7 @@ impl Core {
                 );
                 (raft.committed, raft.applied) = (index.0, group.applied().0);
                 (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
+                (raft.last, raft.recovered_at) = (group.raft().log().last(), self.node.recovered_at());
                 (raft.kept_entries, raft.kept_bytes) =
                     (group.kept_entries(), group.raft().log().bytes() as u64);
             });

@@ -18,6 +18,7 @@ use synod_storage::wal::{Log, LogOptions};
 use super::config::{MemberConfig, StartError};
 use super::lives::LivesRecord;
 use super::membership::Membership;
+use super::set_aside::set_diverged_aside;
 use super::shared::panic_text;
 use super::timed_kv::{Engine, TimedKv};
 use super::{identity, placeholder};
@@ -44,6 +45,7 @@ pub struct DataDir {
 /// Opens the member's directory, or creates it. Fails if the log or the store has lost data.
 pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartError> {
     let directory = config.data_dir.join("member");
+    set_diverged_aside(&config.data_dir)?;
     match Membership::read(&config.data_dir) {
         Ok(Some(known)) if known.is_removed() => {
             return Err(StartError::Removed { path: config.data_dir.clone() });
@@ -67,7 +69,7 @@ pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartEr
         return Err(StartError::LogLost { path: log_path });
     }
     check_log_reaches(&saved, replica.point().index)?;
-    let may_be_behind = replay(&mut replica, &saved, &lives)?;
+    let may_be_behind = replay(&mut replica, &saved, records_of(&log), &lives)?;
     if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {
         placeholder::create(&directory)?;
     }
@@ -75,9 +77,19 @@ pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartEr
     Ok(DataDir { id, membership, lives, may_be_behind, log, saved, replica, boot, views, commit_progress })
 }
 
+/// The number of records that a log has been given.
+pub fn records_of(log: &Log) -> u64 {
+    log.next_number().0.saturating_sub(1)
+}
+
 /// Applies the entries that are known to be committed. Returns whether more may have been applied
 /// before.
-fn replay(replica: &mut Replica<Engine>, saved: &[Write], lives: &LivesRecord) -> Result<bool, StartError> {
+fn replay(
+    replica: &mut Replica<Engine>,
+    saved: &[Write],
+    records: u64,
+    lives: &LivesRecord,
+) -> Result<bool, StartError> {
     let replayed = catch_unwind(AssertUnwindSafe(|| replica.replay(saved, lives.committed)));
     let replayed = replayed.map_err(|panic| StoreError::Engine(panic_text(&*panic)))?;
     if replayed.entries > 0 {
@@ -86,7 +98,7 @@ fn replay(replica: &mut Replica<Engine>, saved: &[Write], lives: &LivesRecord) -
             "applied committed entries of the log that the store lacked"
         );
     }
-    let has_all = lives.stopped_in_order && replica.point().index >= lives.committed.index;
+    let has_all = lives.stopped_at == Some(records) && replica.point().index >= lives.committed.index;
     Ok(replayed.may_be_behind && !has_all)
 }
 

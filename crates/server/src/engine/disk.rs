@@ -10,6 +10,7 @@ use synod_storage::wal::format::frame_bytes;
 use synod_storage::wal::{Log, LogError, RecordNumber};
 
 use super::combiner::QueueWorker;
+use super::data_dir::records_of;
 use super::inputs::{CoreInput, DiskWork};
 use super::shared::Shared;
 use crate::metrics::signed;
@@ -107,7 +108,8 @@ impl QueueWorker for Disk {
     }
 
     fn close(self: Box<Self>) -> Result<(), String> {
-        let Disk { log, failure, .. } = *self;
+        let Disk { log, failure, shared, .. } = *self;
+        shared.update_raft_status(|raft| raft.records_at_close = records_of(&log));
         failure.map_or_else(|| log.close(), Err).map_err(|error| error.to_string())
     }
 }

@@ -22,7 +22,7 @@ use synod_machine::NodeId;
 use super::config::{MemberConfig, StartError, directory_error};
 use super::data_dir::{self, DataDir};
 use super::membership::{self, Membership};
-use super::{checked_file, peer_url};
+use super::{checked_file, condition, peer_url};
 use crate::metrics::Metrics;
 
 const MARK: &str = "forced";
@@ -65,7 +65,10 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
     log.append(&writes.iter().map(wire::record_of).collect::<Vec<_>>())?;
     log.sync()?;
     lives.committed = last;
+    // The operator overrules every peer that knows of a loss.
+    lives.guard.reinstate(last.index);
     lives.write(&directory)?;
+    condition::write(&directory, lives.guard.condition)?;
     // After a power cut the directory may know of a later list than the log has.
     if let Some(mut known) = Membership::read(&config.data_dir)?.filter(|known| known.index >= last.index.0) {
         known.index = last.index.0;

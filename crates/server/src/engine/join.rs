@@ -3,8 +3,10 @@
 //! `member add` gives the cluster a member that has an id and addresses, but no process yet. The
 //! new process knows only these addresses. So it queries the other members, finds itself by its
 //! peer URLs, and saves the answer in its data directory. From then on it starts like any member
-//! that has been there before.
+//! that has been there before. A member that has lost its directory gets the list in the same way,
+//! and then [recovers](super::recovery).
 
+use std::cmp::Reverse;
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,8 +19,8 @@ use tokio::time::Instant;
 use super::config::{MemberConfig, StartError};
 use super::force::Survivors;
 use super::membership::{self, KnownMember, Membership};
-use super::peer_url;
 use super::requests::MemberBackend;
+use super::{peer_url, recovery, set_aside};
 
 /// How long the other members are queried while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -108,45 +110,94 @@ pub async fn join(
 /// # Errors
 /// [`JoinError::StartedBefore`].
 pub async fn check_founder(config: &MemberConfig, tls: &TlsOptions) -> Result<(), JoinError> {
-    check_unknown(config, tls, |_| true).await
+    // A restore changes the cluster's id, and keeps those of the members.
+    match find_cluster(config, tls, |_, known| known.id == config.member_id).await {
+        Some(membership) => Err(started_before(&membership)),
+        None => Ok(()),
+    }
 }
 
-/// Ends a founder that turns out to be the empty disk of a member of a restored cluster, whose
+/// Prepares the empty data directory of a member that has run before, so that it repairs itself
+/// when it starts. `is_own` recognizes it in the members of a cluster. Returns `false`, and does
+/// nothing, if no other member that answers within a second has seen it start.
+///
+/// # Errors
+/// [`JoinError::StartedBefore`] if the member still runs with its own directory.
+pub async fn rejoin(
+    config: &MemberConfig,
+    tls: &TlsOptions,
+    is_own: impl Fn(&Membership, &KnownMember) -> bool,
+) -> Result<bool, JoinError> {
+    let Some(membership) = find_cluster(config, tls, is_own).await else { return Ok(false) };
+    let own = membership.members.iter().filter(|member| member.id == membership.member_id);
+    let answers = ask_all(own.flat_map(|member| &member.peer_urls), config, tls).await;
+    if answers.iter().any(|(answer, _)| answer.member_id == membership.member_id) {
+        return Err(started_before(&membership));
+    }
+    membership::found_recovering(&config.data_dir.join("member"), &membership)?;
+    Ok(true)
+}
+
+/// Restarts a founder that turns out to be the empty disk of a member of a restored cluster, whose
 /// other members were down at its start. Their cluster has another id, so they never greet it.
 pub(super) async fn watch_founder(backend: MemberBackend, tls: TlsOptions) {
     let (config, shared) = (&backend.config, &backend.shared);
-    // Members of the cluster that it was restored from may still run.
-    if shared.lives.record().is_restored {
+    // Members of the cluster from before a restore may still run.
+    if shared.lives.record().is_restored || shared.recovery.is_recovering() {
         return;
     }
+    let is_own = |answer: &Membership, known: &KnownMember| {
+        answer.cluster_id != config.cluster_id && known.id == config.member_id
+    };
     tokio::time::sleep(FOUNDING_PATIENCE).await;
     while shared.members.is_new() && !shared.freshness.was_confirmed() {
-        if let Err(error) = check_unknown(config, &tls, |answer| answer.cluster_id != config.cluster_id).await
-        {
-            return shared.fail(error.to_string());
+        if let Some(membership) = find_cluster(config, &tls, is_own).await {
+            let reason = format!(
+                "the cluster {:x} knows this member with another data directory (is its disk mounted?)",
+                membership.cluster_id
+            );
+            return recovery::end_for_restart(shared, &reason, || {
+                set_aside::prepare(&config.data_dir, &membership)
+            });
         }
         tokio::time::sleep(FOUNDING_PATIENCE).await;
     }
 }
 
-/// Checks that no other member whose answer `counts` has seen this one start. A restore changes
-/// the cluster's id, and keeps those of the members.
-async fn check_unknown(
+/// The members of a cluster that has seen this member start, with this one as the directory's owner.
+/// An answer of a member with a leader is preferred: another may be left over from before a restore.
+async fn find_cluster(
     config: &MemberConfig,
     tls: &TlsOptions,
-    counts: impl Fn(&Membership) -> bool,
-) -> Result<(), JoinError> {
-    for url in config.other_urls() {
-        let asking = ask(url, config.peer_tls.as_ref().map(|files| (files, tls)));
-        let Ok(Ok(answer)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
-        let is_own = |known: &&KnownMember| known.id == config.member_id && known.has_started;
-        if counts(&answer)
-            && let Some(KnownMember { id, name, .. }) = answer.members.iter().find(is_own)
-        {
-            return Err(JoinError::StartedBefore { id: *id, name: name.clone() });
-        }
-    }
-    Ok(())
+    is_own: impl Fn(&Membership, &KnownMember) -> bool,
+) -> Option<Membership> {
+    let mut answers = ask_all(config.other_urls(), config, tls).await;
+    answers.sort_by_key(|(answer, has_leader)| Reverse((*has_leader, answer.index)));
+    answers.into_iter().find_map(|(answer, _)| {
+        let own = answer.members.iter().find(|known| known.has_started && is_own(&answer, known))?;
+        Some(Membership { member_id: own.id, ..answer.clone() })
+    })
+}
+
+/// The answers that come within a second, each with whether its member knows a leader.
+async fn ask_all(
+    urls: impl Iterator<Item = &String>,
+    config: &MemberConfig,
+    tls: &TlsOptions,
+) -> Vec<(Membership, bool)> {
+    let ask = async |url: String| {
+        let asking = ask_text(&url, config.peer_tls.as_ref().map(|files| (files, tls)));
+        let text = tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()?;
+        Some((Membership::parse(&text)?, Membership::has_leader(&text)))
+    };
+    let urls: Vec<String> = urls.cloned().collect();
+    join_all(urls.into_iter().map(ask)).await.into_iter().flatten().collect()
+}
+
+fn started_before(membership: &Membership) -> JoinError {
+    let own = membership.members.iter().find(|member| member.id == membership.member_id);
+    let name = own.map(|member| member.name.clone()).unwrap_or_default();
+    JoinError::StartedBefore { id: membership.member_id, name }
 }
 
 /// The peer URL of another member of this cluster that knows a leader. While there is one, forcing

@@ -26,8 +26,9 @@ impl MemberBackend {
     /// The other members that can lead.
     fn other_voters(&self) -> impl Iterator<Item = u64> + use<> {
         let me = self.config.member_id;
-        let voters = self.shared.members.state().voters(&self.config);
-        voters.into_iter().map(|id| id.0).filter(move |id| *id != me)
+        let mut voters = self.shared.members.state().voters(&self.config);
+        voters.retain(|id| id.0 != me && !self.shared.recovery.has_lost_data(*id));
+        voters.into_iter().map(|id| id.0)
     }
 
     /// The reachable voter with the most room in its queue; `None` unless this member leads.

@@ -16,12 +16,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use synod_database::codec::Codec;
+use synod_database::guard::{Condition, Guard};
 use synod_database::lives::{Life, Lives, REPLACE, Sighting};
 use synod_database::raft::EntryId;
 use synod_machine::NodeId;
 
-use super::checked_file;
 use super::config::{StartError, directory_error};
+use super::{checked_file, condition};
 
 const FILE: &str = "lives";
 const RECENT_FILE: &str = "lives.recent";
@@ -31,11 +32,12 @@ const VERSION: u8 = 1;
 /// The content of the files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LivesRecord {
-    pub lives: Lives,
+    pub guard: Guard,
     /// An entry that is known to be committed.
     pub committed: EntryId,
-    /// The last life ended in order, and has shown nothing beyond `committed`.
-    pub stopped_in_order: bool,
+    /// The records in the log when the last life ended in order, having shown nothing beyond
+    /// `committed`. If the log has more, a program that does not know this file has run since.
+    pub stopped_at: Option<u64>,
     /// The directory was made from a snapshot.
     pub is_restored: bool,
     /// An older program has used the directory, and its operator may want to go back to that.
@@ -54,6 +56,7 @@ pub struct LivesFile {
 struct Written {
     /// The lives of peers that are durable.
     peers: BTreeMap<NodeId, Life>,
+    condition: Option<Condition>,
     recent: Vec<u8>,
     /// The member has ended, and its directory may belong to the next one.
     is_closed: bool,
@@ -62,18 +65,25 @@ struct Written {
 impl LivesRecord {
     /// The record of a directory that no member has run in.
     pub fn new(directory_id: u64) -> LivesRecord {
-        LivesRecord { lives: Lives::new(directory_id), ..LivesRecord::default() }
+        LivesRecord { guard: Guard::new(Lives::new(directory_id)), ..LivesRecord::default() }
     }
 
     /// Reads the record of the directory with this id. A directory without one was written by an
     /// older program.
     pub fn read(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
+        let mut record = LivesRecord::read_lives(directory, directory_id)?;
+        record.guard.condition = condition::read(directory)?;
+        Ok(record)
+    }
+
+    fn read_lives(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
         let path = directory.join(FILE);
         let Some(text) = checked_file::read(&path).map_err(directory_error(&path))? else {
             return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
         };
         let record = unpack(&text).and_then(LivesRecord::decode);
-        let Some(mut record) = record.filter(|record| record.lives.present(0).directory == directory_id)
+        let Some(mut record) =
+            record.filter(|record| record.guard.lives.present(0).directory == directory_id)
         else {
             let text =
                 format!("it is damaged, or of another directory or version; check the disk, and {REPLACE}");
@@ -85,36 +95,43 @@ impl LivesRecord {
         Ok(record)
     }
 
-    /// Replaces the file, durably.
+    /// Replaces the file, durably. The condition has a file of its own.
     pub fn write(&self, directory: &Path) -> Result<(), StartError> {
         let mut bytes = vec![VERSION];
-        bytes.extend([self.stopped_in_order, self.is_restored, self.is_upgraded].map(u8::from));
+        bytes.extend([self.stopped_at.is_some(), self.is_restored, self.is_upgraded].map(u8::from));
         self.committed.encode(&mut bytes);
-        self.lives.encode(&mut bytes);
+        self.guard.lives.encode(&mut bytes);
+        // Versions that cannot recover ignore the rest, and drop it.
+        self.guard.incarnations.encode(&mut bytes);
+        self.stopped_at.encode(&mut bytes);
         checked_file::write(directory, FILE, &STANDARD.encode(bytes))
     }
 
     fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
         let mut flag = || bool::decode(&mut bytes);
-        let (stopped_in_order, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
+        let (_, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
         let (committed, lives) = Codec::decode(&mut bytes)?;
-        Some(LivesRecord { lives, committed, stopped_in_order, is_restored, is_upgraded })
+        let (mut guard, mut stopped_at) = (Guard::new(lives), None);
+        if !bytes.is_empty() {
+            (guard.incarnations, stopped_at) = Codec::decode(&mut bytes)?;
+        }
+        Some(LivesRecord { guard, committed, stopped_at, is_restored, is_upgraded })
     }
 
     fn encode_recent(&self) -> Vec<u8> {
         let mut bytes = vec![VERSION];
-        self.lives.life().tag.encode(&mut bytes);
+        self.guard.lives.life().tag.encode(&mut bytes);
         self.committed.encode(&mut bytes);
-        self.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
+        self.guard.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
         bytes
     }
 
     /// Takes over the recent numbers, if they belong to the same life.
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
-        u64::decode(&mut bytes).filter(|tag| *tag == self.lives.life().tag)?;
+        u64::decode(&mut bytes).filter(|tag| *tag == self.guard.lives.life().tag)?;
         self.committed = self.committed.max(EntryId::decode(&mut bytes)?);
         while let Some(peer) = NodeId::decode(&mut bytes) {
-            self.lives.advance(peer, Sighting::decode(&mut bytes)?);
+            self.guard.lives.advance(peer, Sighting::decode(&mut bytes)?);
         }
         Some(())
     }
@@ -123,9 +140,10 @@ impl LivesRecord {
 impl LivesFile {
     /// Begins a life, durably, on a log that has been given this many `records`.
     pub fn begin(directory: PathBuf, mut record: LivesRecord, records: u64) -> Result<LivesFile, StartError> {
-        record.lives.begin(synod_transport::random(), records);
-        record.stopped_in_order = false;
-        let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::default() };
+        record.guard.begin(synod_transport::random(), records);
+        record.stopped_at = None;
+        let written = Written { condition: Some(record.guard.condition), ..Written::default() };
+        let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::new(written) };
         file.save()?;
         Ok(file)
     }
@@ -142,17 +160,25 @@ impl LivesFile {
     /// Makes the record durable if it has a life of this peer that the file lacks.
     pub fn save_life_of(&self, peer: NodeId) -> Result<(), StartError> {
         self.save_if(|record, written| {
-            record.lives.sightings().get(&peer).map(|sighting| &sighting.life) != written.peers.get(&peer)
+            record.guard.lives.sightings().get(&peer).map(|sighting| &sighting.life)
+                != written.peers.get(&peer)
         })
     }
 
     fn save_if(&self, is_due: impl FnOnce(&LivesRecord, &Written) -> bool) -> Result<(), StartError> {
         let mut written = self.written();
-        let record = self.record().clone();
-        if !written.is_closed && is_due(&record, &written) {
-            record.write(&self.directory)?;
-            written.peers = record.lives.sightings().iter().map(|(peer, seen)| (*peer, seen.life)).collect();
+        if written.is_closed || !is_due(&self.record(), &written) {
+            return Ok(());
         }
+        let record = self.record().clone();
+        if written.condition != Some(record.guard.condition) {
+            written.condition = None;
+            condition::write(&self.directory, record.guard.condition)?;
+            written.condition = Some(record.guard.condition);
+        }
+        record.write(&self.directory)?;
+        written.peers =
+            record.guard.lives.sightings().iter().map(|(peer, seen)| (*peer, seen.life)).collect();
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use synod_database::lives::Mismatch;
+use synod_database::guard::Condition;
 use synod_database::{
     Attributes, Command, GroupBoot, GroupConfig, GroupId, Level, Node, NodeConfig, Replica, Replicas, Reply,
     Write, raft, wire,
@@ -34,7 +34,7 @@ use super::shards::{Reporter, Shards, answer_questions};
 use super::shared::{Shared, panic_text};
 use super::timed_kv::Engine;
 use super::watchdog::Watchdog;
-use super::{alarm_task, join, leader_log, member_task, votes};
+use super::{alarm_task, join, leader_log, member_task, recovery, votes};
 use crate::backend::{BackendError, Consistency};
 use crate::metrics::Metrics;
 
@@ -85,7 +85,8 @@ impl Threads {
         {
             let mut record = lives.record();
             record.committed = record.committed.max(self.shared.raft_status().last_committed);
-            record.stopped_in_order = !freshness.may_be_behind() && self.shared.failure().borrow().is_none();
+            let is_in_order = !freshness.may_be_behind() && self.shared.failure().borrow().is_none();
+            record.stopped_at = is_in_order.then(|| self.shared.raft_status().records_at_close);
         }
         if let Err(error) = lives.save() {
             tracing::warn!(%error, "cannot note the orderly stop: the next start is like one after a crash");
@@ -96,6 +97,8 @@ impl Threads {
 impl Drop for Threads {
     fn drop(&mut self) {
         self.join();
+        // This waits until a loss of data is noted.
+        self.shared.recovery.must_restart();
         self.shared.lives.close();
         // The watchdog ends last, since it reports a thread that hangs.
         if let Some((sender, watchdog)) = self.watchdog.take() {
@@ -156,13 +159,20 @@ impl Member {
         node.set_vote_config(votes);
         votes::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved);
-        let records = log.next_number().0.saturating_sub(1);
+        let records = data_dir::records_of(&log);
+        let is_recovering = opened.lives.guard.condition != Condition::Sound;
+        if is_recovering {
+            node.recover();
+        }
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
-        let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind));
+        let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
         shared.set_size_bytes(replica.quota_bytes());
         let reporter = Reporter::new(&replica, &shared, config.quota_bytes);
-        shared.update_raft_status(|raft| raft.durable_records = records);
+        shared.recovery.set_recovering(is_recovering);
+        shared.update_raft_status(|raft| {
+            (raft.durable_records, raft.committed_at_start) = (records, replica.point().index);
+        });
         shared.publish(replica.revision(), replica.compacted());
         shared.alarms.publish(replica.node(), replica.cluster());
         shared.auth.publish(replica.auth(), replica.point().index);
@@ -177,7 +187,7 @@ impl Member {
         member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
         member.start_tasks(directory_id, tls, runtime);
-        if opened.may_be_behind {
+        if opened.may_be_behind && !is_recovering {
             tracing::info!("{}", freshness::BEHIND);
         }
         Ok(member)
@@ -244,6 +254,7 @@ impl Member {
         self.spawn_task("limiting the votes", votes::limit(self.backend()), runtime);
         self.spawn_task("hashing shards", answer_questions(self.backend()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
+        self.spawn_task("following recoveries", recovery::run(self.backend()), runtime);
         self.spawn_task("confirming the state", confirm_state(self.backend()), runtime);
         self.spawn_task("following the leader", leader_log::run(self.backend()), runtime);
     }
@@ -391,7 +402,7 @@ fn start_transport(
             },
             Delivery::Up { peer } => CoreInput::Link { peer: NodeId(peer), up: true },
             Delivery::Down { peer } => CoreInput::Link { peer: NodeId(peer), up: false },
-            Delivery::Disowned { peer } => return drop(admission.refused_by(peer, Mismatch::OtherDirectory)),
+            Delivery::Disowned { peer } => return admission.disowned_by(peer),
             Delivery::Removed { peer } => {
                 let peer = shared.members.state().describe(&known, peer);
                 tracing::warn!(peer, "a peer reports that this member was removed");

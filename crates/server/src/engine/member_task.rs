@@ -79,7 +79,7 @@ pub async fn run(backend: MemberBackend) {
             transport.set_peers(members.peers(&backend.config));
         }
         if let Some(list) = &state.list {
-            backend.shared.lives.record().lives.forget(|id| list.is_former(id));
+            backend.shared.lives.record().guard.forget(|id| list.is_former(id));
         }
         let is_changed =
             configuration.replace(state.configuration.clone()).is_some_and(|old| old != state.configuration);

@@ -15,9 +15,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use synod_database::Survivor;
+use synod_database::guard::Condition;
 
-use super::checked_file;
 use super::config::{MemberConfig, StartError, directory_error};
+use super::{checked_file, condition};
 
 const FILE: &str = "membership";
 /// The version of the file format.
@@ -136,12 +137,25 @@ pub fn replace(directory: &Path, membership: &Membership) -> Result<(), StartErr
 /// Makes a data directory that knows its cluster, and has nothing else yet.
 pub fn found(data_dir: &Path, membership: &Membership) -> Result<(), StartError> {
     let directory = data_dir.join("member");
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&directory)
-        .map_err(directory_error(&directory))?;
+    create_directory(&directory)?;
     replace(&directory, membership)
+}
+
+/// Makes `directory` that of a member that has lost all its data.
+pub fn found_recovering(directory: &Path, membership: &Membership) -> Result<(), StartError> {
+    create_directory(directory)?;
+    condition::write(directory, Condition::Recovering)?;
+    replace(directory, membership)
+}
+
+/// Creates a directory that only its owner may use.
+pub fn create_directory(directory: &Path) -> Result<(), StartError> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(directory_error(directory))
+}
+
+/// Whether a member's directory has the file.
+pub fn exists_in(directory: &Path) -> bool {
+    directory.join(FILE).exists()
 }
 
 /// Saves the first members, durably, unless the directory knows its members already.

@@ -157,6 +157,10 @@ impl MemberBackend {
         if consistency == Consistency::Serializable {
             return Ok(());
         }
+        if self.shared.recovery.is_recovering() {
+            // Its clients should go to another member at once.
+            return Err(BackendError::NoLeader);
+        }
         let epoch = self.shared.freshness.epoch();
         match self.ask(read_index()).await {
             Some(ClientResponse::ReadAllowed) => {
@@ -583,6 +587,10 @@ impl Backend for MemberBackend {
 
     fn observers(&self) -> Vec<u64> {
         self.shared.members.state().observers().into_iter().map(|id| id.0).collect()
+    }
+
+    fn losses(&self) -> Vec<String> {
+        self.describe_recovery()
     }
 
     async fn move_leader(&self, target: u64) -> Result<(), BackendError> {

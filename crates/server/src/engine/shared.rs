@@ -27,6 +27,7 @@ use super::inspect::Inspection;
 use super::lives::LivesFile;
 use super::members::Members;
 use super::recorder::Recorder;
+use super::recovery::Recovery;
 use super::shards::{HeldView, Shards};
 use super::timed_kv::StoreView;
 use crate::metrics::Metrics;
@@ -60,6 +61,7 @@ pub struct Shared {
     pub members: Members,
     pub shards: Shards,
     pub lives: LivesFile,
+    pub recovery: Recovery,
     pub freshness: Freshness,
     pub watch_backlogs: Backlogs,
     pub hashes: AnsweredHashes,
@@ -110,8 +112,16 @@ pub struct RaftStatus {
     pub lacks_vote: bool,
     /// The last committed entry.
     pub last_committed: raft::EntryId,
+    /// The last entry of the log.
+    pub last: raft::EntryId,
+    /// The last entry that was applied at the start.
+    pub committed_at_start: raft::Index,
+    /// The barrier of this start's recovery, once it has ended.
+    pub recovered_at: Option<raft::Index>,
     /// The number of the log's last durable record.
     pub durable_records: u64,
+    /// The number of its last record, once it is closed.
+    pub records_at_close: u64,
     /// The entries in the log, and their size.
     pub kept_entries: u64,
     pub kept_bytes: u64,
@@ -141,6 +151,7 @@ impl Shared {
             members,
             shards,
             lives,
+            recovery: Recovery::default(),
             freshness,
             watch_backlogs: Backlogs::default(),
             hashes: AnsweredHashes::default(),

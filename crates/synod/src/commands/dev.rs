@@ -118,6 +118,8 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
         serving::stop(members).await;
         match stop {
             Stop::Signal => Ok(Exit::Fine),
+            Stop::LostData if shutdown.is_requested() => Ok(Exit::Fine),
+            Stop::LostData => Err(serving::recovery::restart()),
             Stop::Failed(name, reason) => {
                 Err(Failure::internal(format!("member {name} has failed: {reason}")))
             }

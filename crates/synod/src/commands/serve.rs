@@ -15,7 +15,7 @@ use crate::config::{self, Given, ServeConfig};
 use crate::failure::{Exit, Failure};
 use crate::pages::listen::Port;
 use crate::serving::local::LocalMembers;
-use crate::serving::{self, Stop, notify, self_signed};
+use crate::serving::{self, Stop, notify, recovery, self_signed};
 
 /// The arguments, which [`config`] parses.
 #[derive(Debug, clap::Args)]
@@ -48,6 +48,9 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let load = || given.load().map_err(failure);
     let mut loaded = load()?;
     serving::log::start(&loaded.config.log)?;
+    if recovery::set_diverged_aside(&loaded.config)? {
+        loaded = load()?;
+    }
     if is_removed(&loaded.config) {
         // Start scripts wait for these words of etcd.
         tracing::error!("the member has been permanently removed from the cluster");
@@ -64,8 +67,8 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     if loaded.config.initial_cluster_state == ClusterState::Existing {
         serving::join(&loaded.config)?;
         loaded = load()?;
-    } else if !loaded.config.data_dir.join("member").exists() {
-        serving::check_founder(&loaded.config)?;
+    } else if !loaded.config.data_dir.join("member").exists() && recovery::rejoin(&loaded.config)? {
+        loaded = load()?;
     }
     // A take-over has acted on the flag itself.
     if !is_taken_over {
@@ -158,6 +161,8 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
                 serving::stop(members).await;
                 Ok(Exit::Fine)
             }
+            Stop::LostData if shutdown.is_requested() => Ok(Exit::Fine),
+            Stop::LostData => Err(recovery::restart()),
             Stop::Failed(..) if is_removed(&config) => Ok(end_removed(&config)),
             Stop::Failed(name, reason) => {
                 Err(Failure::internal(format!("member {name} has failed and stops: {reason}")))

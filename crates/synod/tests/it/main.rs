@@ -3,6 +3,7 @@
 mod check;
 mod etcdctl;
 mod log;
+mod lost_data;
 mod machine;
 mod pages;
 mod process;

@@ -40,7 +40,7 @@ use synod_storage::mvcc::{RangeRequest, StoreError};
 use super::{Replica, expect_engine};
 use crate::auth::AuthError;
 use crate::codec::{Codec, decode_stored};
-use crate::routing::{Status, ToReplica};
+use crate::routing::{Status, ToNode, ToReplica};
 use crate::shard_map::{META_SHARDS, ShardChange, ShardMap};
 use crate::{MembershipChange, Node, Reply};
 
@@ -159,6 +159,7 @@ impl<K: Kv> Replica<K> {
             ToReplica::Copy { id, span, cursor, compacted, until } => {
                 self.fetch_backup_page(id, (span, cursor), (compacted, until))
             }
+            ToReplica::LastBoot => return out.done(ToNode::LastBoot(self.remembered().boot).into_done()),
             ToReplica::Link { peer, up } => self.link(peer, up, out),
             ToReplica::Page { id, span, revision, limit, keys_only, is_serializable } => {
                 let request = RangeRequest { revision, limit, keys_only, ..RangeRequest::default() };

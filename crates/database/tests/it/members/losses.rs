@@ -55,6 +55,55 @@ fn a_member_ends_before_it_takes_the_changes_of_another_life_for_its_own() {
     stops_with(world, "found one of another start with the number 1");
 }
 
+// Guarantee (recovery): A member that has lost data catches up, and then its changes take effect and
+// its vote counts.
+#[test]
+fn a_recovering_member_catches_up_and_continues_after_its_forgotten_boots() {
+    // Few puts are replayed from the log, and many come in a snapshot.
+    for puts in [1, 30] {
+        let mut world = World::new(3, Flaws::default());
+        let (leader, [wiped, other]) = world.roles();
+        for _ in 0..3 {
+            world.crash(wiped);
+            world.start(wiped);
+        }
+        (0..puts).for_each(|number| world.put(wiped, format!("k{number}")));
+        world.wipe(wiped);
+        world.start_with(wiped, Node::recover);
+        let refused = world.ask(wiped, Command::Propose(put("early", 0)));
+        assert_eq!(refused, Some(Reply::Refused(Refusal::Overloaded)));
+        world.run(2_000);
+        assert!(world.cluster.machine(wiped).unwrap().recovered_at().is_some());
+        world.crash(leader);
+        world.put(wiped, "of the new life".to_owned());
+        assert_eq!(world.replica(wiped).revision(), puts + 2);
+        assert!(world.replica(other).sessions().boot(wiped) > 4);
+    }
+}
+
+// Guarantee (recovery): A recovering member completes no majority: not for an election, a commit or a
+// read.
+#[test]
+fn a_recovering_member_and_one_other_do_nothing() {
+    for leader_stays in [true, false] {
+        let mut world = World::new(4, Flaws::default());
+        let (leader, [wiped, other]) = world.roles();
+        world.put(leader, "k".to_owned());
+        let (away, left) = if leader_stays { (other, leader) } else { (leader, other) };
+        world.crash(away);
+        world.wipe(wiped);
+        world.start_with(wiped, Node::recover);
+        let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
+        let timed_out = Some(Reply::Refused(Refusal::TimedOut { leader_known: false }));
+        world.cluster.command(left, Command::Propose(put("lonely", 0)));
+        assert_eq!(world.ask(left, read), timed_out);
+        assert!(world.replica(left).revision() <= 2 && world.group(wiped).is_recovering());
+        world.start(away);
+        world.run(5_000);
+        assert!(!world.group(wiped).is_recovering());
+    }
+}
+
 fn put_in(term: u64, index: u64) -> raft::Entry {
     raft::Entry { term: raft::Term(term), ..entry(index, PEER, Change::Store(put("k", 0))) }
 }

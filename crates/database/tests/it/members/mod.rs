@@ -42,6 +42,10 @@ impl World {
 
     /// Starts a node on what its disk has.
     fn start(&mut self, me: NodeId) {
+        self.start_with(me, |_| {});
+    }
+
+    fn start_with(&mut self, me: NodeId, prepare: fn(&mut Node)) {
         let engine = self.engines.remove(&me).unwrap_or_default();
         let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..config(me, &self.founders) };
         let replica = Replica::open(config, engine).unwrap();
@@ -51,6 +55,7 @@ impl World {
         let mut node = Node::new(NodeConfig { me, groups });
         node.set_vote_config(self.votes);
         node.remember(GROUP, replica.remembered());
+        prepare(&mut node);
         self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
         self.cluster.start(me, node);
     }

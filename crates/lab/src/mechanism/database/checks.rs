@@ -69,10 +69,11 @@ impl Database {
     fn check_consensus(&mut self, group: &Group, step: &Step<'_, Node>) -> Result<(), Violation> {
         let (node, raft) = (step.node, group.raft());
         self.driver.check_votes(group, step)?;
-        if self.driver.has_lost_data(node) {
+        if self.driver.is_impostor(node) {
             self.pool.applied.remove(&node);
-            // Its broken promises do no harm until a member sends it a message.
-            if !matches!(step.given, InputKind::Receive(from) if self.operator.members.contains(&from)) {
+            // Its broken promises do no harm until a member with a vote sends it a message.
+            let counts = |from| self.operator.members.contains(&from) && !self.driver.has_lost_data(from);
+            if !matches!(step.given, InputKind::Receive(from) if counts(from)) {
                 return Ok(());
             }
         } else {

@@ -33,8 +33,8 @@ enum Stage {
     Calm,
     /// The directory of this member was copied.
     Copied(NodeId, Box<DirectoryCopy>),
-    /// This member runs without some of its data, until a peer refuses it.
-    Impostor(NodeId),
+    /// This member lacks some of its data, until it has repaired itself.
+    Repairing(NodeId),
     /// This member is lost, and the operator requests this many further removals.
     Lost(NodeId, u64),
     BackedUp(Box<Backup>),
@@ -79,8 +79,7 @@ impl Incidents {
             (Scenario::Restore, Stage::Calm) => self.back_up(view, operator),
             (Scenario::Takeover, Stage::Calm) => self.lose_voter(view, driver, operator),
             (_, Stage::Copied(node, copy)) => self.strike(node, copy, driver, operator),
-            (_, Stage::Impostor(node)) if driver.is_current(node) => Stage::Impostor(node),
-            (_, Stage::Impostor(node)) => self.replace(node, operator),
+            (_, Stage::Repairing(node)) => self.await_repair(view, node, driver, operator),
             (_, Stage::Lost(node, left)) => self.remove_healthy(view, (node, left), driver, operator),
             (_, Stage::BackedUp(backup)) => self.restore(&backup, driver, operator, clients),
             (Scenario::Ordinary, Stage::Calm) | (_, Stage::Over) => Stage::Over,
@@ -120,8 +119,9 @@ impl Incidents {
             }
             return Stage::Copied(node, copy);
         }
-        match self.draw.below(6) {
+        match self.draw.below(8) {
             0 => driver.restart(node, Start::Wiped),
+            4 => driver.restart(node, Start::Rejoined),
             1 | 2 => driver.restart(node, Start::Copied(*copy)),
             3 => {
                 driver.restart(node, Start::Damaged(*copy));
@@ -130,7 +130,43 @@ impl Incidents {
             // The member is healthy, and may keep running after its removal.
             _ => return self.replace(node, operator),
         }
-        Stage::Impostor(node)
+        Stage::Repairing(node)
+    }
+
+    /// Waits until all members have their data again. Meanwhile a second one may lose its disk, if
+    /// the others are still a majority, and an impatient operator may replace the first.
+    fn await_repair(
+        &mut self,
+        view: &dyn Nodes,
+        node: NodeId,
+        driver: &mut Driver,
+        operator: &mut Operator,
+    ) -> Stage {
+        let (lost, sound): (Vec<NodeId>, Vec<NodeId>) =
+            operator.members.iter().partition(|member| driver.has_lost_data(**member));
+        if lost.is_empty() {
+            // The next loss is often another member's, which has been a witness of this one.
+            let turns = self.draw.below(2) as usize;
+            operator.members.rotate_left(turns);
+            return Stage::Calm;
+        }
+        if lost != [node] || driver.is_impostor(node) || operator.has_work() {
+            return Stage::Repairing(node);
+        }
+        let has_five_voters = |node: &NodeId| {
+            view.replica(*node).is_some_and(|replica| {
+                let configuration = &replica.point().configuration;
+                !replica.is_divided() && !configuration.is_joint() && configuration.voters.len() >= VOTERS_MAX
+            })
+        };
+        match self.draw.below(8) {
+            0 => return self.replace(node, operator),
+            1..=4 if sound.iter().all(has_five_voters) => {
+                driver.restart(*self.draw.pick(&sound), Start::Rejoined)
+            }
+            _ => {}
+        }
+        Stage::Repairing(node)
     }
 
     fn replace(&mut self, node: NodeId, operator: &mut Operator) -> Stage {

@@ -18,6 +18,8 @@ pub const OUTSIDER: NodeId = NodeId(u64::MAX);
 pub trait Nodes {
     /// The time since the start of the run.
     fn time(&self) -> Duration;
+    /// A node that is up.
+    fn node(&self, node: NodeId) -> Option<&Node>;
     /// The group of a node that is up.
     fn group(&self, node: NodeId) -> Option<&Group>;
     /// The replica of a node that is up.
@@ -29,6 +31,10 @@ pub trait Nodes {
 impl<S: Subject<Machine = Node, Worker = GuardedReplicas>> Nodes for ClusterView<'_, S> {
     fn time(&self) -> Duration {
         self.now().since_start()
+    }
+
+    fn node(&self, node: NodeId) -> Option<&Node> {
+        self.machine(node)
     }
 
     fn group(&self, node: NodeId) -> Option<&Group> {

@@ -71,6 +71,7 @@ impl Operator {
         let scenario = Scenario::of(plan);
         let founders = match scenario {
             _ if changes_members(plan) => draw.between(VOTERS_MIN, plan.nodes),
+            Scenario::Replacement if plan.nodes > VOTERS_MAX as u64 => VOTERS_MAX as u64,
             Scenario::Replacement => VOTERS_MIN,
             Scenario::ForcedNewCluster if plan.nodes > VOTERS_MIN => plan.nodes - 1,
             Scenario::Takeover => draw.between(VOTERS_MAX as u64, plan.nodes),

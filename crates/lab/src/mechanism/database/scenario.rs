@@ -23,7 +23,7 @@ pub fn has_users(plan: &Plan) -> bool {
 pub enum Scenario {
     /// No incidents.
     Ordinary,
-    /// One member after the other loses data, and is replaced.
+    /// One member after the other loses data, and repairs itself or is replaced.
     Replacement,
     /// A member is lost, and the operator requests the removal of healthy ones during elections.
     LostMember,

@@ -8,7 +8,8 @@ use bytes::{Bytes, BytesMut};
 use synod_database::raft::{self, invariants};
 use synod_database::routing::ROUTER;
 use synod_database::{
-    Job, Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, ShardingConfig, Write, wire,
+    Job, MemberMessage, Message, Node, NodeConfig, Replica, ReplicaConfig, Replicas, Reply, ShardingConfig,
+    Write, wire,
 };
 use synod_machine::{Describe, Kinds, Machine, NodeId, RequestId};
 use synod_sim::{
@@ -46,11 +47,11 @@ use crate::client_history::ClientHistory;
 pub(super) const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// The kinds of Raft's messages, and those of the database itself.
-const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 6] = {
-    let mut kinds = [""; raft::Message::KINDS.len() + 6];
+const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 7] = {
+    let mut kinds = [""; raft::Message::KINDS.len() + 7];
     let (of_raft, own) = kinds.split_at_mut(raft::Message::KINDS.len());
     of_raft.copy_from_slice(raft::Message::KINDS);
-    own.copy_from_slice(&["forward", "lease?", "lease", "level", "shard-report", "shard-call"]);
+    own.copy_from_slice(&["forward", "lease?", "lease", "level", "shard-report", "shard-call", "recovery"]);
     kinds
 };
 
@@ -188,6 +189,10 @@ impl Database {
         }
         node.remember(GROUP, replica.remembered());
         self.driver.set_up_votes(&mut node);
+        if self.driver.set_up_recovery(&mut node) {
+            self.consensus.lost_data(me);
+            self.pool.applied.remove(&me);
+        }
         let replicas = Replicas::new([(GROUP, replica)]);
         (node, GuardedReplicas::new(replicas, self.pool.logins.readers.clone()))
     }
@@ -467,6 +472,7 @@ impl Subject for Database {
             Message::Forward { .. } => "forward",
             Message::Lease { .. } => "lease?",
             Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => "lease",
+            Message::Member(MemberMessage::Recovery(_)) => "recovery",
             Message::Member(_) => "level",
         }
     }

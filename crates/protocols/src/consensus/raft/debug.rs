@@ -69,6 +69,10 @@ words! {
         Self::TimeoutNow { term } => "timeout now, {term}";
         Self::Outdated { term } => "outdated, {term}";
     }
+    RecoveryMessage {
+        Self::Request { term, .. } => "barrier request, {term}";
+        Self::Barrier { entry, .. } => "barrier {entry:?}";
+    }
     Command {
         Self::Propose(command) => "propose {}", text(command);
         Self::ProposeBatch(batch) => "propose {}", few(batch.iter().map(|command| text(command)), SHOWN_MAX);

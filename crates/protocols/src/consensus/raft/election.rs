@@ -175,7 +175,7 @@ impl Raft {
         // This is checked here as well, because this node may have entered the term by another
         // message.
         let withheld = if pre { self.has_live_leader(cx) } else { !transfer && self.withholds_votes(cx) };
-        let granted = current && free && !withheld;
+        let granted = current && free && !withheld && !self.abstains();
         if pre {
             self.wake(cx, fx);
         } else if granted {
@@ -393,7 +393,8 @@ impl Raft {
     /// While the configuration that removes it is uncommitted, it may be the only node whose log
     /// can win (thesis, section 4.2.2).
     fn may_be_voter(&self) -> bool {
-        self.log.configurations_from(self.commit).any(|configuration| configuration.is_voter(self.me))
+        !self.is_recovering()
+            && self.log.configurations_from(self.commit).any(|configuration| configuration.is_voter(self.me))
     }
 
     /// Arms the election timer for the rest of `election_least`.
@@ -439,8 +440,10 @@ impl Raft {
         }
     }
 
+    /// A recovering node is like a learner.
     fn is_led_learner(&self) -> bool {
-        self.leader.is_some() && self.log.configuration().learners.contains(&self.me)
+        self.leader.is_some()
+            && (self.is_recovering() || self.log.configuration().learners.contains(&self.me))
     }
 
     /// A learner starts no election. But its clients have to learn that it is cut off, as those of

@@ -50,7 +50,7 @@ impl Raft {
         }
         let matched = entries.last().map_or(previous.index, |entry| entry.index);
         self.append_new(cx, entries, fx);
-        self.send_matched(from, matched, fx);
+        self.send_matched(from, self.acknowledgeable(matched, commit), fx);
         self.advance_commit(commit.min(matched), fx);
     }
 

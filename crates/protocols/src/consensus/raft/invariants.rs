@@ -23,6 +23,8 @@ pub struct History {
     entries: BTreeMap<EntryId, Known>,
     committed: BTreeMap<Index, Committed>,
     nodes: BTreeMap<NodeId, LastSeen>,
+    /// The disks that nodes had before a loss. Their acknowledgements may still be under way.
+    lost: BTreeMap<NodeId, Disk>,
 }
 
 /// An entry that some log contains or contained.
@@ -108,6 +110,14 @@ impl History {
     /// A node's disk was wiped, and with it every promise that the node made.
     pub fn wiped(&mut self, node: NodeId) {
         self.nodes.remove(&node);
+    }
+
+    /// A node has lost data, and will [recover](Raft::recover). The entries that it had on disk
+    /// still count for majorities.
+    pub fn lost_data(&mut self, node: NodeId) {
+        if let Some(past) = self.nodes.remove(&node) {
+            self.lost.insert(node, past.disk);
+        }
     }
 
     /// Observes all these nodes.
@@ -246,7 +256,10 @@ impl History {
 
     /// The entry that a node is the first to commit is durable at a majority of its configuration.
     fn committed_durable(&self, raft: &Raft, id: EntryId) -> Result<(), BrokenInvariant> {
-        let holds = |node: NodeId| self.nodes.get(&node).is_some_and(|past| past.disk.holds(id));
+        let holds = |node: NodeId| {
+            let present = self.nodes.get(&node).map(|past| &past.disk);
+            present.into_iter().chain(self.lost.get(&node)).any(|disk| disk.holds(id))
+        };
         let decided = |c: &Configuration| Voters::joint(&c.voters, &c.outgoing).decided_by(holds);
         // In one step a leader may commit by one configuration and enter the next.
         if decided(raft.configuration()) || decided(raft.log().configuration_at(raft.commit())) {

@@ -9,6 +9,7 @@ use synod_machine::{Context, Mono, NodeId, RequestId};
 use super::learner_delay::DelayedEntries;
 use super::read::PendingRead;
 use super::read_rounds::ReadRounds;
+use super::recovery::RecoveringFollower;
 use super::{Event, Fx, Index, Job, Message, Mode, Payload, Progress, Raft, Refusal, State, Timer};
 
 /// The state that only a leader has.
@@ -42,6 +43,7 @@ pub(super) struct Leader {
     ///
     /// [`Config::retry`]: super::Config::retry
     pub patience: BTreeMap<NodeId, Duration>,
+    pub recovering: BTreeMap<NodeId, RecoveringFollower>,
 }
 
 impl Raft {
@@ -63,6 +65,7 @@ impl Raft {
             change: None,
             last_at_heartbeat: Index(0),
             patience: BTreeMap::new(),
+            recovering: BTreeMap::new(),
         }));
         self.leader = Some(self.me);
         self.installing = None;
@@ -181,15 +184,20 @@ impl Raft {
         let newest = leader.round;
         let Some(progress) = leader.progress.get_mut(&from).filter(|_| round <= newest) else { return };
         progress.round = progress.round.max(round);
-        progress.heard = cx.now;
-        progress.down = false;
-        if !progress.watched && !progress.is_idle() {
-            // The retries ended because the follower was silent for too long. Begin again.
-            self.resend(cx, from, fx);
-        } else if !progress.watched {
-            self.send_appends(cx, from, fx);
-        }
+        self.hear(from, cx.now);
+        self.resume_appends(cx, from, fx);
         self.confirm_rounds(cx, fx);
+    }
+
+    /// Continues to send entries to a follower that has shown that it is alive.
+    pub(super) fn resume_appends(&mut self, cx: &Context<'_>, follower: NodeId, fx: &mut Fx) {
+        let Some(progress) = self.progress_mut(follower).filter(|progress| !progress.watched) else { return };
+        if progress.is_idle() {
+            self.send_appends(cx, follower, fx);
+        } else {
+            // The retries ended because the follower was silent for too long. Begin again.
+            self.resend(cx, follower, fx);
+        }
     }
 
     /// Finds the newest round that a majority has answered, this node included, and serves the

@@ -26,6 +26,7 @@
 //! - **A linearizable read** needs a round of heartbeats or a lease (thesis, section 6.4):
 //!   `read.rs`. **Leadership can be transferred** (section 3.10): `transfer.rs`. **An idle group
 //!   can stop its heartbeats**: `quiescence.rs`.
+//! - **A node that has lost data** follows without a vote until it has caught up: `recovery.rs`.
 //! - **A leader of more than five members saves messages**: `read_rounds.rs`, `learner_delay.rs`.
 //!
 //! `log.rs` is the log in memory, `progress.rs` a leader's view of each follower, `wire.rs` the
@@ -45,9 +46,9 @@
 //!
 //! Progress needs a majority of the voters that is up and connected. Safety needs only stable
 //! storage: a write stays once the disk has reported it as durable. A node whose disk was wiped
-//! must come back under another id. Nodes are not malicious. An invalid message does no harm: it is
-//! dropped and counted. Leases, off by default, assume that clock rates stay within
-//! [`Config::lease_drift_ppm`].
+//! or put back must return under another id, or with [`Raft::recover`]. Nodes are not malicious. An
+//! invalid message does no harm: it is dropped and counted. Leases, off by default, assume that
+//! clock rates stay within [`Config::lease_drift_ppm`].
 //!
 //! # What it costs
 //!
@@ -150,6 +151,7 @@ mod progress;
 mod quiescence;
 mod read;
 mod read_rounds;
+mod recovery;
 mod replication;
 mod restore;
 mod snapshot;
@@ -170,13 +172,18 @@ pub use config::Flaws;
 pub use log::Log;
 pub use message::Message;
 pub use progress::{Mode, Progress, Transfer, Window};
+#[doc(hidden)]
+pub use recovery::RecoveryFlaw;
+pub use recovery::RecoveryMessage;
 pub use types::*;
 
 pub use crate::config_error::ConfigError;
 use crate::quorum::Voters;
+use checks::Marks;
 use election::{HardState, LeaderContact, Votes};
 use leader::Leader;
 use read::ForwardedReads;
+use recovery::Recovery;
 use snapshot::SnapshotInstall;
 use transfer::LeadershipTransfer;
 
@@ -212,6 +219,7 @@ pub struct Raft {
     pending_forget: Option<PendingForget>,
     contradiction: Option<Contradiction>,
     learner_delay: core::time::Duration,
+    recovery: Recovery,
 }
 
 /// Writes before `before` may be forgotten once the write `after` is durable.
@@ -266,6 +274,7 @@ impl Raft {
             pending_forget: None,
             contradiction: None,
             learner_delay: core::time::Duration::ZERO,
+            recovery: Recovery::default(),
         }
     }
 
@@ -419,7 +428,9 @@ impl Raft {
         if !self.update_term(cx, from, &message, fx) {
             return;
         }
-        if message.is_from_leader() && !self.on_leader_message(cx, from, &message, fx) {
+        if message.is_from_leader()
+            && !(self.on_leader_message(cx, from, &message, fx) && self.follows(from, &message))
+        {
             return;
         }
         match message {
@@ -513,6 +524,14 @@ impl Raft {
         }
     }
 
+    fn finish_step(&mut self, cx: &Context<'_>, before: Marks, fx: &mut Fx) {
+        self.maybe_finish_recovery(cx, fx);
+        // Writes a new term even if this step sent no message.
+        self.write_hard_state(fx);
+        self.log.free_compacted();
+        self.assert_step(before);
+    }
+
     /// The time since the current election timeout began.
     fn silent_for(&self, now: Mono) -> core::time::Duration {
         now.since(self.contact.silent_since)
@@ -544,10 +563,7 @@ impl Machine for Raft {
             Input::Done(done) => self.on_done(cx, done, fx),
             Input::Link { peer, up } => self.on_link(cx, peer, up, fx),
         }
-        // Writes a new term even if this step sent no message.
-        self.write_hard_state(fx);
-        self.log.free_compacted();
-        self.assert_step(before);
+        self.finish_step(cx, before, fx);
     }
 
     fn is_routine_message(message: &Message) -> bool {
@@ -574,6 +590,9 @@ impl Machine for Raft {
         view.show("vote", self.vote.map(|node| node.0));
         view.show("configuration", self.log.configuration());
         view.show("quiescent", self.quiescent);
+        if self.is_recovering() {
+            view.show("recovering", true);
+        }
         if let State::Leader(leader) = &self.state {
             view.show("established", leader.established);
             for (peer, progress) in &leader.progress {

@@ -106,7 +106,7 @@ impl Raft {
         self.wake(cx, fx);
         if self.is_leader() {
             self.read_as_leader(cx, Reader::Client(id), fx);
-        } else if self.leader.is_none() {
+        } else if self.leader.is_none() || self.is_recovering() {
             Self::refuse(id, Refusal::NotLeader(None), fx);
         } else if self.forwarded.len() >= self.config.reads_max {
             Self::refuse(id, Refusal::Overloaded, fx);

@@ -248,8 +248,7 @@ impl Raft {
     pub(super) fn on_progress(&mut self, cx: &Context<'_>, peer: NodeId) {
         let Some(progress) = self.progress_mut(peer) else { return };
         let took = cx.now.since(core::mem::replace(&mut progress.moved, cx.now));
-        progress.heard = cx.now;
-        progress.down = false;
+        self.hear(peer, cx.now);
         self.adapt_patience(peer, false, took);
     }
 
@@ -257,6 +256,7 @@ impl Raft {
     /// flight, not for each.
     pub(super) fn on_retry_timer(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) {
         let (now, retry, silence_max) = (cx.now, self.patience(peer), self.config.election_most);
+        let Some(heard) = self.last_heard(peer) else { return };
         let Some(progress) = self.progress_mut(peer) else { return };
         progress.watched = false;
         if progress.is_idle() {
@@ -266,7 +266,7 @@ impl Raft {
         if stalled < retry {
             progress.watched = true;
             fx.arm(Timer::Retry(peer), (retry - stalled)..=(retry - stalled));
-        } else if now.since(progress.heard) < silence_max.max(retry) {
+        } else if now.since(heard) < silence_max.max(retry) {
             fx.note("raft.resend", 1);
             self.adapt_patience(peer, true, stalled);
             self.resend(cx, peer, fx);
@@ -299,6 +299,7 @@ impl Raft {
             return;
         }
         let (now, commit) = (cx.now, self.commit);
+        self.note_acknowledged(from, matched);
         self.on_progress(cx, from);
         let Some(progress) = self.progress_mut(from) else { return };
         let was_snapshot = matches!(progress.mode, Mode::Snapshot(_));
@@ -328,9 +329,13 @@ impl Raft {
     ) {
         // The logs cannot match beyond the end of either.
         let meet = self.log.find_conflict_by_term(hint).index.min(previous.previous());
+        self.hear(from, cx.now);
+        let is_recovering = self.is_follower_recovering(from);
         let Some(progress) = self.progress_mut(from) else { return };
-        progress.heard = cx.now;
-        progress.down = false;
+        if is_recovering && meet < progress.matched {
+            // An acknowledgement from before its loss may have arrived late.
+            progress.matched = Index(0);
+        }
         if !progress.refused(previous) {
             return;
         }

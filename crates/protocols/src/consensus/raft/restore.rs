@@ -84,6 +84,7 @@ impl Raft {
         self.vote = saved.vote.filter(|_| saved.term == self.term && !self.config.flaws.forget_vote);
         self.hard_state = HardState::restored(self.term, self.vote);
         self.forwarded = ForwardedReads::new(fx.entropy());
+        self.start_recovery(fx);
         self.contact.heard = cx.now;
         self.contact.silent_since = cx.now;
         let base = saved.base.unwrap_or_else(|| applied.clone());
@@ -114,7 +115,11 @@ impl Raft {
 
     fn arm_first_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let configuration = self.log.configuration();
-        if configuration.voters.len() == 1 && configuration.is_voter(self.me) && !configuration.is_joint() {
+        if configuration.voters.len() == 1
+            && !configuration.is_joint()
+            && configuration.is_voter(self.me)
+            && !self.is_recovering()
+        {
             // The only voter need not wait for another leader.
             fx.arm(Timer::Election, core::time::Duration::ZERO..=core::time::Duration::ZERO);
             self.suspect_leader();

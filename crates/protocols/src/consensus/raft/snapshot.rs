@@ -128,9 +128,8 @@ impl Raft {
             self.on_appended(cx, from, index, fx);
             return;
         };
+        self.hear(from, cx.now);
         let Some(progress) = self.progress_mut(from) else { return };
-        progress.heard = cx.now;
-        progress.down = false;
         if let Mode::Snapshot(transfer) = &mut progress.mode
             && transfer.point.as_ref().is_some_and(|point| point.index == index)
         {

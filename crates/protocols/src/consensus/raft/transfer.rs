@@ -28,6 +28,7 @@ impl Raft {
             State::Leader(_) if target == self.me || !self.log.configuration().voters.contains(&target) => {
                 Some(Refusal::Invalid)
             }
+            State::Leader(_) if self.is_follower_recovering(target) => Some(Refusal::Invalid),
             State::Leader(_) => None,
             _ => Some(Refusal::NotLeader(self.leader)),
         };

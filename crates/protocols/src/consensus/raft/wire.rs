@@ -15,7 +15,9 @@ use core::fmt;
 use bytes::{Buf, BufMut, Bytes};
 use synod_machine::NodeId;
 
-use super::{Chunk, Configuration, Entry, EntryId, Index, Message, Payload, SnapshotMeta, Term, Write};
+use super::{
+    Chunk, Configuration, Entry, EntryId, Index, Message, Payload, RecoveryMessage, SnapshotMeta, Term, Write,
+};
 
 /// The format version that this code writes, and the only one that it reads.
 pub const WIRE_VERSION: u8 = 1;
@@ -114,6 +116,38 @@ pub fn decode_message(bytes: Bytes) -> Result<Message, WireError> {
     let kind = input.byte()?;
     let term = Term(input.number()?);
     let message = input.message(kind, term)?;
+    input.end()?;
+    Ok(message)
+}
+
+/// Appends a message of a recovery to `out`.
+pub fn encode_recovery_message(message: &RecoveryMessage, out: &mut impl BufMut) {
+    out.put_u8(WIRE_VERSION);
+    match *message {
+        RecoveryMessage::Request { term, nonce } => {
+            out.put_u8(0);
+            put_number(out, term.0);
+            put_number(out, nonce);
+        }
+        RecoveryMessage::Barrier { nonce, entry } => {
+            out.put_u8(1);
+            put_number(out, nonce);
+            put_entry_id(out, entry);
+        }
+    }
+}
+
+/// Decodes a message of a recovery.
+///
+/// # Errors
+/// When the bytes are not exactly one such message.
+pub fn decode_recovery_message(bytes: Bytes) -> Result<RecoveryMessage, WireError> {
+    let mut input = Input::versioned(bytes)?;
+    let message = match input.byte()? {
+        0 => RecoveryMessage::Request { term: Term(input.number()?), nonce: input.number()? },
+        1 => RecoveryMessage::Barrier { nonce: input.number()?, entry: input.entry_id()? },
+        kind => return Err(WireError::Unknown(kind)),
+    };
     input.end()?;
     Ok(message)
 }

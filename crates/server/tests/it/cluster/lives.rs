@@ -4,8 +4,12 @@ use std::fs;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use synod_server::backend::Backend as _;
-use synod_server::engine::{Member, MemberConfig, Membership, force_new_cluster, restore, serving_member};
+use synod_server::engine::{
+    JoinError, KnownMember, Member, MemberConfig, Membership, force_new_cluster, rejoin, restore,
+    serving_member, set_diverged_aside,
+};
 use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_transport::TlsOptions;
@@ -28,6 +32,35 @@ async fn wait_for_all_names(cluster: &Cluster, member: usize) {
         members.iter().all(|member| !member.name.is_empty()).then_some(())
     })
     .await;
+}
+
+/// Waits until every member has admitted both others, and so has recorded their lives.
+async fn wait_for_all_links(cluster: &Cluster) {
+    for member in cluster.members() {
+        let running = cluster.running(member);
+        wait_until("links to both peers", async || {
+            running.backend().measure(running.metrics());
+            let metrics = running.metrics().expose();
+            let peers = metrics.lines().filter(|line| line.starts_with("etcd_network_active_peers{"));
+            peers.filter(|line| line.ends_with(" 1")).count() == 2
+        })
+        .await;
+    }
+}
+
+/// Waits until the status of a member has these words.
+async fn wait_for_advice(cluster: &Cluster, member: usize, words: &str) {
+    let mut maintenance = cluster.maintenance(member).await;
+    wait_until(words, async || {
+        ok(maintenance.status(pb::StatusRequest {})).await.errors.iter().any(|error| error.contains(words))
+    })
+    .await;
+}
+
+async fn value_once_recovered(cluster: &Cluster, member: usize, key: &str) -> Bytes {
+    let backend = cluster.running(member).backend();
+    wait_until("the end of the recovery", async || backend.losses().is_empty()).await;
+    cluster.value(member, key).await.expect("the key exists")
 }
 
 /// Waits until a member has noted its present commit index for its next start.
@@ -53,15 +86,90 @@ async fn an_empty_disk_gets_no_vote_of_a_member_that_has_crashed() {
     cluster.wipe(2);
     cluster.restart(1).await;
     cluster.restart(2).await;
-    cluster.assert_ends(2, &["another data directory", "synod member remove"]).await;
+    cluster.restart_after_loss(2, "another data directory").await;
+    wait_for_advice(&cluster, 1, "no answer from n1").await;
     cluster.restart(0).await;
-    assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
+    assert_eq!(value_once_recovered(&cluster, 2, "paid").await, "yes");
 }
 
-// Guarantee (recovery): An outdated copy of a data directory is rejected by every peer that saw the
-// original later. An up-to-date copy is accepted.
+// Guarantee (recovery): A member whose disk was only not mounted takes its place again, even if the
+// others have no majority without it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_is_admitted() {
+async fn the_own_directory_is_welcome_after_a_start_on_an_empty_one() {
+    let mut cluster = acquainted().await;
+    cluster.put(0, "k", "v").await;
+    cluster.stop(2).await;
+    cluster.stop(1).await;
+    let (directory, aside) = (cluster.directory(2), cluster.directory(2).with_extension("aside"));
+    fs::rename(&directory, &aside).unwrap();
+    cluster.restart(2).await;
+    cluster.restart_after_loss(2, "another data directory").await;
+    wait_for_advice(&cluster, 0, "lost at n3").await;
+    cluster.wipe(2);
+    fs::rename(&aside, &directory).unwrap();
+    cluster.restart(2).await;
+    assert_eq!(cluster.value(2, "k").await.unwrap(), "v");
+}
+
+// Guarantee (recovery): A member that was wiped repairs itself, and then completes a majority with a
+// peer that has only seen its old directory.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wiped_member_rejoins_and_votes_again() {
+    let mut cluster = acquainted().await;
+    cluster.put(2, "paid", "yes").await;
+    let (config, tls) = (cluster.config(2), TlsOptions::default());
+    let is_own = |_: &Membership, known: &KnownMember| known.id == config.member_id;
+    let elsewhere = MemberConfig { data_dir: config.data_dir.with_extension("other"), ..config.clone() };
+    let twice = rejoin(&elsewhere, &tls, is_own).await;
+    assert!(matches!(twice, Err(JoinError::StartedBefore { .. })), "it still runs, found {twice:?}");
+    cluster.wipe(2);
+    assert!(rejoin(&config, &tls, is_own).await.unwrap());
+    cluster.restart(2).await;
+    assert_eq!(value_once_recovered(&cluster, 2, "paid").await, "yes");
+    cluster.kill(0);
+    cluster.stop(2).await;
+    cluster.restart(2).await;
+    cluster.put(2, "later", "yes").await;
+    assert_eq!(cluster.value(1, "later").await.unwrap(), "yes");
+}
+
+// Guarantee (recovery): If all disks are put back from different moments, every member advises to
+// force the newest, and that one then serves.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_members_name_the_newest_copy() {
+    let mut cluster = acquainted().await;
+    let copy = |cluster: &Cluster, member| cluster.directory(member).with_extension("copy");
+    for member in [2, 0, 1] {
+        cluster.put(member, &format!("paid/{member}"), "yes").await;
+        cluster.stop(member).await;
+        copy_directory(&cluster.directory(member), &copy(&cluster, member));
+        cluster.restart(member).await;
+        wait_for_all_links(&cluster).await;
+    }
+    for member in cluster.members() {
+        cluster.wipe(member);
+        fs::rename(copy(&cluster, member), cluster.directory(member)).unwrap();
+    }
+    cluster.restart(1).await;
+    for member in [0, 2] {
+        cluster.restart(member).await;
+        cluster.restart_after_loss(member, "older copy").await;
+    }
+    for member in cluster.members() {
+        let advice = "lost at n1, n3: if a disk is only not mounted, mount it and restart that member. If that is not \
+            possible, restart n2 once with --force-new-cluster";
+        wait_for_advice(&cluster, member, advice).await;
+    }
+    cluster.stop(1).await;
+    assert!(force_new_cluster(&cluster.config(1)).unwrap());
+    cluster.restart(1).await;
+    assert_eq!(cluster.value(1, "paid/1").await.unwrap(), "yes");
+}
+
+// Guarantee (recovery): An outdated copy that a peer has recognized gets no vote at any later start,
+// even with a peer that never saw the original again. An up-to-date copy is accepted.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_copy_stays_without_a_vote_and_a_copy_of_the_newest_state_is_admitted() {
     let mut cluster = acquainted().await;
     let directory = cluster.directory(2);
     let (older, newest) = (directory.with_extension("older"), directory.with_extension("newest"));
@@ -80,11 +188,15 @@ async fn an_older_copy_is_refused_at_each_start_and_a_copy_of_the_newest_state_i
     fs::remove_dir_all(&directory).unwrap();
     fs::rename(&older, &directory).unwrap();
     cluster.restart(1).await;
-    for _ in 0..3 {
-        cluster.restart(2).await;
-        cluster.assert_ends(2, &["older copy", "synod member remove"]).await;
-    }
-    fs::remove_dir_all(&directory).unwrap();
+    cluster.restart(2).await;
+    cluster.restart_after_loss(2, "older copy").await;
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.restart(2).await;
+    wait_for_advice(&cluster, 2, "recovering: this member has lost data").await;
+    cluster.restart(1).await;
+    wait_for_advice(&cluster, 1, "lost at n3").await;
+    cluster.wipe(2);
     fs::rename(&newest, &directory).unwrap();
     cluster.restart(2).await;
     assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
@@ -136,7 +248,7 @@ async fn a_restored_cluster_is_not_forced_and_not_ended_by_an_old_member_with_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_empty_disk_ends_though_its_flags_give_another_cluster_id_than_the_restore_did() {
+async fn an_empty_disk_recovers_though_its_flags_give_another_cluster_id_than_the_restore_did() {
     let mut cluster = Cluster::down(3);
     for member in cluster.members() {
         let config = MemberConfig { cluster_id: 0xc2, ..cluster.config(member) };
@@ -147,7 +259,15 @@ async fn an_empty_disk_ends_though_its_flags_give_another_cluster_id_than_the_re
     }
     cluster.start_all().await;
     wait_for_all_names(&cluster, 0).await;
+    cluster.put(0, "paid", "yes").await;
     cluster.wipe(2);
     cluster.restart(2).await;
-    cluster.assert_ends(2, &["another data directory", "synod member remove"]).await;
+    let backend = cluster.running(2).backend();
+    soon(cluster.running(2).failure()).await;
+    assert!(backend.must_restart());
+    drop(backend);
+    cluster.assert_ends(2, &["another data directory"]).await;
+    assert!(set_diverged_aside(&cluster.directory(2)).unwrap());
+    cluster.restart(2).await;
+    assert_eq!(value_once_recovered(&cluster, 2, "paid").await, "yes");
 }

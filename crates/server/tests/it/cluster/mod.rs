@@ -196,24 +196,6 @@ async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused
     assert!(matches!(again, StartError::LogLost { .. }), "found {again}");
 }
 
-// Guarantee (node): The cluster rejects a member that returns with an empty data directory.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_comes_back_on_an_empty_directory_is_refused_by_the_others() {
-    let mut cluster = Cluster::start(3).await;
-    cluster.put(0, "k", "v").await;
-    cluster.stop(2).await;
-    let directory = cluster.config(2).data_dir;
-    let aside = directory.with_extension("aside");
-    fs::rename(&directory, &aside).unwrap();
-    cluster.restart(2).await;
-    // The member has its name and its port, but not its votes.
-    cluster.assert_ends(2, &["another data directory"]).await;
-    fs::remove_dir_all(&directory).unwrap();
-    fs::rename(&aside, &directory).unwrap();
-    cluster.restart(2).await;
-    assert_eq!(cluster.value(2, "k").await.unwrap(), "v");
-}
-
 // Guarantee (node): A member refuses to start if its store has lost changes that the log no longer
 // has.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -327,6 +327,16 @@ impl Cluster {
         self.kill(member);
     }
 
+    /// Waits until a member has learned that it has lost data, and starts it again.
+    pub async fn restart_after_loss(&mut self, member: usize, reason: &str) {
+        let backend = self.running(member).backend();
+        soon(self.running(member).failure()).await;
+        assert!(backend.must_restart());
+        drop(backend);
+        self.assert_ends(member, &[reason]).await;
+        self.restart(member).await;
+    }
+
     /// The leader, once all running members agree.
     pub async fn leader(&self) -> usize {
         wait_for("a leader that all know", async || {

@@ -4,7 +4,8 @@ use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 use synod_database::Restoring;
-use synod_database::lives::{Lives, Sighting};
+use synod_database::guard::{Guard, Situation, Verdict};
+use synod_database::lives::Lives;
 use synod_database::peers::Roster;
 use synod_database::raft::{Configuration, EntryId, Index};
 use synod_database::shard_map::Division;
@@ -13,6 +14,7 @@ use synod_sim::Intervention;
 use synod_storage::kv::{Batch, Direction, Kv, MemoryKv, MemorySnapshot, Reader, Space, Span};
 use synod_storage::mvcc::{SnapshotCursor, Store, View};
 
+use super::losses::Loss;
 use super::{Driver, DriverFlaw};
 use crate::mechanism::database::nodes::Nodes;
 use crate::mechanism::database::operator::listed;
@@ -26,14 +28,14 @@ const FIRST_CLUSTER: u64 = 1;
 pub(super) struct Directory {
     /// The id of its cluster; `None` until the node joins one.
     pub cluster: Option<u64>,
-    pub lives: Lives,
+    pub guard: Guard,
     pub roster: Roster,
     /// The commit index that was noted last.
     pub committed: EntryId,
     /// The cluster that it truly belongs to. Only checks know this.
     pub epoch: u32,
     /// Whether it has replaced a newer directory of the same member. Only checks know this.
-    pub has_lost_data: bool,
+    pub loss: Option<Loss>,
 }
 
 impl Directory {
@@ -51,11 +53,11 @@ impl Directory {
         let members = founders.members().map(|id| (id, listed(id, false).peer_urls));
         Directory {
             cluster: Some(FIRST_CLUSTER),
-            lives: Lives::new(id),
+            guard: Guard::new(Lives::new(id)),
             roster: Roster::new(Index(0), members.collect()),
             committed: EntryId::default(),
             epoch: 0,
-            has_lost_data: false,
+            loss: None,
         }
     }
 }
@@ -64,8 +66,8 @@ impl Directory {
 pub struct DirectoryCopy {
     pub(super) directory: Directory,
     pub(super) engine: MemoryKv,
-    /// The member's progress when the copy was taken.
-    taken: Sighting,
+    /// The records in the member's log when the copy was taken.
+    records: u64,
 }
 
 impl Driver {
@@ -73,21 +75,18 @@ impl Driver {
     pub fn copy(&mut self, view: &dyn Nodes, node: NodeId, store: &Backup) -> DirectoryCopy {
         self.interventions.push_back(Intervention::CopyLog(node));
         let directory = self.directories[&node].clone();
-        DirectoryCopy {
-            taken: directory.lives.present(view.records(node)),
-            directory,
-            engine: store.engine(),
-        }
+        DirectoryCopy { records: view.records(node), directory, engine: store.engine() }
     }
 
     /// Whether a `witness` has seen a later state of a node than this copy of its directory.
     pub fn has_seen_beyond(&self, witness: NodeId, node: NodeId, copy: &DirectoryCopy) -> bool {
-        let progress = |sighting: &Sighting| (sighting.life.number, sighting.records);
-        self.directories[&witness]
-            .lives
-            .sightings()
-            .get(&node)
-            .is_some_and(|seen| progress(seen) > progress(&copy.taken))
+        let (mut restarted, mut situation) = (copy.directory.guard.clone(), Situation::default());
+        restarted.begin(0, copy.records);
+        situation.records = copy.records;
+        let greeting =
+            self.directories[&witness].guard.greet(node, None, Roster::default(), &Situation::default());
+        let verdict = restarted.meet((node, witness), None, &greeting, &situation);
+        matches!(verdict, Verdict::Recover(_))
     }
 }
 

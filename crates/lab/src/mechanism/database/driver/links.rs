@@ -4,13 +4,12 @@
 
 use std::time::Duration;
 
-use synod_database::lives::{Credentials, Estrangement};
+use synod_database::guard::{Greeting, Verdict};
 use synod_machine::NodeId;
-use synod_sim::{Intervention, Violation};
+use synod_sim::Intervention;
 
 use super::{Driver, DriverFlaw, NOTE_EVERY, Process};
 use crate::mechanism::database::nodes::Nodes;
-use crate::mechanism::database::properties::ADMISSION;
 
 impl Driver {
     /// Whether `to` has admitted `from` in its present life.
@@ -26,8 +25,9 @@ impl Driver {
         let now = view.time();
         if is_reachable && self.processes[&to].admitted[&from] <= now {
             self.process(to).admitted.insert(from, now + NOTE_EVERY);
-            let sighting = self.directories[&from].lives.present(view.records(from));
-            self.directory(to).lives.advance(from, sighting);
+            let (guard, situation) = (&self.directories[&from].guard, self.situation(view, from));
+            let (sighting, standing) = (guard.lives.present(situation.records), guard.standing(&situation));
+            self.directory(to).guard.advance(from, sighting, Some(&standing));
         }
         true
     }
@@ -75,32 +75,33 @@ impl Driver {
         }
     }
 
-    /// Both nodes check each other's credentials. A member that is refused ends.
+    /// Both nodes judge each other's greetings. One that learns of its loss starts again.
     fn meet(&mut self, view: &dyn Nodes, one: NodeId, other: NodeId) -> bool {
-        let shown = [self.credentials(view, other, one), self.credentials(view, one, other)];
+        if self.flaw == Some(DriverFlaw::AdmitsAnyDirectory)
+            && [one, other].iter().any(|it| self.has_lost_data(*it))
+        {
+            return true;
+        }
+        let shown = [self.greeting(view, other, one), self.greeting(view, one, other)];
         let mut is_admitted = true;
         for ((node, peer), theirs) in [(one, other), (other, one)].into_iter().zip(&shown) {
-            let published = self.processes[&node].peers.directory(peer);
-            let verdict = self.directory(node).lives.meet(peer, published, theirs);
-            if self.flaw == Some(DriverFlaw::AdmitsAnyDirectory) {
-                continue;
-            }
-            is_admitted &= verdict.is_ok();
-            if let Err(Estrangement::Own(mismatch)) = verdict {
-                if !self.has_lost_data(node) {
-                    let sentence = format!("{node} has all its data, and {peer} refuses it: {mismatch:?}");
-                    self.violation = Some(Violation::new(ADMISSION, [node, peer], sentence));
-                }
-                self.count("peers.members refused");
-                self.retire(node);
-            }
+            let (published, situation) =
+                (self.processes[&node].peers.directory(peer), self.situation(view, node));
+            let verdict = self.directory(node).guard.meet((node, peer), published, theirs, &situation);
+            is_admitted &= verdict == Verdict::Admit;
+            self.follow(node, peer, verdict);
         }
         is_admitted
     }
 
-    fn credentials(&self, view: &dyn Nodes, node: NodeId, peer: NodeId) -> Credentials {
-        let published = self.processes[&node].peers.directory(peer);
-        self.directories[&node].lives.credentials(peer, published, view.records(node))
+    fn greeting(&self, view: &dyn Nodes, node: NodeId, peer: NodeId) -> Greeting {
+        let peers = &self.processes[&node].peers;
+        self.directories[&node].guard.greet(
+            peer,
+            peers.directory(peer),
+            peers.roster(),
+            &self.situation(view, node),
+        )
     }
 
     /// Saves a node's roster, and closes its connections to nodes outside it.
@@ -110,7 +111,7 @@ impl Driver {
             self.processes.get_mut(&node).expect("the node is up");
         let directory = self.directories.get_mut(&node).expect("every node has a directory");
         directory.roster = peers.roster();
-        directory.lives.forget(|peer| peers.is_former(peer));
+        directory.guard.forget(|peer| peers.is_former(peer));
         let listed = listed.clone().filter(|listed| goes_by_list && !listed.contains(&node));
         let now = listed.unwrap_or_else(|| peers.members().into_keys().collect());
         if now != *members {

@@ -3,18 +3,20 @@
 //! - A start brings the store up to the log, and clients wait if it may still be behind
 //!   ([`start`]).
 //! - Messages pass only between peers that have checked each other's lives ([`links`]).
+//! - A member that has lost data starts again without a vote, and catches up ([`losses`]).
 //! - A data directory has more than a log and a store, and can be copied, damaged and restored
 //!   ([`directory`]).
 
 mod directory;
 mod links;
+mod losses;
 mod start;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use synod_database::peers::Peers;
-use synod_database::raft::{Configuration, EntryId};
+use synod_database::raft::{Configuration, EntryId, Index, RecoveryFlaw};
 use synod_database::{Command, Consistency, Group, Job, Node, Query, Replica};
 use synod_machine::{Effect, NodeId, RequestId};
 use synod_sim::{Clients, InputKind, Intervention, LogSource, Plan, Step, Stream, Violation};
@@ -57,6 +59,8 @@ pub enum DriverFlaw {
     OpensDamagedStore,
     /// The leader gives a vote to any observer. The driver only passes this switch on.
     VoteIgnoresLog,
+    /// A bug of a recovering member. The driver only passes this switch on.
+    Recovery(RecoveryFlaw),
 }
 
 /// The drivers of all nodes.
@@ -104,6 +108,8 @@ struct Process {
     listed: Option<BTreeSet<NodeId>>,
     /// See [`Replica::members_changed`].
     members_changed: u64,
+    /// The last entry that the replica had applied at the start.
+    applied_at_start: Index,
     /// The admitted peers, each with the time of its next note of progress.
     admitted: BTreeMap<NodeId, Duration>,
     /// Clients wait until a linearizable read has succeeded.
@@ -156,11 +162,6 @@ impl Driver {
         self.directories[&node].cluster.is_some()
     }
 
-    /// Whether a node runs on an empty disk or an older copy.
-    pub fn has_lost_data(&self, node: NodeId) -> bool {
-        self.directories[&node].has_lost_data
-    }
-
     /// Whether a request has to wait. A request for an earlier cluster waits forever: its client
     /// would have lost its connection.
     pub fn holds(&self, node: NodeId, id: RequestId) -> bool {
@@ -182,7 +183,7 @@ impl Driver {
     /// Cuts a node's power, and starts it again in this way.
     pub fn restart(&mut self, node: NodeId, start: Start) {
         let log = match start {
-            Start::Wiped | Start::Restored(..) => LogSource::Empty,
+            Start::Wiped | Start::Rejoined | Start::Restored(..) => LogSource::Empty,
             Start::Copied(_) => LogSource::Copy,
             Start::Ordinary | Start::Damaged(_) | Start::Forced => LogSource::Own,
         };
@@ -224,6 +225,7 @@ impl Driver {
 
     /// Notes the commit indices, and repeats the reads that clients wait for.
     pub fn tick(&mut self, view: &dyn Nodes) {
+        self.finish_recoveries(view);
         for (node, directory) in &mut self.directories {
             let Some(raft) = view.group(*node).map(Group::raft) else { continue };
             if let Some(term) = raft.log().term(raft.commit())

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_database::guard::{Condition, Guard};
 use synod_database::lives::Lives;
 use synod_database::peers::Peers;
 use synod_database::raft::{self, Configuration, Entry, EntryId, Index};
@@ -11,6 +12,7 @@ use synod_sim::SavedLog;
 use synod_storage::kv::MemoryKv;
 
 use super::directory::{Directory, checksum, damage};
+use super::losses::Loss;
 use super::{Backup, DirectoryCopy, Driver, DriverFlaw, Process};
 use crate::mechanism::database::nodes::OUTSIDER;
 use crate::mechanism::database::operator::listed;
@@ -21,6 +23,8 @@ pub enum Start {
     Ordinary,
     /// The node starts on an empty disk, under the old name.
     Wiped,
+    /// The same, but it has asked its peers first, or has set its directory aside.
+    Rejoined,
     /// The node starts on an older copy of the directory.
     Copied(DirectoryCopy),
     /// The member starts with a store whose keys have gone back to their values in this copy.
@@ -79,7 +83,7 @@ impl Driver {
             .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
         replica.set_sharding(sharding);
         let tag = self.draw.bits();
-        self.directory(me).lives.begin(tag, log.records());
+        self.directory(me).guard.begin(tag, log.records());
         if is_forced {
             self.force(&replica, log);
         }
@@ -93,7 +97,7 @@ impl Driver {
                 shared_state,
             });
         }
-        let is_behind = self.replay(&mut replica, log.writes());
+        let is_behind = self.replay(&mut replica, log.writes()) || self.is_recovering(me);
         let process = self.new_process(&replica, log.writes());
         self.processes.insert(me, Process { is_behind, ..process });
         self.update_links(me);
@@ -104,16 +108,19 @@ impl Driver {
     fn prepare(&mut self, me: NodeId, start: Start, mut engine: MemoryKv) -> Result<MemoryKv, String> {
         match start {
             Start::Ordinary | Start::Forced => {}
-            Start::Wiped => {
+            Start::Wiped | Start::Rejoined => {
                 self.count("start.on an empty disk");
-                let lives = Lives::new(self.draw.bits());
+                let guard = Guard::new(Lives::new(self.draw.bits()));
                 let directory = self.directory(me);
-                (directory.lives, directory.committed) = (lives, EntryId::default());
-                directory.has_lost_data = true;
+                (directory.guard, directory.committed) = (guard, EntryId::default());
+                directory.loss = Some(Loss::Unnoticed);
+                if matches!(start, Start::Rejoined) {
+                    directory.guard.condition = Condition::Recovering;
+                }
             }
             Start::Copied(copy) => {
                 self.count("start.on an older copy");
-                *self.directory(me) = Directory { has_lost_data: true, ..copy.directory };
+                *self.directory(me) = Directory { loss: Some(Loss::Unnoticed), ..copy.directory };
                 engine = copy.engine;
             }
             Start::Damaged(older) => {
@@ -148,6 +155,7 @@ impl Driver {
         let epoch = self.epoch;
         let directory = self.directory(me);
         (directory.committed, directory.epoch) = (last, epoch);
+        directory.guard.reinstate(last.index);
     }
 
     /// Brings a replica up to the noted commit index. Returns whether clients have to wait.
@@ -171,6 +179,7 @@ impl Driver {
             members: BTreeSet::new(),
             listed: None,
             members_changed: 0,
+            applied_at_start: replica.point().index,
             admitted: BTreeMap::new(),
             is_behind: false,
             has_caught_up: false,

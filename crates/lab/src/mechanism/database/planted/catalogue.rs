@@ -1,11 +1,12 @@
 //! The known bugs, with the workloads and faults of their hunts.
 
+use synod_database::raft::RecoveryFlaw;
 use synod_sim::{Delay, FaultKind};
 
 use super::Planted;
 use super::focus::{
-    busy_readers, contested, flooded, installing, isolated, leased_reads, ms, only, quiet, repeat_fault,
-    replicated,
+    busy_readers, contested, flooded, installing, isolated, leased_reads, losses_among_elections, ms, only,
+    quiet, repeat_fault, replicated,
 };
 use crate::mechanism::database::driver::DriverFlaw;
 use crate::mechanism::database::properties::{
@@ -15,6 +16,10 @@ use crate::mechanism::database::properties::{
 use crate::mechanism::database::run_config::NEVER;
 use crate::mechanism::database::scenario::Scenario;
 use crate::mechanism::database::shards::Layout;
+
+/// The properties that a vote or an acknowledgement breaks if it rests on lost data.
+const CONSENSUS_BROKEN: &[&str] =
+    &["election safety", "leader completeness", "state machine safety", "log matching"];
 
 /// The known bugs of consensus, of a whole keyspace, and of the driver.
 pub const BUGS: &[Planted] = &[
@@ -306,6 +311,25 @@ pub const BUGS: &[Planted] = &[
         setting: |_| {},
     },
     Planted {
+        name: "recovering-member-votes",
+        sentence: "A member that has lost data votes before it has caught up.",
+        breaks: CONSENSUS_BROKEN,
+        space: replicated,
+        plan: losses_among_elections,
+        setting: contested,
+    },
+    Planted {
+        name: "recovering-member-commits",
+        sentence: "A member that has lost data acknowledges new entries, so a deposed leader finds a majority.",
+        breaks: CONSENSUS_BROKEN,
+        space: replicated,
+        plan: losses_among_elections,
+        setting: |setting| {
+            contested(setting);
+            setting.shard.raft.check_quorum = false;
+        },
+    },
+    Planted {
         name: "restore-keeps-cluster-id",
         sentence: "A restored cluster has the id of the original, so one old member stops the restored ones.",
         breaks: &[ADMISSION],
@@ -366,6 +390,8 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("forward-without-window", DriverFlaw::ForwardWithoutWindow),
     ("start-from-store-alone", DriverFlaw::StartsFromStoreAlone),
     ("older-copy-admitted", DriverFlaw::AdmitsAnyDirectory),
+    ("recovering-member-votes", DriverFlaw::Recovery(RecoveryFlaw::VotesAtOnce)),
+    ("recovering-member-commits", DriverFlaw::Recovery(RecoveryFlaw::AcknowledgesUncommitted)),
     ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),
     ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
     ("observer-votes-without-log", DriverFlaw::VoteIgnoresLog),

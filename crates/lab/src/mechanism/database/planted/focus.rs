@@ -99,3 +99,9 @@ pub fn only(plan: &mut Plan, scenario: Scenario) {
     plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
     scenario.impose(plan);
 }
+
+/// Members lose their data while one node after the other is cut off, so that logs differ.
+pub fn losses_among_elections(plan: &mut Plan) {
+    only(plan, Scenario::Replacement);
+    repeat_fault(plan, ms(700), ms(700), isolated(plan.nodes));
+}

@@ -1,0 +1,78 @@
+//! What an operator can do when too few members have all their data to elect a leader.
+//!
+//! Every member derives it from the same standings, so all give the same advice.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_machine::NodeId;
+
+use super::{Condition, Standing};
+
+/// The state of a cluster that cannot repair itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Advice {
+    /// The voters that have lost data.
+    pub lost: BTreeSet<NodeId>,
+    /// The members that have also committed entries since.
+    pub diverged: BTreeSet<NodeId>,
+    /// The voters that have not been heard. They may have newer data, or complete a majority.
+    pub unheard: BTreeSet<NodeId>,
+    /// The member with the newest log, which is the one to force.
+    pub newest: NodeId,
+}
+
+/// The advice for a cluster of which these members were heard lately, this one included. `None`
+/// while there is a leader or can be one, and if no voter has lost data.
+pub fn advice(standings: &BTreeMap<NodeId, Standing>) -> Option<Advice> {
+    let (newest, Standing { voters, .. }) = standings.iter().max_by_key(|(id, standing)| {
+        let condition = standing.condition;
+        (condition != Condition::Diverged, standing.last, condition == Condition::Sound, Reverse(**id))
+    })?;
+    let those = |counts: fn(Condition) -> bool| -> BTreeSet<NodeId> {
+        standings.iter().filter(|(_, standing)| counts(standing.condition)).map(|(id, _)| *id).collect()
+    };
+    let lost = &those(|condition| condition != Condition::Sound) & voters;
+    let unheard: BTreeSet<NodeId> = voters.iter().copied().filter(|id| !standings.contains_key(id)).collect();
+    let has_majority = voters.len() - lost.len() - unheard.len() > voters.len() / 2;
+    let has_leader = standings.values().any(|standing| standing.has_leader);
+    let diverged = those(|condition| condition == Condition::Diverged);
+    (!lost.is_empty() && !has_majority && !has_leader).then_some(Advice {
+        lost,
+        diverged,
+        unheard,
+        newest: *newest,
+    })
+}
+
+impl Advice {
+    /// The advice in words, with the members' names.
+    pub fn sentences(&self, name: impl Fn(NodeId) -> String) -> String {
+        let names = |ids: &BTreeSet<NodeId>| {
+            let mut names: Vec<String> = ids.iter().map(|id| name(*id)).collect();
+            names.sort();
+            names.join(", ")
+        };
+        let mut text = format!(
+            "too few members have all their data to elect a leader. Data was lost at {}: if a disk is only not mounted, \
+             mount it and restart that member. ",
+            names(&self.lost)
+        );
+        if !self.unheard.is_empty() {
+            text += &format!("There is no answer from {}: start what is down first. ", names(&self.unheard));
+        }
+        text += &format!(
+            "If that is not possible, restart {} once with --force-new-cluster. It has the newest data of the members that \
+             answer, and the writes that it lacks are lost",
+            name(self.newest)
+        );
+        if self.diverged.iter().any(|id| *id != self.newest) {
+            text += &format!(
+                ". That includes the writes that were accepted after the loss, at {}: to keep those instead, force that member",
+                names(&self.diverged)
+            );
+        }
+        text
+    }
+}

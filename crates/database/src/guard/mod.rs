@@ -1,0 +1,305 @@
+//! The guard against lost data: what a member does when the [`lives`](crate::lives) show that it, or
+//! a peer, runs on an empty disk or on an older copy of its directory.
+//!
+//! # Rules
+//! 1. A member that a peer knows better than it knows itself saves the [`Condition`] *recovering*,
+//!    and starts again. It then follows without a vote until it has caught up
+//!    ([`Node::recover`](crate::Node::recover)). That needs a majority of the others.
+//! 2. Peers admit a recovering member, and keep their sightings of it. So its own directory is still
+//!    welcome if it was only not mounted.
+//! 3. A member that has recovered is a new *incarnation*, numbered by the index of its barrier. That
+//!    makes up for all sightings of earlier incarnations, also at peers that were away.
+//! 4. A member that has committed entries since its loss is *diverged*: its log may have other
+//!    entries under the same index and term. It talks to nobody. When a peer that knows of the loss
+//!    has a leader, it sets its directory aside and recovers in a new one.
+//! 5. Two members that each find the other's data lost belong to different clusters with one id.
+//!    Neither believes the other.
+//!
+//! Without a majority of sound members nothing can recover. Then [`advice`] tells the operator what
+//! to do, and a forced start overrules the guard.
+
+mod advice;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{BufMut, Bytes};
+use synod_machine::NodeId;
+use synod_protocols::consensus::raft::{EntryId, Index};
+
+use crate::codec::{Codec, decode, record, variants};
+use crate::lives::{Credentials, Lives, Mismatch, Sighting};
+use crate::peers::Roster;
+
+pub use advice::{Advice, advice};
+
+/// Whether a member has all its data. The driver keeps it on disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Condition {
+    /// No loss is known.
+    #[default]
+    Sound,
+    /// It has lost data. It follows, and has no vote until it has caught up.
+    Recovering,
+    /// It has lost data, and has committed entries since that the cluster may lack.
+    Diverged,
+}
+
+/// A member's present state, as its driver knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Situation {
+    /// The durable records of its log, counted over all lives. Read it after the peer's greeting.
+    pub records: u64,
+    /// The last entry of its log.
+    pub last: EntryId,
+    /// The last entry that it knows to be committed.
+    pub committed: Index,
+    /// The same at its start.
+    pub committed_at_start: Index,
+    /// Whether it knows a leader.
+    pub has_leader: bool,
+    /// The voters, as it has applied them.
+    pub voters: BTreeSet<NodeId>,
+    /// Whether its directory was made from a snapshot.
+    pub is_restored: bool,
+}
+
+/// What a member tells its peers about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Standing {
+    /// Whether it has all its data.
+    pub condition: Condition,
+    /// The barrier of its last recovery; 0 if there was none.
+    pub incarnation: Index,
+    /// See [`Situation::last`].
+    pub last: EntryId,
+    /// See [`Situation::has_leader`].
+    pub has_leader: bool,
+    /// See [`Situation::voters`].
+    pub voters: BTreeSet<NodeId>,
+}
+
+/// What a member shows a peer before they exchange messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Greeting {
+    credentials: Credentials,
+    /// The members that the sender knows.
+    pub roster: Roster,
+    /// `None` from a version that cannot recover.
+    pub standing: Option<Standing>,
+    /// The receiver's incarnation in the sender's sighting of it.
+    seen: Index,
+}
+
+/// The result of a handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// The two may exchange messages, once the guard is durable.
+    Admit,
+    /// The peer has lost data, and will learn it from this handshake.
+    PeerHasLost(Mismatch),
+    /// The peer is left over from another cluster with the same id, or this member is.
+    Foreign,
+    /// One of the two is diverged, or this member has learned of its loss and has yet to restart.
+    Wait,
+    /// This member has lost data. Save its new condition, and start it again.
+    Recover(Mismatch),
+    /// The same, but its directory must be set aside. It recovers in a new one.
+    SetAside(Mismatch),
+}
+
+/// A member's knowledge of its own losses and of its peers'.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Guard {
+    /// Its own lives, and its sightings of its peers.
+    pub lives: Lives,
+    /// Whether it has all its data.
+    pub condition: Condition,
+    /// Its own incarnation, and those in its sightings.
+    pub incarnations: Incarnations,
+    /// The peers that know this member with another directory, in its present life.
+    accusers: BTreeSet<NodeId>,
+    /// It has learned of its loss in its present life.
+    must_restart: bool,
+}
+
+/// The incarnations that a member knows. The driver keeps them on disk with the [`Lives`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Incarnations {
+    own: Index,
+    seen: BTreeMap<NodeId, Index>,
+}
+
+variants!(Condition { 0 => Sound, 1 => Recovering, 2 => Diverged });
+record!(Standing { condition, incarnation, last, has_leader, voters });
+record!(Incarnations { own, seen });
+
+impl Guard {
+    /// The guard of a directory with these lives, that knows of no loss.
+    pub fn new(lives: Lives) -> Guard {
+        Guard { lives, ..Guard::default() }
+    }
+
+    /// Begins a life; see [`Lives::begin`].
+    pub fn begin(&mut self, tag: u64, records: u64) {
+        self.lives.begin(tag, records);
+        (self.accusers, self.must_restart) = Default::default();
+    }
+
+    /// Makes this member sound as of an entry: the barrier of its recovery, or the last entry of a
+    /// forced start.
+    pub fn reinstate(&mut self, entry: Index) {
+        self.condition = Condition::Sound;
+        self.incarnations.own = self.incarnations.own.max(entry);
+    }
+
+    /// This member's standing.
+    pub fn standing(&self, situation: &Situation) -> Standing {
+        let Situation { last, has_leader, voters, .. } = situation.clone();
+        Standing { condition: self.condition, incarnation: self.incarnations.own, last, has_leader, voters }
+    }
+
+    /// The greeting for a peer. `published` is the directory that the log names for it.
+    pub fn greet(
+        &self,
+        peer: NodeId,
+        published: Option<u64>,
+        roster: Roster,
+        situation: &Situation,
+    ) -> Greeting {
+        Greeting {
+            credentials: self.lives.credentials(peer, published, situation.records),
+            roster,
+            standing: Some(self.standing(situation)),
+            seen: self.seen_incarnation(peer),
+        }
+    }
+
+    /// Judges a peer's greeting in both directions, and records what it shows.
+    pub fn meet(
+        &mut self,
+        (me, peer): (NodeId, NodeId),
+        published: Option<u64>,
+        theirs: &Greeting,
+        situation: &Situation,
+    ) -> Verdict {
+        let standing = theirs.standing.clone().unwrap_or_default();
+        let ours = self.lives.credentials(peer, published, situation.records);
+        let own_loss = ours.check_own(&theirs.credentials).err();
+        let own_loss = own_loss.filter(|_| self.incarnations.own <= theirs.seen);
+        let peer_loss = theirs.credentials.check(&ours).err().filter(|_| {
+            standing.condition == Condition::Sound && standing.incarnation <= self.seen_incarnation(peer)
+        });
+        let knows_leader = standing.condition == Condition::Sound && standing.has_leader;
+        match (self.condition, own_loss, peer_loss) {
+            // Its node still acts as a sound one.
+            _ if self.must_restart => Verdict::Wait,
+            // Its sightings may be of members that have diverged with it.
+            _ if standing.condition == Condition::Diverged => Verdict::Wait,
+            (Condition::Diverged, Some(loss), _) if knows_leader => {
+                self.must_restart = true;
+                Verdict::SetAside(loss)
+            }
+            (Condition::Diverged, ..) => Verdict::Wait,
+            (Condition::Sound, Some(_), Some(_)) => Verdict::Foreign,
+            (Condition::Sound, Some(loss), None) => match self.accused((me, peer), loss, situation) {
+                Verdict::Recover(_) if self.condition == Condition::Diverged && knows_leader => {
+                    Verdict::SetAside(loss)
+                }
+                verdict => verdict,
+            },
+            (_, _, Some(loss)) => Verdict::PeerHasLost(loss),
+            _ => {
+                self.accusers.remove(&peer);
+                if standing.condition == Condition::Sound {
+                    self.note_sighting(peer, theirs.credentials.present(), standing.incarnation);
+                }
+                Verdict::Admit
+            }
+        }
+    }
+
+    /// Handles a peer's claim that this sound member has lost data.
+    pub fn accused(
+        &mut self,
+        (me, peer): (NodeId, NodeId),
+        loss: Mismatch,
+        situation: &Situation,
+    ) -> Verdict {
+        let Situation { voters, committed, committed_at_start, .. } = situation;
+        let is_other = loss == Mismatch::OtherDirectory;
+        if is_other && situation.is_restored {
+            // The operator has made this directory on purpose, and may have missed an old member.
+            self.accusers.insert(peer);
+            if voters.difference(&self.accusers).count() > voters.len() / 2 {
+                return Verdict::Foreign;
+            }
+        }
+        // A single voter commits at once in each life, and all that another directory has is new.
+        let has_diverged =
+            voters.iter().eq([&me]) || committed > committed_at_start || (is_other && *committed > Index(0));
+        self.condition = if has_diverged { Condition::Diverged } else { Condition::Recovering };
+        self.must_restart = true;
+        Verdict::Recover(loss)
+    }
+
+    /// Records the progress of an admitted peer. Returns whether it has recovered, which should be
+    /// made durable.
+    pub fn advance(&mut self, peer: NodeId, sighting: Sighting, standing: Option<&Standing>) -> bool {
+        let is_new = |standing: &&Standing| {
+            standing.condition == Condition::Sound && standing.incarnation > self.seen_incarnation(peer)
+        };
+        let recovered = standing.filter(is_new);
+        match recovered {
+            Some(standing) => self.note_sighting(peer, sighting, standing.incarnation),
+            None => self.lives.advance(peer, sighting),
+        }
+        recovered.is_some()
+    }
+
+    /// Forgets former members.
+    pub fn forget(&mut self, is_former: impl Fn(NodeId) -> bool) {
+        self.incarnations.seen.retain(|peer, _| !is_former(*peer));
+        self.lives.forget(is_former);
+    }
+
+    fn note_sighting(&mut self, peer: NodeId, sighting: Sighting, incarnation: Index) {
+        if incarnation > self.seen_incarnation(peer) {
+            self.incarnations.seen.insert(peer, incarnation);
+        }
+        self.lives.note_sighting(peer, sighting);
+    }
+
+    fn seen_incarnation(&self, peer: NodeId) -> Index {
+        self.incarnations.seen.get(&peer).copied().unwrap_or_default()
+    }
+}
+
+/// Versions that cannot recover send and read only the first two parts. Later ones may append more.
+impl Codec for Greeting {
+    fn encode(&self, out: &mut impl BufMut) {
+        self.credentials.encode(out);
+        self.roster.encode(out);
+        if let Some(standing) = &self.standing {
+            standing.encode(out);
+            self.seen.encode(out);
+        }
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<Greeting> {
+        let (credentials, roster) = decode(bytes)?;
+        if bytes.is_empty() {
+            return Some(Greeting { credentials, roster, standing: None, seen: Index(0) });
+        }
+        let (standing, seen) = decode(bytes)?;
+        Some(Greeting { credentials, roster, standing: Some(standing), seen })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,54 @@
+//! Members that have lost their disks repair themselves, as processes without a supervisor.
+
+use crate::machine::{Machine, Member, serve};
+
+/// The name of each member, and the variables with its ports for clients and peers.
+const MEMBERS: [(&str, &str, &str); 3] =
+    [("a", "CLIENT", "PEER"), ("b", "CLIENT2", "PEER2"), ("c", "METRICS", "EXTRA")];
+const CAUGHT_UP: &str = "has caught up, and votes and serves clients again";
+
+fn url(port: &str) -> String {
+    format!("http://127.0.0.1:${port}")
+}
+
+/// Starts a member with flags that name only those up to itself, as kubeadm leaves them.
+fn start(machine: &Machine, rank: usize) -> Member {
+    let (name, client, peer) = MEMBERS[rank];
+    let cluster: Vec<String> =
+        MEMBERS[..=rank].iter().map(|(name, _, peer)| format!("{name}={}", url(peer))).collect();
+    let state = if rank == 0 { "new" } else { "existing" };
+    let flags = format!(
+        "--initial-advertise-peer-urls {} --initial-cluster {} --initial-cluster-state {state}",
+        url(peer),
+        cluster.join(",")
+    );
+    machine.start(&serve(name, &url(client), &url(peer), &flags))
+}
+
+// Guarantee (recovery): A first member on an empty disk stops serving as a cluster of its own, and
+// gets the data of the real one without an operator.
+#[test]
+fn the_first_and_the_last_member_of_a_grown_cluster_recover_from_empty_disks() {
+    let machine = Machine::new();
+    let ask = |rank: usize, command: &str| machine.ask(&url(MEMBERS[rank].1), command);
+    let mut members = vec![start(&machine, 0)];
+    for (rank, (name, _, peer)) in MEMBERS.into_iter().enumerate().skip(1) {
+        ask(0, &format!("member add {name} --peer-urls {}", url(peer)));
+        members.push(start(&machine, rank));
+        ask(rank, &format!("put {name} old"));
+    }
+    for (rank, sets_aside) in [(0, true), (2, false)] {
+        let name = MEMBERS[rank].0;
+        drop(members.remove(rank));
+        machine.ok(&format!("rm -r {name}.etcd"));
+        members.insert(rank, start(&machine, rank));
+        members[rank].wait_for_words(CAUGHT_UP);
+        assert_eq!(ask(rank, "get c --print-value-only"), "old\n");
+        ask(rank, &format!("put {name}/new yes"));
+        assert_eq!(ask(1, &format!("get {name}/new --print-value-only")), "yes\n");
+        assert_eq!(machine.path(&format!("{name}.etcd/diverged-1/member/store")).exists(), sets_aside);
+    }
+    // Only the two that have recovered are left.
+    drop(members.remove(1));
+    ask(0, "put last yes");
+}
