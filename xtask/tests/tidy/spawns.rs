@@ -36,6 +36,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/engine/member.rs", 3, "the member fails, or is stopping already"),
     ("server/src/engine/member_task.rs", 1, "the members are saved at their next change"),
     ("server/src/engine/recorder/mod.rs", 1, "the recording ends"),
+    ("server/src/engine/recovery.rs", 1, "the next start repeats the recovery"),
     ("server/src/engine/requests.rs", 2, "the request fails"),
     ("server/src/engine/shards/reporter.rs", 1, "the space is freed by the next defragmentation"),
     ("server/src/engine/shards/sums.rs", 1, "the member that asked gives up on the answer"),

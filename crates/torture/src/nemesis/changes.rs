@@ -5,8 +5,8 @@
 //! refuses it. Meanwhile other members are killed now and then. A step that does not succeed in
 //! time fails the run, with the reasons for the refusals.
 //!
-//! A member that has lost its data, or was removed, must refuse to start, and must not report that
-//! it is healthy.
+//! A member that has lost its data must recover when it is started. One that was removed must
+//! refuse to start, and must not report that it is healthy.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 
 use super::Nemesis;
 use super::operator::{self, Change};
-use super::refusal::{LOST_ITS_DATA, REFUSAL_MAX, WAS_REMOVED};
+use super::refusal::{REFUSAL_MAX, WAS_REMOVED};
 use crate::fault::Fault;
 
 /// How long a step may take, on a busy machine and while others crash.
@@ -86,10 +86,11 @@ impl Nemesis {
         self.kill(&[one]);
         wipe(&self.cluster, one)?;
         if self.shared.journal().total("lost disks replaced") == 0 || self.rng.percent(50) {
-            // An operator starts it as if nothing had happened.
+            // An operator starts it as if nothing had happened, and replaces it all the same.
             self.cluster.start(one)?;
-            self.refuses(one, &LOST_ITS_DATA).await?;
-            self.shared.count("starts without the data refused");
+            let has_recovered = self.recovers(one).await?;
+            self.shared.count(if has_recovered { "lost disks recovered" } else { "lost disks refused" });
+            self.kill(&[one]);
             wipe(&self.cluster, one)?;
         }
         self.replace(one, is_learner).await?;

@@ -1,5 +1,5 @@
-//! Members that must not serve. They must exit with a reason, and never report that they are
-//! healthy.
+//! Members that must not serve as they are. They must repair themselves or exit with a reason, and
+//! must not report that they are healthy before.
 
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
@@ -8,15 +8,14 @@ use anyhow::ensure;
 use synod_harness::Member;
 
 use super::Nemesis;
-use super::changes::RETRY;
+use super::changes::{RETRY, STEP_MAX};
 use crate::supervisor::probe;
 
 /// How long a member that must not serve may take to end.
 pub const REFUSAL_MAX: Duration = Duration::from_secs(40);
 
-/// Why a member refuses to start, in the words of Synod and of etcd.
-pub const LOST_ITS_DATA: [&str; 5] = [
-    "another data directory",
+/// Why a member without its data cannot recover, in the words of etcd and of Synod.
+const CANNOT_RECOVER: [&str; 4] = [
     "has already been bootstrapped",
     // Its first flags do not fit any more, since it has moved.
     "make them equal",
@@ -25,9 +24,8 @@ pub const LOST_ITS_DATA: [&str; 5] = [
     "none of the other members in --initial-cluster answers",
 ];
 pub const WAS_REMOVED: [&str; 2] = ["was removed from the cluster", "removed from the cluster"];
-pub const OLDER_COPY: [&str; 1] = ["older copy"];
-/// The exit code of a member that its peers refuse.
-pub const REFUSED_CODE: i32 = 70;
+/// What a member logs when it has got back what it had lost.
+const CAUGHT_UP: &str = "has caught up, and votes and serves clients again";
 
 impl Nemesis {
     /// Starts a member that may have to end, so the supervisor leaves it alone. Clients still use
@@ -50,6 +48,29 @@ impl Nemesis {
         self.replace(one, false).await?;
         self.is_changing = false;
         Ok(())
+    }
+
+    /// Waits until a member that has lost data serves again, which it may do only after a recovery.
+    /// Returns `false` if it has ended instead, with a reason why it cannot recover.
+    pub(super) async fn recovers(&mut self, one: usize) -> anyhow::Result<bool> {
+        let began = Instant::now();
+        loop {
+            let member = &mut self.cluster.members[one];
+            if let Some(status) = member.exit_status() {
+                check(member, status, &CANNOT_RECOVER)?;
+                member.kill();
+                return Ok(false);
+            }
+            let (is_ready, has_recovered) = (member.is_ready(), member.output().contains(CAUGHT_UP));
+            if is_ready && has_recovered {
+                return Ok(true);
+            }
+            if began.elapsed() > STEP_MAX {
+                let found = if is_ready { "serves without a recovery" } else { "has not recovered" };
+                return Err(member.error(format!("has lost data, and {found} after {STEP_MAX:?}")));
+            }
+            self.wait(RETRY).await?;
+        }
     }
 
     /// Waits until a member that must not serve has ended with one of these reasons.

@@ -1,20 +1,18 @@
 //! A member comes back with less than it had: on an older copy of its directory, or an empty one.
 //!
-//! It has forgotten votes and acknowledged writes, so it must be refused, at every start, until it
-//! is replaced. That matters most after an outage: the only other member with the last writes is
+//! It has forgotten votes and acknowledged writes, so it must neither vote nor serve until it has
+//! recovered. That matters most after an outage: the only other member with the last writes is
 //! still down, and the one that lacks them would win an election with the stale member's vote.
 //!
 //! A copy that is put back before the member has run again has forgotten nothing, and must work.
 
 use std::path::PathBuf;
-use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use synod_harness::{Cluster, POLL, Process};
 
 use super::changes::{STEP_MAX, wipe};
-use super::refusal::{LOST_ITS_DATA, OLDER_COPY, REFUSED_CODE};
 use super::{Nemesis, SOME_WRITES};
 use crate::damage::{copy_directory, sync_below};
 use crate::fault::Fault;
@@ -51,9 +49,10 @@ impl Nemesis {
             None
         };
         self.move_copy_back(one).await?;
-        let status = self.comes_back_stale(one, lagging, &OLDER_COPY).await?;
-        ensure!(status.code() == Some(REFUSED_CODE), "expected the exit code {REFUSED_CODE}, found {status}");
-        self.shared.count("older copies refused");
+        let has_recovered = self.comes_back_stale(one, lagging).await?;
+        let problem = "did not recover from an older copy".to_owned();
+        ensure!(has_recovered, self.cluster.members[one].error(problem));
+        self.shared.count("older copies recovered");
         Ok(())
     }
 
@@ -64,31 +63,31 @@ impl Nemesis {
         wipe(&self.cluster, one)?;
         // With a leftover `--force-new-cluster` the operator would request another cluster.
         self.cluster.members[one].arguments.clear();
-        self.comes_back_stale(one, Some(lagging), &LOST_ITS_DATA).await?;
-        self.shared.count("wiped disks refused");
+        if !self.comes_back_stale(one, Some(lagging)).await? {
+            self.replace_refused(one).await?;
+        }
+        self.shared.count("wiped disks repaired");
         Ok(())
     }
 
-    /// Starts a stale member, at first beside the lagging one alone if there is one. It must be
-    /// refused twice, and is replaced then. Returns its first exit status.
-    async fn comes_back_stale(
-        &mut self,
-        one: usize,
-        lagging: Option<usize>,
-        reasons: &[&str],
-    ) -> anyhow::Result<ExitStatus> {
+    /// Starts a stale member, at first beside the lagging one alone if there is one. It must stay
+    /// out while the last writes are missing. Returns whether it has recovered afterwards.
+    async fn comes_back_stale(&mut self, one: usize, lagging: Option<usize>) -> anyhow::Result<bool> {
         self.start_unsupervised(one)?;
         if let Some(lagging) = lagging {
             self.supervisor.start(&mut self.cluster, lagging)?;
-            let kept_out = self.stays_out(one, reasons[0], ABSENCE).await;
+            let kept_out = self.stays_out(one, "has lost data", ABSENCE).await;
             kept_out.context("the only member with all acknowledged writes is down")?;
             self.supervisor.restart(&mut self.cluster)?;
         }
-        let status = self.refuses(one, reasons).await?;
-        self.cluster.start(one)?;
-        self.refuses(one, reasons).await.context("at its second start")?;
-        self.replace_refused(one).await?;
-        Ok(status)
+        if !self.recovers(one).await? {
+            return Ok(false);
+        }
+        self.supervise(one);
+        // No further disk may be lost before its replicas of shards are complete again.
+        let _paused = self.pause_reshaper().await?;
+        self.settle_shards().await?;
+        Ok(true)
     }
 
     /// Kills one of the others, and later the rest. Returns the first, which lacks the last writes.
