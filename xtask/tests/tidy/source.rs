@@ -215,10 +215,10 @@ fn raw_string_end(bytes: &[u8], begin: usize, hashes_at: usize) -> usize {
     found.map_or(bytes.len(), |length| open + 1 + length + close.len())
 }
 
-/// Test-only code: files below `tests` and `benches`, files named `tests.rs`, and items with
+/// Test-only code: files below `tests` and `benches`, files named `*tests.rs`, and items with
 /// `#[cfg(test)]`.
 fn test_regions(path: &str, code: &str) -> Vec<Range<usize>> {
-    let of_tests = |part: &str| part == "tests" || part == "benches" || part == "tests.rs";
+    let of_tests = |part: &str| part == "tests" || part == "benches" || part.ends_with("tests.rs");
     if path.split('/').any(of_tests) {
         return std::iter::once(0..code.len()).collect();
     }

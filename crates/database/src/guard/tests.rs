@@ -1,3 +1,5 @@
+//! What the guard concludes from the greetings of peers, and what it keeps across restarts.
+
 use proptest::prelude::*;
 use synod_protocols::consensus::raft::Term;
 

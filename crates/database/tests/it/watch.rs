@@ -398,7 +398,7 @@ fn a_client_that_takes_nothing_costs_its_window_and_no_reads_of_history() {
     assert_eq!(out.len() as u32 - 1, STREAM_OUTPUTS_MAX + 1);
 }
 
-// Guarantee (watch): The bytes of the events that wait for a slow client are bounded.
+// Guarantee (node): The bytes of the events that wait for a slow client are bounded.
 #[test]
 fn a_stream_falls_behind_when_its_untaken_events_are_large() {
     let (mut hub, mut past, mut out) = (Hub::default(), Past::default(), HubOutput::new());

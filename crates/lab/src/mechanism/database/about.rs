@@ -79,7 +79,7 @@ pub(super) static ABOUT: About = About {
         "start.clients wait for a leader",
         "start.forced",
         "start.restored",
-        "peers.members refused",
+        "members.recovered",
         "peers.rosters learned",
         "shards.keyspaces divided",
         "shards.splits",

@@ -87,7 +87,7 @@ async fn an_empty_disk_gets_no_vote_of_a_member_that_has_crashed() {
     cluster.restart(1).await;
     cluster.restart(2).await;
     cluster.restart_after_loss(2, "another data directory").await;
-    wait_for_advice(&cluster, 1, "no answer from n1").await;
+    wait_for_advice(&cluster, 1, "no answer from m0").await;
     cluster.restart(0).await;
     assert_eq!(value_once_recovered(&cluster, 2, "paid").await, "yes");
 }
@@ -104,7 +104,7 @@ async fn the_own_directory_is_welcome_after_a_start_on_an_empty_one() {
     fs::rename(&directory, &aside).unwrap();
     cluster.restart(2).await;
     cluster.restart_after_loss(2, "another data directory").await;
-    wait_for_advice(&cluster, 0, "lost at n3").await;
+    wait_for_advice(&cluster, 0, "lost at m2").await;
     cluster.wipe(2);
     fs::rename(&aside, &directory).unwrap();
     cluster.restart(2).await;
@@ -156,8 +156,8 @@ async fn all_members_name_the_newest_copy() {
         cluster.restart_after_loss(member, "older copy").await;
     }
     for member in cluster.members() {
-        let advice = "lost at n1, n3: if a disk is only not mounted, mount it and restart that member. If that is not \
-            possible, restart n2 once with --force-new-cluster";
+        let advice = "lost at m0, m2: if a disk is only not mounted, mount it and restart that member. If that is not \
+            possible, restart m1 once with --force-new-cluster";
         wait_for_advice(&cluster, member, advice).await;
     }
     cluster.stop(1).await;
@@ -195,7 +195,7 @@ async fn an_older_copy_stays_without_a_vote_and_a_copy_of_the_newest_state_is_ad
     cluster.restart(2).await;
     wait_for_advice(&cluster, 2, "recovering: this member has lost data").await;
     cluster.restart(1).await;
-    wait_for_advice(&cluster, 1, "lost at n3").await;
+    wait_for_advice(&cluster, 1, "lost at m2").await;
     cluster.wipe(2);
     fs::rename(&newest, &directory).unwrap();
     cluster.restart(2).await;

@@ -15,7 +15,6 @@ mod elections;
 mod explore;
 mod group;
 pub(crate) mod guarantees;
-mod lost_data;
 
 pub use group::Group;
 

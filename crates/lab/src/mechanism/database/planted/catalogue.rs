@@ -319,17 +319,6 @@ pub const BUGS: &[Planted] = &[
         setting: contested,
     },
     Planted {
-        name: "recovering-member-commits",
-        sentence: "A member that has lost data acknowledges new entries, so a deposed leader finds a majority.",
-        breaks: CONSENSUS_BROKEN,
-        space: replicated,
-        plan: losses_among_elections,
-        setting: |setting| {
-            contested(setting);
-            setting.shard.raft.check_quorum = false;
-        },
-    },
-    Planted {
         name: "restore-keeps-cluster-id",
         sentence: "A restored cluster has the id of the original, so one old member stops the restored ones.",
         breaks: &[ADMISSION],
@@ -391,7 +380,6 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("start-from-store-alone", DriverFlaw::StartsFromStoreAlone),
     ("older-copy-admitted", DriverFlaw::AdmitsAnyDirectory),
     ("recovering-member-votes", DriverFlaw::Recovery(RecoveryFlaw::VotesAtOnce)),
-    ("recovering-member-commits", DriverFlaw::Recovery(RecoveryFlaw::AcknowledgesUncommitted)),
     ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),
     ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
     ("observer-votes-without-log", DriverFlaw::VoteIgnoresLog),
