@@ -4,6 +4,7 @@ pub mod cluster;
 mod nonsense;
 mod properties;
 mod random;
+mod recovery;
 mod scripts;
 
 use synod_machine::{Mono, NodeId};
