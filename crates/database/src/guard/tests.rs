@@ -144,7 +144,9 @@ fn versions_that_cannot_recover_read_a_greeting_and_are_read() {
 #[test]
 fn the_advice_is_given_when_no_majority_is_sound() {
     let [mut n1, mut n2, mut n3] = acquainted();
-    (n1.commit(37), n2.commit(113), n3.commit(75));
+    n1.commit(37);
+    n2.commit(113);
+    n3.commit(75);
     let advised = |members: &[&Member]| advice(&members.iter().map(|member| member.standing()).collect());
     assert_eq!(advised(&[&n1]), None, "no loss is known");
     n1.guard.condition = Condition::Recovering;
