@@ -119,6 +119,10 @@ fn normalized(mut output: Output, lease: Option<&str>, step: &Step) -> Output {
             output.stdout = without_number_after(&output.stdout, marker);
         }
     }
+    // The size of etcd's file depends on how its writes fall into batches.
+    if let Some((before, after)) = output.stdout.split_once(" kB |") {
+        output.stdout = format!("{} kB |{after}", before.trim_end_matches(|it: char| it.is_ascii_digit()));
+    }
     if step.words.contains(&"health") {
         output.stdout.truncate(output.stdout.find("took").unwrap_or(output.stdout.len()));
     }

@@ -10,16 +10,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Describe, NodeId};
+use synod_protocols::consensus::raft::RecoveryFlaw::{AcknowledgesUncommitted, VotesAtOnce};
 use synod_protocols::consensus::raft::{Command, Config, Entry, Event, Flaws, Index, Raft, Role, Term};
 use synod_protocols::consensus::replicated_log::GroupConfig;
-use synod_sim::explore::{Budgets, Observation, SmallWorld, StateView};
+use synod_sim::explore::{Budgets, Explorable, Observation, SmallWorld};
 
+use super::lost_data;
 use crate::entry::*;
 use crate::mechanism::consensus::shared::budgets;
 use crate::mechanism::shorthand::explorer;
 
 /// The worlds.
-pub static EXPLORATIONS: [Exploration; 4] = [
+pub static EXPLORATIONS: [Exploration; 7] = [
     Exploration::new("pair", &parameters(2, 4), explorer!(|settings| world(settings, "none")))
         .sentence("Two nodes have time for two elections and one command, so the second leader finds the log of the first."),
     Exploration::new("majority", &parameters(3, 3), explorer!(|settings| world(settings, "none")))
@@ -30,6 +32,24 @@ pub static EXPLORATIONS: [Exploration; 4] = [
     Exploration::new("vote-for-stale-log", &parameters(3, 4), explorer!(|settings| world(settings, "vote-for-stale-log")))
         .sentence("Three nodes vote for candidates whose logs are behind: a leader lacks a committed entry.")
         .violates("leader completeness"),
+    Exploration::new("lost-data", &LOSS, explorer!(|settings| lost_data::world(settings, None)))
+        .sentence("One of three nodes loses its data among two elections, and has no vote until it has caught up."),
+    Exploration::new("vote-after-loss", &LOSS, explorer!(|settings| lost_data::world(settings, Some(VotesAtOnce))))
+        .sentence("A node that has lost data votes before it has caught up: a term has two leaders.")
+        .violates("election safety"),
+    Exploration::new("commit-after-loss", &LOSS, explorer!(|settings| lost_data::world(settings, Some(AcknowledgesUncommitted))))
+        .sentence("A node that has lost data acknowledges new entries: a deposed leader commits one that its successor lacks.")
+        .violates("leader completeness"),
+];
+
+const LOSS: [Parameter; 3] = [
+    Parameter::word(
+        "disk",
+        &["empty", "older"],
+        "Whether the node restarts on an empty disk or an older copy.",
+    ),
+    Parameter::integer("victim", 2, 1..=2, "The node that loses data: the first candidate, or a voter."),
+    Parameter::word("links", &["fifo", "unordered"], "Whether the messages of a link stay in order."),
 ];
 
 const fn parameters(nodes: u64, timeouts: u64) -> [Parameter; 3] {
@@ -42,7 +62,7 @@ const fn parameters(nodes: u64, timeouts: u64) -> [Parameter; 3] {
 
 /// The history that the properties need.
 #[derive(Clone, Debug, Default, Hash)]
-struct Past {
+pub(super) struct Past {
     terms: BTreeMap<NodeId, Term>,
     leaders: BTreeMap<Term, NodeId>,
     /// The committed entries, each with the term of the first node that knew of it.
@@ -52,8 +72,7 @@ struct Past {
 }
 
 impl Past {
-    fn see(&mut self, seen: Observation<'_, Raft>) {
-        let Observation::Event { node, event } = seen else { return };
+    pub(super) fn see(&mut self, node: NodeId, event: &Event) {
         match event {
             Event::Role { role, term, .. } => {
                 self.terms.insert(node, *term);
@@ -84,8 +103,6 @@ impl Past {
 /// The election timeout.
 const ELECTION_MOST: Duration = Duration::from_secs(2);
 
-type Seen<'a> = StateView<'a, Raft, Past>;
-
 fn with_forgotten_vote(settings: &Settings) -> SmallWorld<Raft, Past> {
     world(settings, "forget-vote").budgets(Budgets { crashes: 1, restarts: 1, ..budgets(settings) })
 }
@@ -97,18 +114,20 @@ fn world(settings: &Settings, bug: &str) -> SmallWorld<Raft, Past> {
     let nodes = settings.integer("nodes");
     let group = GroupConfig::new(Config { election_most: ELECTION_MOST, ..plain }, (1..=nodes).map(NodeId));
     let boot = move |me| Raft::boot(&group, me);
-    let world = SmallWorld::with_history(nodes as usize, boot, Past::default(), Past::see)
+    let see = |past: &mut Past, seen: Observation<'_, Raft>| {
+        if let Observation::Event { node, event } = seen {
+            past.see(node, event);
+        }
+    };
+    let world = SmallWorld::with_history(nodes as usize, boot, Past::default(), see)
         .with_description()
         .command(NodeId(1), Command::Propose("X".into()))
         .budgets(budgets(settings))
         .clock_step(ELECTION_MOST)
         // All messages wait for the writes before them, so a crash between a step and its sync adds
         // no behaviour.
-        .synchronous_disk()
-        .always("election safety", |view| view.history().two_leaders.clone().map_or(Ok(()), Err))
-        .always("state machine safety", |view| view.history().two_entries.clone().map_or(Ok(()), Err))
-        .always("leader completeness", leader_completeness)
-        .always("log matching", log_matching)
+        .synchronous_disk();
+    let world = with_safety(world, |raft| raft)
         .sometimes("a command is committed", |view| view.history().committed.len() > 1);
     if settings.integer("timeouts") < 4 {
         return world;
@@ -116,14 +135,31 @@ fn world(settings: &Settings, bug: &str) -> SmallWorld<Raft, Past> {
     world.sometimes("two terms have leaders", |view| view.history().leaders.len() > 1)
 }
 
+/// Adds the safety properties of figure 3 of the paper to a world whose machines each have a Raft.
+pub(super) fn with_safety<M: Explorable>(
+    world: SmallWorld<M, Past>,
+    raft_of: fn(&M) -> &Raft,
+) -> SmallWorld<M, Past> {
+    world
+        .always("election safety", |view| view.history().two_leaders.clone().map_or(Ok(()), Err))
+        .always("state machine safety", |view| view.history().two_entries.clone().map_or(Ok(()), Err))
+        .always("leader completeness", move |view| {
+            leader_completeness(view.machines().map(|(_, machine)| raft_of(machine)), view.history())
+        })
+        .always("log matching", move |view| {
+            log_matching(&view.machines().map(|(node, machine)| (node, raft_of(machine))).collect::<Vec<_>>())
+        })
+}
+
 /// Figure 3 of the paper: an entry committed in a term is in the logs of the leaders of all later
 /// terms.
-fn leader_completeness(view: &Seen<'_>) -> Result<(), String> {
-    let leaders = || view.machines().filter(|(_, raft)| raft.role() == Role::Leader);
-    for (index, (entry, by)) in &view.history().committed {
-        let lacks = |raft: &Raft| *by < raft.term() && raft.log().term(*index) != Some(entry.term);
-        if let Some((node, raft)) = leaders().find(|(_, raft)| lacks(raft)) {
-            let (term, id) = (raft.term(), entry.id());
+fn leader_completeness<'r>(nodes: impl Iterator<Item = &'r Raft>, past: &Past) -> Result<(), String> {
+    for raft in nodes.filter(|raft| raft.role() == Role::Leader) {
+        let is_lacked = |(entry, by): &&(Entry, Term)| {
+            *by < raft.term() && raft.log().term(entry.index) != Some(entry.term)
+        };
+        if let Some((entry, by)) = past.committed.values().find(is_lacked) {
+            let (node, term, id) = (raft.id(), raft.term(), entry.id());
             return Err(format!("{node} leads in {term} without {id:?}, which was committed in {by}"));
         }
     }
@@ -132,8 +168,7 @@ fn leader_completeness(view: &Seen<'_>) -> Result<(), String> {
 
 /// Figure 3 of the paper: if two logs have an entry with the same index and term, they are equal up
 /// to there.
-fn log_matching(view: &Seen<'_>) -> Result<(), String> {
-    let logs: Vec<(NodeId, &Raft)> = view.machines().collect();
+fn log_matching(logs: &[(NodeId, &Raft)]) -> Result<(), String> {
     for (at, (one, a)) in logs.iter().enumerate() {
         for (other, b) in &logs[at + 1..] {
             let last = a.last_index().min(b.last_index()).0;

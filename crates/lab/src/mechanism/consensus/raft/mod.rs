@@ -15,6 +15,7 @@ mod elections;
 mod explore;
 mod group;
 pub(crate) mod guarantees;
+mod lost_data;
 
 pub use group::Group;
 
