@@ -1,14 +1,14 @@
-//! The guard against lost data: what a member does when the [`lives`](crate::lives) show that it, or
-//! a peer, runs on an empty disk or on an older copy of its directory.
+//! The guard against lost data: what a member does when the [`lives`](crate::lives) show that it,
+//! or a peer, runs on an empty disk or on an older copy of its directory.
 //!
 //! # Rules
 //! 1. A member that a peer knows better than it knows itself saves the [`Condition`] *recovering*,
 //!    and starts again. It then follows without a vote until it has caught up
 //!    ([`Node::recover`](crate::Node::recover)). That needs a majority of the others.
-//! 2. Peers admit a recovering member, and keep their sightings of it. So its own directory is still
-//!    welcome if it was only not mounted.
-//! 3. A member that has recovered is a new *incarnation*, numbered by the index of its barrier. That
-//!    makes up for all sightings of earlier incarnations, also at peers that were away.
+//! 2. Peers admit a recovering member, and keep their sightings of it. So its own directory is
+//!    still welcome if it was only not mounted.
+//! 3. A member that has recovered is a new *incarnation*, numbered by the index of its barrier.
+//!    That makes up for all sightings of earlier incarnations, also at peers that were away.
 //! 4. A member that has committed entries since its loss is *diverged*: its log may have other
 //!    entries under the same index and term. It talks to nobody. When a peer that knows of the loss
 //!    has a leader, it sets its directory aside and recovers in a new one.

@@ -110,8 +110,8 @@ fn a_member_that_was_a_cluster_alone_waits_for_a_leader_and_then_sets_its_direct
     assert_eq!(alone.meet(&mut n2), [Verdict::SetAside(OTHER), Verdict::Wait]);
 }
 
-// Guarantee (recovery): A member that is left over from an earlier cluster with the same id does not
-// stop the present one.
+// Guarantee (recovery): A member that is left over from an earlier cluster with the same id does
+// not stop the present one.
 #[test]
 fn members_that_each_know_the_other_with_another_directory_believe_nothing() {
     let [_, _, mut leftover] = acquainted();

@@ -33,7 +33,8 @@ pub async fn run<T: Send + 'static>(
     Ok(result.await.ok())
 }
 
-/// Runs work for which somebody waits, who must hear of its panic. The error is the panic's message.
+/// Runs work for which somebody waits, who must hear of its panic. The error is the panic's
+/// message.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_text(&*panic))
 }

@@ -164,8 +164,9 @@ pub(super) async fn watch_founder(backend: MemberBackend, tls: TlsOptions) {
     }
 }
 
-/// The members of a cluster that has seen this member start, with this one as the directory's owner.
-/// An answer of a member with a leader is preferred: another may be left over from before a restore.
+/// The members of a cluster that has seen this member start, with this one as the directory's
+/// owner. An answer of a member with a leader is preferred: another may be left over from before a
+/// restore.
 async fn find_cluster(
     config: &MemberConfig,
     tls: &TlsOptions,

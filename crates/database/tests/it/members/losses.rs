@@ -55,8 +55,8 @@ fn a_member_ends_before_it_takes_the_changes_of_another_life_for_its_own() {
     stops_with(world, "found one of another start with the number 1");
 }
 
-// Guarantee (recovery): A member that has lost data catches up, and then its changes take effect and
-// its vote counts.
+// Guarantee (recovery): A member that has lost data catches up, and then its changes take effect
+// and its vote counts.
 #[test]
 fn a_recovering_member_catches_up_and_continues_after_its_forgotten_boots() {
     // Few puts are replayed from the log, and many come in a snapshot.
@@ -81,8 +81,8 @@ fn a_recovering_member_catches_up_and_continues_after_its_forgotten_boots() {
     }
 }
 
-// Guarantee (recovery): A recovering member completes no majority: not for an election, a commit or a
-// read.
+// Guarantee (recovery): A recovering member completes no majority: not for an election, a commit or
+// a read.
 #[test]
 fn a_recovering_member_and_one_other_do_nothing() {
     for leader_stays in [true, false] {

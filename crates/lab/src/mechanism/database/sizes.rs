@@ -3,8 +3,8 @@
 //! Most worlds have tiny values, and limits that are drawn one by one. A world with sizes has the
 //! server's default times, and its default limits divided by the world's *scale*. Its clients send
 //! [bursts](super::bursts) of values up to the largest request. Its links, disks and workers take
-//! time for each byte, and some stay slow. A scale of 512 keeps a run cheap, and a scale of 1 checks
-//! that nothing was lost by scaling.
+//! time for each byte, and some stay slow. A scale of 512 keeps a run cheap, and a scale of 1
+//! checks that nothing was lost by scaling.
 //!
 //! A plan states its scale by the size of its send queues, so that it alone repeats a run.
 
@@ -75,7 +75,8 @@ impl Sizes {
     /// Makes a plan one with sizes. Its links behave like TCP, and its faults may end early.
     pub fn impose(plan: &mut Plan, scale: usize) {
         let mut draw = Stream::named(plan.seed, "sizes");
-        // Heartbeats wait behind entries and pages, which must leave well within an election timeout.
+        // Heartbeats wait behind entries and pages, which must leave well within an election
+        // timeout.
         let ahead = match Layout::of(plan) {
             Some(_) => SEND_QUEUE_BYTES_MAX / scale / 2,
             None => raft::Config::default().inflight_bytes_max / scale + request_bytes(plan, scale),

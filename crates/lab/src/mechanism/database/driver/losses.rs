@@ -34,7 +34,8 @@ impl Driver {
         self.directories[&node].guard.condition != Condition::Sound
     }
 
-    /// Prepares a node for its start. Returns whether that is the first without a vote since a loss.
+    /// Prepares a node for its start. Returns whether that is the first without a vote since a
+    /// loss.
     pub fn set_up_recovery(&mut self, node: &mut Node) -> bool {
         let me = node.id();
         if !self.is_recovering(me) {
