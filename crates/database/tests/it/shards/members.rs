@@ -78,17 +78,7 @@ fn the_only_complete_replica_is_not_removed() {
     world.run(3_000);
     let map = world.replica(5).shard_map();
     assert_eq!(map.shards[0].complete, [NodeId(1), NodeId(2)].into());
-    for id in [4, 5] {
-        world
-            .cluster
-            .environment
-            .0
-            .get_mut(&NodeId(id))
-            .unwrap()
-            .get_mut(GROUP)
-            .unwrap()
-            .suspend_copies(true);
-    }
+    suspend_copies(&mut world, [4, 5]);
     assert_eq!(world.change_members(remove(3)), ACCEPTED);
     assert_eq!(world.lose(1), ACCEPTED);
     assert_eq!(world.change_members(remove(2)), refused(ShardError::OnlyReplica { shard: 1 }));
@@ -120,17 +110,7 @@ fn two_removals_at_once_do_not_count_on_each_other() {
     let mut world = World::started(6, &[("", &[1, 2]), ("c", &[3, 4, 5])]);
     world.elect(1);
     world.run(2_000);
-    for id in [1, 2] {
-        world
-            .cluster
-            .environment
-            .0
-            .get_mut(&NodeId(id))
-            .unwrap()
-            .get_mut(GROUP)
-            .unwrap()
-            .suspend_copies(true);
-    }
+    suspend_copies(&mut world, [1, 2]);
     world.crash(5);
     let requests = [3, 4].map(|id| world.request_change(MembershipAction::Remove(NodeId(id))));
     let replies = requests.map(|id| world.wait(id));
@@ -165,4 +145,12 @@ fn a_new_member_gets_the_shards_with_too_few_copies_unless_it_is_a_learner() {
     assert_eq!(world.targets(), [[1, 2, 3, 4, 5, 6]; 2]);
     world.assert_replicas_agree();
     assert_eq!(world.stored_keys(6), 30);
+}
+
+/// Keeps these members from copying shards, so that no repair completes.
+fn suspend_copies(world: &mut World, members: [u64; 2]) {
+    for id in members {
+        let replicas = world.cluster.environment.0.get_mut(&NodeId(id)).unwrap();
+        replicas.get_mut(GROUP).unwrap().suspend_copies(true);
+    }
 }
