@@ -4,7 +4,7 @@
 //! As in etcd: a member raises `NoSpace` when its store has reached the quota, and then all members
 //! refuse operations that make stores grow. `Corrupt` says that a member's keys differ from those
 //! of the others. An alarm is an entry of the log, so that all members know it, and is active until
-//! it is lowered. The API enforces its restrictions.
+//! it is lowered. Each member's [maintenance](crate::maintenance) enforces its restrictions.
 //!
 //! # Comparison
 //! Replicas apply the same entries, so their data is the same. A fault of a disk, of memory or of

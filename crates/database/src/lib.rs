@@ -48,6 +48,10 @@
 //! The keys can be divided among the members, while the log stays one (see [`shard_map`]). Then a
 //! replica applies its part of each change, and calls other replicas for the keys that it lacks.
 //!
+//! # Maintenance
+//! A driver steps a small machine beside the node, which decides about alarms, comparisons and the
+//! votes of founders, and asks it whether a change has room (see [`maintenance`]).
+//!
 //! # Before there is a leader
 //! A driver brings a replica up to its log with [`Replica::replay`], keeps links to the members
 //! that [`peers`] names, and admits only those that the [`guard`] lets pass.
@@ -65,6 +69,7 @@ pub mod lessor;
 pub mod level;
 pub mod limits;
 pub mod lives;
+pub mod maintenance;
 mod membership;
 mod node;
 pub mod peers;

@@ -13,9 +13,9 @@
 //!   Only the list changes at first. Consensus follows it by a joint configuration, as always.
 //! - All this needs [`Level::OBSERVERS`](crate::Level::OBSERVERS). The leader raises the level when
 //!   the cluster grows beyond five members and all of them read it. Before that, each member votes.
-//! - All founders of a group vote at first, because older programs may be among them. A driver that
-//!   has founded a larger group then proposes [`VoteChange::Limit`]. Without that, the voters of a
-//!   larger group keep their votes.
+//! - All founders of a group vote at first, because older programs may be among them. In a larger
+//!   group their [maintenance](crate::maintenance) then proposes [`VoteChange::Limit`]. Without
+//!   that, the voters of a larger group keep their votes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -12,6 +12,7 @@ mod guard;
 mod leases;
 mod members;
 pub(crate) mod metadata;
+mod quota;
 mod recovery;
 mod restore;
 mod sharding;
@@ -31,6 +32,7 @@ use synod_storage::mvcc::{
 
 use crate::auth::{AuthChange, AuthState, Caller};
 use crate::level::{exit_with, too_new};
+use crate::maintenance::Quota;
 use crate::proposal::{Change, ChangeName, Envelope};
 use crate::routing::{ROUTER, ToNode, ToReplica};
 use crate::session::{INTERNAL, Sessions};
@@ -120,6 +122,7 @@ pub struct Replica<K: Kv> {
     /// Counts changes of the members: of the list, of attributes and of the configuration.
     members_changed: u64,
     cluster: ClusterState,
+    quota: Quota,
     auth: AuthState,
     hub: Hub,
     sharding: Box<sharding::Sharding>,
@@ -196,6 +199,7 @@ impl<K: Kv> Replica<K> {
             list: None,
             members_changed: 1,
             cluster: ClusterState::default(),
+            quota: Quota::default(),
             auth: AuthState::default(),
             hub: Hub::default(),
             sharding: Box::default(),

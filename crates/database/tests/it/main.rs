@@ -5,6 +5,7 @@ mod bytes;
 mod common;
 mod full_disk;
 mod lessor;
+mod maintenance;
 mod members;
 mod node;
 mod replica;

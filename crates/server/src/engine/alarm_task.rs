@@ -1,144 +1,87 @@
-//! A member's part in alarms and in comparing the replicas' keys, done by a task.
-//!
-//! The task acts whenever the cluster's state changes. It logs alarms, hashes this member's keys
-//! for a comparison, and starts comparisons on the leader. It raises this member's NOSPACE alarm,
-//! and lowers it once the store has room again. etcd leaves lowering to the operator. Here a store
-//! shrinks by itself when history is compacted, so nothing would be gained by refusing writes.
-//! `alarm disarm` works as in etcd.
-//!
-//! Beside the regular comparisons there is one after each start of a member that finds keys, and
-//! after each change of the members: restores, forced starts and copies make replicas differ.
-//!
-//! In a divided keyspace each member counts and hashes the shards that it holds.
-//!
-//! A member with corrupt keys serves neither reads nor writes, and hands over leadership, since
-//! followers that lag get the leader's store. Its votes and its log are sound, so it stays in
-//! consensus.
+//! Drives the member's [maintenance](synod_database::maintenance), which decides about alarms,
+//! comparisons and the votes of founders. This task gives it the published state and the time,
+//! passes its commands to the core, hashes on a thread of its own, and logs the alarms.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_database::auth::{AuthChange, Caller};
-use synod_database::{Alarm, AlarmKind, ClusterState, Command, Comparison, Level, MemberChange};
-use synod_machine::NodeId;
-use synod_storage::mvcc::{Operation, Revision};
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use synod_database::maintenance::{
+    Action, Facts, HashJob, Hashes, Maintenance, MaintenanceConfig, Purpose, Verdict,
+};
+use synod_database::{Alarm, AlarmKind, ClusterState, Command};
+use synod_machine::{Mono, NodeId};
+use synod_storage::mvcc::Operation;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use super::background;
+use super::clients::ClientResponse;
 use super::requests::MemberBackend;
+use super::{background, votes};
 use crate::backend::BackendError;
 
 /// How often replicas are compared by default.
-pub const COMPARE_EVERY: Duration = Duration::from_secs(600);
-/// The first comparison raises the cluster's format level. After that no member can go back to an
-/// older version, so there is a day to do so after an upgrade.
-const FIRST_COMPARISON_AFTER: Duration = Duration::from_secs(24 * 3600);
-/// The wait before a comparison out of turn, so that members that start together share one.
-const COMPARE_SOON_AFTER: Duration = Duration::from_secs(2);
-/// Comparisons take at most one part in this many of a member's time.
-const COMPARING_SHARE: u32 = 200;
-/// How often a member checks whether its store is full, or has room again.
-const CHECK_SPACE_EVERY: Duration = Duration::from_secs(1);
-/// A store that was full has room again below this share of the quota. At the quota itself the
-/// alarm would come and go.
-const ROOM_PERCENT: u64 = 90;
+pub const COMPARE_EVERY: Duration = synod_database::maintenance::COMPARE_EVERY;
 
-/// A measurement of the store.
-#[derive(Clone, Copy)]
-struct StoreSize {
-    size_bytes: u64,
-    compacted: Revision,
+/// The end of an action.
+enum Ended {
+    Request(Purpose, bool),
+    Hash(Option<Hashes>),
 }
 
-/// The member's task; runs until it stops.
-pub async fn run(backend: MemberBackend) {
-    let me = NodeId(backend.config.member_id);
-    let alarms = &backend.shared.alarms;
-    let (mut changes, mut interval) = (alarms.state.subscribe(), alarms.compare_every.subscribe());
-    let mut wanted = alarms.comparison_wanted.subscribe();
+/// The member's task, which runs until it stops. Call this before the member serves clients: the
+/// maintenance begins with the store as the start has found it.
+pub fn run(backend: MemberBackend) -> impl Future<Output = ()> {
+    let mut config = MaintenanceConfig::default();
+    config.is_upgraded = backend.shared.lives.record().is_upgraded;
+    config.founders = votes::founders_to_limit(&backend.config);
+    let maintenance =
+        Maintenance::new(config, Mono::ZERO, &backend.shared.alarms.facts(), backend.shared.usage());
+    drive(backend, maintenance)
+}
 
-    let mut last_state: Arc<ClusterState> = Arc::default();
-    // The store when NOSPACE was raised. `None` if that was before the start, after which the quota
-    // may be a larger one.
-    let mut full_store = None;
-    let mut had_no_space = alarms.state().alarms.contains(&Alarm { member: me, kind: AlarmKind::NoSpace });
-    let (mut hashed, mut hashing_time, mut compared_at) = (None, Duration::ZERO, Instant::now());
+async fn drive(backend: MemberBackend, mut maintenance: Maintenance) {
+    let (shared, alarms, began) = (&*backend.shared, &backend.shared.alarms, Instant::now());
+    let (mut changes, mut interval) = (alarms.facts.subscribe(), alarms.compare_every.subscribe());
+    let (mut refusals, mut leaders) = (alarms.refusals.subscribe(), shared.leader.subscribe());
+    let now = || Mono::from_start(began.elapsed());
+    let (mut logged, mut refused) = (Arc::<Facts>::default(), Vec::new());
+    let mut under_way: FuturesUnordered<BoxFuture<'_, Ended>> = FuturesUnordered::new();
     loop {
-        let state = Arc::clone(&changes.borrow_and_update());
-        log_changes(&backend, &last_state, &state);
-        let began_at = |state: &ClusterState| state.comparison.as_ref().map(|comparison| comparison.at);
-        if began_at(&state) != began_at(&last_state) {
-            alarms.comparison_wanted.send_if_modified(|wanted| wanted.take().is_some());
+        for (usage, client) in alarms.take_refusals() {
+            maintenance.refused(usage);
+            refused.push(client);
         }
-        let own = |kind| Alarm { member: me, kind };
-        let is_raised = |kind| state.alarms.contains(&own(kind));
-        if is_raised(AlarmKind::Corrupt) && !last_state.alarms.contains(&own(AlarmKind::Corrupt)) {
-            backend.send_watchers_away();
-        }
-        if is_raised(AlarmKind::Corrupt) && backend.leads() {
-            backend.hand_over_to_any().await;
-        }
-        let has_no_space = is_raised(AlarmKind::NoSpace);
-        if !std::mem::replace(&mut had_no_space, has_no_space) && has_no_space {
-            full_store = Some(backend.measure_store().await);
-        }
-        if !has_no_space && backend.lacks_space(0) {
-            // No client waits for the refusal.
-            let _ = backend.claim_space(0).await;
-        }
-        if backend.shared.shards.state().lacks_room {
-            // The copied keys may fit once they are written.
-            backend.measure_store().await;
-        }
-        if has_no_space && backend.has_room(full_store).await {
-            backend.change(MemberChange::Lower(own(AlarmKind::NoSpace))).await;
-        }
-        if let Some(comparison) = &state.comparison
-            && hashed != Some(comparison.at)
-            && !comparison.hashes.contains_key(&me)
-        {
-            hashed = Some(comparison.at);
-            let began = Instant::now();
-            if let Some(hashes) = backend.hash_for(comparison).await {
-                backend.propose_for_state(hashes).await;
+        let facts = Arc::clone(&changes.borrow_and_update());
+        log_changes(&backend, std::mem::replace(&mut logged, Arc::clone(&facts)).cluster(), facts.cluster());
+        maintenance.set_compare_every(*interval.borrow_and_update());
+        let leader = leaders.borrow_and_update().map(NodeId);
+        for action in maintenance.step(now(), &facts, shared.usage(), leader) {
+            match action {
+                Action::Request(purpose, command) => {
+                    under_way.push(request(&backend, purpose, command).boxed())
+                }
+                Action::Hash(job) => under_way.push(hash(&backend, job).map(Ended::Hash).boxed()),
+                Action::EndWatches => shared.clients.end_watches(),
+                other => panic!("expected an action that this server knows, found {other:?}"),
             }
-            hashing_time = began.elapsed();
         }
-        let default = if state.level < Level::ALARMS { FIRST_COMPARISON_AFTER } else { COMPARE_EVERY };
-        let every = interval.borrow_and_update().unwrap_or(default);
-        let compare_at = compared_at + every.max(hashing_time * COMPARING_SHARE);
-        let compares = !every.is_zero() && backend.others().next().is_some();
-        if compares && compare_at <= Instant::now() {
-            compared_at = Instant::now();
-            if backend.leads() {
-                backend.change(MemberChange::Compare).await;
-            }
-            last_state = state;
-            continue;
+        if !maintenance.is_raising() {
+            refused.clear();
         }
-        let soon = wanted.borrow_and_update().filter(|_| compares).map(|since| since + COMPARE_SOON_AFTER);
-        if soon.is_some_and(|soon| soon <= Instant::now()) {
-            // The request is repeated until it begins: a member may not have sent its level yet.
-            alarms.compare_soon();
-            backend.change(MemberChange::Compare).await;
-            last_state = state;
-            continue;
-        }
-        let checks_often = backend.config.quota_bytes > 0 || is_raised(AlarmKind::Corrupt);
-        last_state = state;
-        let next = [compares.then_some(compare_at), checks_often.then(|| Instant::now() + CHECK_SPACE_EVERY)];
-        let next = next.into_iter().flatten().chain(soon).min();
-        let timer = async {
-            match next {
-                Some(at) => sleep_until(at).await,
-                None => std::future::pending().await,
-            }
-        };
+        let deadline = maintenance.deadline().map(|at| began + at.since_start());
         tokio::select! {
+            Some(ended) = under_way.next() => match ended {
+                Ended::Request(purpose, has_succeeded) => maintenance.answered(now(), purpose, has_succeeded),
+                Ended::Hash(hashes) => maintenance.hashed(now(), hashes),
+            },
             _ = changes.changed() => {}
             _ = interval.changed() => {}
-            _ = wanted.changed() => {}
-            _ = timer => {}
+            _ = refusals.changed() => {}
+            _ = leaders.changed() => {}
+            () = sleep_until(deadline.unwrap_or(began)), if deadline.is_some() => {}
         }
     }
 }
@@ -149,94 +92,43 @@ impl MemberBackend {
         self.shared.alarms.compare_every.send_replace(Some(every));
     }
 
-    /// Whether the store would reach its quota if it grew by `cost_bytes`.
-    pub(super) fn lacks_space(&self, cost_bytes: u64) -> bool {
-        self.config.quota_bytes > 0 && self.shared.size_bytes() + cost_bytes >= self.config.quota_bytes
-    }
-
-    /// Whether an operation may make the store of a member with the alarm NOSPACE grow. An alarm
-    /// that names no member counts for all.
-    pub(super) fn fills_full_member(&self, operation: &Operation) -> bool {
-        let members = self.shared.members.state();
-        let is_member = |id| members.configuration.members().any(|member| member == id);
-        let fills = |member| !is_member(member) || self.shared.shards.may_grow(member, operation);
-        let alarms = &self.shared.alarms.state().alarms;
-        alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace && fills(alarm.member))
-    }
-
-    /// Measures the store again for a change that seems not to fit.
+    /// Decides about a change while an alarm is raised, or when it seems not to fit.
     ///
     /// # Errors
-    /// Fails if it does not fit. This member's NOSPACE alarm is raised first, as in etcd.
-    pub(super) async fn claim_space(&self, cost_bytes: u64) -> Result<(), BackendError> {
-        self.measure_store().await;
-        if !self.lacks_space(cost_bytes) {
-            return Ok(());
-        }
-        let member = NodeId(self.config.member_id);
-        // No member would lower the alarm of a removed member.
-        if !self.shared.members.state().list.as_ref().is_some_and(|list| list.is_former(member)) {
-            self.change(MemberChange::Raise(Alarm { member, kind: AlarmKind::NoSpace })).await;
+    /// When it is refused. If this member is full, it raises its alarm first, as in etcd.
+    pub(super) async fn judge(&self, operation: &Operation) -> Result<(), BackendError> {
+        let (alarms, usage) = (&self.shared.alarms, self.shared.usage());
+        match alarms.facts().judge(operation, usage.bytes) {
+            Verdict::Accept => return Ok(()),
+            Verdict::Corrupt => return Err(BackendError::Corrupt),
+            Verdict::Full => {
+                let (client, raised) = oneshot::channel();
+                alarms.refusals.send_modify(|refusals| refusals.push((usage, client)));
+                tokio::select! {
+                    _ = raised => {}
+                    () = self.stopped() => {}
+                }
+            }
+            _ => {}
         }
         Err(BackendError::NoSpace)
     }
+}
 
-    /// Whether a store that was full has room again. One large request raises the alarm far below
-    /// the quota, so the store must also have been compacted since, or have shrunk.
-    async fn has_room(&self, full: Option<StoreSize>) -> bool {
-        let now = self.measure_store().await;
-        let is_well_below = |bytes: u64| now.size_bytes < bytes / 100 * ROOM_PERCENT;
-        let quota = self.config.quota_bytes;
-        let has_changed = |full: StoreSize| now.compacted != full.compacted || is_well_below(full.size_bytes);
-        (quota == 0 || is_well_below(quota)) && full.is_none_or(has_changed)
+async fn request(backend: &MemberBackend, purpose: Purpose, command: Command) -> Ended {
+    let result = match backend.ask(command).await {
+        Some(ClientResponse::ReadAllowed) => Ok(()),
+        response => backend.reply_of(response).map(drop),
+    };
+    if let Err(error) = &result {
+        tracing::debug!(?purpose, %error, "a command of the member's maintenance has failed");
     }
+    Ended::Request(purpose, result.is_ok())
+}
 
-    /// Changes take more room in memory than on disk, so they are written first.
-    async fn measure_store(&self) -> StoreSize {
-        let compacted = self.shared.compacted();
-        let _ = self.command(Command::Persist).await;
-        StoreSize { size_bytes: self.shared.size_bytes(), compacted }
-    }
-
-    /// Ends the watch streams of a corrupt member, whose events may be wrong, so that their clients
-    /// go to the others. A member that is alone keeps them, as in etcd: it applies no changes.
-    pub(super) fn send_watchers_away(&self) {
-        if self.others().next().is_some() {
-            self.shared.clients.end_watches();
-        }
-    }
-
-    async fn change(&self, change: MemberChange) {
-        self.propose_for_state(Command::Member(change)).await;
-    }
-
-    /// Proposes a change of the cluster's state. If it fails, the task will try again.
-    async fn propose_for_state(&self, change: Command) {
-        match self.command(change.clone()).await {
-            Ok(_) | Err(BackendError::Stopped) => {}
-            Err(error) => {
-                tracing::debug!(?change, %error, "the change of the cluster's state was not accepted")
-            }
-        }
-    }
-
-    /// The command with the hashes of this member's keys as of the comparison; `None` if history
-    /// was compacted since, or the store cannot be read.
-    async fn hash_for(&self, comparison: &Comparison) -> Option<Command> {
-        let held = self.shared.held_view().ok()?;
-        let (at, revision, compacted) = (comparison.at, comparison.revision, comparison.compacted);
-        if held.view.compacted() != compacted {
-            return None;
-        }
-        let hash = move || {
-            if held.held.is_some() {
-                let sums = held.sums_for(at, compacted, revision)?;
-                return Some(Command::Auth(Caller::Member, AuthChange::Compared { at, sums }));
-            }
-            Some(Command::Member(MemberChange::Compared { at, hash: held.view.hash_kv(revision).ok()?.hash }))
-        };
-        background::run("synod-compare", hash).await.ok()??
-    }
+async fn hash(backend: &MemberBackend, job: HashJob) -> Option<Hashes> {
+    let view = backend.shared.view().ok()?;
+    background::run("synod-compare", move || job.run(&*view)).await.ok()??
 }
 
 fn log_changes(backend: &MemberBackend, before: &ClusterState, now: &ClusterState) {

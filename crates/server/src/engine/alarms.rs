@@ -1,81 +1,68 @@
 //! The cluster's alarms as this member has applied them. The apply thread publishes them, and each
-//! request checks a few bits.
+//! request checks a flag.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use synod_database::{Alarm, AlarmKind, ClusterState};
-use synod_machine::NodeId;
-use tokio::sync::watch;
-use tokio::time::Instant;
+use synod_database::Replica;
+use synod_database::maintenance::{Facts, Usage};
+use synod_storage::kv::Kv;
+use tokio::sync::{oneshot, watch};
 
 use crate::backend::BackendError;
 
-/// Some member's store is full.
-const NO_SPACE: u8 = 1;
-/// This member's keys differ from the others'.
-const CORRUPT: u8 = 2;
-/// Members differ, and there is no majority to decide which are right.
-const UNDECIDED: u8 = 4;
+/// A request that has found the store full. Its client is answered when the sender is dropped.
+type Refusal = (Usage, oneshot::Sender<()>);
 
 #[derive(Default)]
 pub struct Alarms {
-    /// [`NO_SPACE`], [`CORRUPT`] and [`UNDECIDED`].
-    raised: AtomicU8,
-    /// The state that was published last.
-    pub state: watch::Sender<Arc<ClusterState>>,
+    is_any_raised: AtomicBool,
+    /// See [`Facts::refuses_reads`].
+    refuses_reads: AtomicBool,
+    /// The facts that were published last.
+    pub facts: watch::Sender<Arc<Facts>>,
     /// How often to compare replicas; `None` for the default.
     pub compare_every: watch::Sender<Option<Duration>>,
-    /// Since when this member has wanted a comparison out of turn.
-    pub comparison_wanted: watch::Sender<Option<Instant>>,
+    /// The refusals that the maintenance has not seen yet.
+    pub refusals: watch::Sender<Vec<Refusal>>,
 }
 
 impl Alarms {
-    /// Publishes the state that `me` has applied, if it has changed.
-    pub fn publish(&self, me: NodeId, state: &ClusterState) {
-        if **self.state.borrow() == *state {
+    /// Publishes the facts of the replica, if they have changed.
+    pub fn publish<K: Kv>(&self, replica: &Replica<K>) {
+        if self.facts.borrow().are_current(replica) {
             return;
         }
-        let bit = |alarm: &Alarm| match alarm.kind {
-            AlarmKind::NoSpace => NO_SPACE,
-            AlarmKind::Corrupt if alarm.member == me => CORRUPT,
-            AlarmKind::Corrupt if alarm.member == NodeId(0) => UNDECIDED,
-            _ => 0,
-        };
-        let raised = state.alarms.iter().map(bit).fold(0, std::ops::BitOr::bitor);
-        self.raised.store(raised, Ordering::Release);
-        self.state.send_replace(Arc::new(state.clone()));
+        let facts = Facts::of(replica);
+        // The flags change while the facts are locked, so whoever sees one sees the other.
+        self.facts.send_modify(|published| {
+            self.is_any_raised.store(!facts.cluster().alarms.is_empty(), Ordering::Release);
+            self.refuses_reads.store(facts.refuses_reads(), Ordering::Release);
+            *published = Arc::new(facts);
+        });
     }
 
-    /// Requests a comparison of the replicas soon.
-    pub fn compare_soon(&self) {
-        self.comparison_wanted.send_replace(Some(Instant::now()));
+    pub fn facts(&self) -> Arc<Facts> {
+        Arc::clone(&self.facts.borrow())
     }
 
-    pub fn state(&self) -> Arc<ClusterState> {
-        Arc::clone(&self.state.borrow())
+    pub fn is_any_raised(&self) -> bool {
+        self.is_any_raised.load(Ordering::Acquire)
     }
 
     /// # Errors
     /// When this member's keys are corrupt.
     pub fn check_read(&self) -> Result<(), BackendError> {
-        match self.raised.load(Ordering::Acquire) & CORRUPT {
-            0 => Ok(()),
-            _ => Err(BackendError::Corrupt),
-        }
+        if self.refuses_reads.load(Ordering::Acquire) { Err(BackendError::Corrupt) } else { Ok(()) }
     }
 
-    /// `grows` says that the change may make stores grow.
-    ///
-    /// # Errors
-    /// When an alarm forbids the change.
-    pub fn check_change(&self, grows: bool) -> Result<(), BackendError> {
-        match self.raised.load(Ordering::Acquire) {
-            0 => Ok(()),
-            raised if raised & (CORRUPT | UNDECIDED) != 0 => Err(BackendError::Corrupt),
-            raised if raised & NO_SPACE != 0 && grows => Err(BackendError::NoSpace),
-            _ => Ok(()),
-        }
+    pub fn take_refusals(&self) -> Vec<Refusal> {
+        let mut taken = Vec::new();
+        self.refusals.send_if_modified(|refusals| {
+            taken = std::mem::take(refusals);
+            false
+        });
+        taken
     }
 }

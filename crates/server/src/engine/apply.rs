@@ -155,7 +155,7 @@ impl Applier {
         let changes = std::mem::replace(&mut self.published, applied) != applied || changes;
         if changes {
             shared.publish(replica.revision(), replica.compacted());
-            shared.alarms.publish(replica.node(), replica.cluster());
+            shared.alarms.publish(replica);
             let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
             if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {
                 // They may have been permitted by users that were out of date at that time.

@@ -1,4 +1,4 @@
-//! Hands leadership to another member: when this one stops, stalls, or has corrupt keys.
+//! Hands leadership to another member: when this one stops or stalls.
 
 use std::time::Duration;
 
@@ -14,13 +14,6 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 impl MemberBackend {
     pub(super) fn leads(&self) -> bool {
         self.shared.raft_status().role == raft::Role::Leader
-    }
-
-    /// The other members, whether reachable or not.
-    pub(super) fn others(&self) -> impl Iterator<Item = u64> + use<> {
-        let me = self.config.member_id;
-        let members = self.shared.members.state().all(&self.config);
-        members.into_iter().map(|member| member.id).filter(move |id| *id != me)
     }
 
     /// The other members that can lead.
@@ -47,15 +40,6 @@ impl MemberBackend {
         if let Some(successor) = self.successor() {
             let handover = self.command(Command::Transfer(successor));
             let _ = tokio::time::timeout(HANDOVER_TIMEOUT, handover).await;
-        }
-    }
-
-    /// Tries every other voter, until one leads.
-    pub(super) async fn hand_over_to_any(&self) {
-        for id in self.other_voters() {
-            if self.command(Command::Transfer(NodeId(id))).await.is_ok() {
-                return;
-            }
         }
     }
 

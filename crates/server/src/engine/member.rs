@@ -9,8 +9,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use synod_database::guard::Condition;
 use synod_database::{
-    Attributes, Command, GroupBoot, GroupConfig, GroupId, Level, Node, NodeConfig, Replica, Replicas, Reply,
-    Write, raft, wire,
+    Attributes, Command, GroupBoot, GroupConfig, GroupId, Node, NodeConfig, Replica, Replicas, Reply, Write,
+    raft, wire,
 };
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
@@ -154,9 +154,10 @@ impl Member {
         let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
-        let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
+        let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
         let mut node = create_node(&config, retained_entries_max, &replica, opened.boot)?;
         node.set_vote_config(votes);
+        replica.set_quota(config.quota_bytes);
         votes::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved);
         let records = data_dir::records_of(&log);
@@ -168,13 +169,13 @@ impl Member {
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
         shared.set_size_bytes(replica.quota_bytes());
-        let reporter = Reporter::new(&replica, &shared, config.quota_bytes);
+        let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);
         shared.update_raft_status(|raft| {
             (raft.durable_records, raft.committed_at_start) = (records, replica.point().index);
         });
         shared.publish(replica.revision(), replica.compacted());
-        shared.alarms.publish(replica.node(), replica.cluster());
+        shared.alarms.publish(&replica);
         shared.auth.publish(replica.auth(), replica.point().index);
         shared.members.publish(&replica);
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
@@ -249,9 +250,8 @@ impl Member {
         self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
         self.spawn_task("checking the founder", join::watch_founder(self.backend(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
-        self.spawn_task("handling alarms", alarm_task::run(self.backend()), runtime);
+        self.spawn_task("doing maintenance", alarm_task::run(self.backend()), runtime);
         self.spawn_task("following the members", member_task::run(self.backend()), runtime);
-        self.spawn_task("limiting the votes", votes::limit(self.backend()), runtime);
         self.spawn_task("hashing shards", answer_questions(self.backend()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
         self.spawn_task("following recoveries", recovery::run(self.backend()), runtime);
@@ -449,7 +449,6 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
         name: config.name_of(config.member_id),
         client_urls: config.client_urls.clone(),
     };
-    let had_keys = backend.shared.revision() > 1;
     loop {
         match backend.command(Command::Publish(attributes.clone())).await {
             Ok(Reply::Completed) => break,
@@ -459,14 +458,6 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
     }
     // This node has applied the entry, and all that was committed before it.
     backend.shared.members.set_new(false);
-    // The first comparison would close the way back to the first version.
-    let may_compare =
-        backend.shared.alarms.state().level >= Level::ALARMS || !backend.shared.lives.record().is_upgraded;
-    // A founder may have applied the first writes of clients by now, which need no comparison.
-    let may_have_joined = backend.shared.members.state().list.is_some();
-    if may_compare && (had_keys || may_have_joined && backend.shared.revision() > 1) {
-        backend.shared.alarms.compare_soon();
-    }
     tracing::info!(
         name = attributes.name,
         urls = attributes.client_urls.join(","),
@@ -479,7 +470,7 @@ mod tests {
     mod panics;
 
     use synod_database::raft::{EntryId, Term};
-    use synod_database::{MemberMessage, Message};
+    use synod_database::{Level, MemberMessage, Message};
     use synod_transport::{Config, PeerAddresses};
 
     use super::*;

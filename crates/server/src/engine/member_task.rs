@@ -63,7 +63,7 @@ pub async fn run(backend: MemberBackend) {
     let (members, me) = (&backend.shared.members, NodeId(backend.config.member_id));
     let (mut changes, mut reported) = (members.state.subscribe(), members.removal_reported.subscribe());
 
-    let (mut saved, mut configuration) = (None, None);
+    let mut saved = None;
     // After a crash the store may be behind the directory.
     let known = Membership::read(&backend.config.data_dir).ok().flatten().map_or(0, |known| known.index);
     let mut last_state = members.state();
@@ -80,11 +80,6 @@ pub async fn run(backend: MemberBackend) {
         }
         if let Some(list) = &state.list {
             backend.shared.lives.record().guard.forget(|id| list.is_former(id));
-        }
-        let is_changed =
-            configuration.replace(state.configuration.clone()).is_some_and(|old| old != state.configuration);
-        if is_changed && state.is_settled() && backend.leads() {
-            backend.shared.alarms.compare_soon();
         }
         let mut membership = backend.describe_members();
         if is_removed {

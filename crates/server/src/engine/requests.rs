@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::{AuthChange, AuthError, AuthState, Caller, Rights};
-use synod_database::query;
 use synod_database::shard_map::Plan;
 use synod_database::{Command, LeaseTime, MemberChange, MembershipAction, Query, Refusal, Reply, Tally};
+use synod_database::{maintenance, query};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
-    KeyRange, LeaseId, Operation, PutRequest, RangeRequest, RangeResponse, RequestOp, Revision, StoreError,
-    TxnRequest, TxnResponse,
+    KeyRange, LeaseId, Operation, RangeRequest, RangeResponse, RequestOp, Revision, StoreError, TxnRequest,
+    TxnResponse,
 };
 use synod_transport::Transport;
 use tokio::sync::{mpsc, oneshot};
@@ -45,10 +45,6 @@ use crate::proto::shards::{ListRequest, ListResponse};
 
 /// The least size that the status reports.
 const EMPTY_STORE_BYTES: u64 = 4_096;
-/// The bytes that the quota charges for a put beside its key and value, as in etcd.
-const PUT_COST_BYTES: u64 = 256;
-/// The same for a lease.
-const LEASE_COST_BYTES: u64 = 64;
 /// How often a member with a request to add another checks whether its links have come up.
 const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
@@ -274,17 +270,10 @@ impl Backend for MemberBackend {
     }
 
     async fn propose(&self, operation: Operation) -> Result<Applied, BackendError> {
-        let is_exempt =
-            super::quota::is_exempt(&operation, self.shared.size_bytes(), self.config.quota_bytes);
-        let cost = if is_exempt { 0 } else { cost_bytes(&operation) };
-        match self.shared.alarms.check_change(cost > 0) {
-            Err(BackendError::NoSpace) if !self.fills_full_member(&operation) => {}
-            checked => checked?,
-        }
-        let me = NodeId(self.config.member_id);
-        if cost > 0 && self.lacks_space(cost) && self.shared.shards.may_grow(me, &operation) {
+        let fits = maintenance::fits(&operation, self.shared.size_bytes(), self.config.quota_bytes);
+        if !fits || self.shared.alarms.is_any_raised() {
             // Boxed, so that the rare case does not enlarge the future of every put.
-            Box::pin(self.claim_space(cost)).await?;
+            Box::pin(self.judge(&operation)).await?;
         }
         let metrics = &self.shared.metrics;
         let _pending = PendingProposal::new(metrics);
@@ -383,8 +372,8 @@ impl Backend for MemberBackend {
 
     fn watch_stream(&self) -> WatchStream {
         let stream = watches::open(&self.shared);
-        if self.shared.alarms.check_read().is_err() {
-            self.send_watchers_away();
+        if self.shared.alarms.facts().refuses_watches() {
+            self.shared.clients.end_watches();
         }
         stream
     }
@@ -554,8 +543,8 @@ impl Backend for MemberBackend {
     }
 
     fn alarms(&self) -> Vec<Alarm> {
-        let alarms = &self.shared.alarms.state().alarms;
-        let known = alarms.iter().filter_map(|alarm| {
+        let facts = self.shared.alarms.facts();
+        let known = facts.cluster().alarms.iter().filter_map(|alarm| {
             let kind = match alarm.kind {
                 synod_database::AlarmKind::NoSpace => AlarmKind::NoSpace,
                 synod_database::AlarmKind::Corrupt => AlarmKind::Corrupt,
@@ -707,30 +696,6 @@ fn is_slow_txn(txn: &TxnRequest) -> bool {
         RequestOp::Txn(txn) => is_slow_txn(txn),
         RequestOp::Put(_) | RequestOp::Delete(_) => false,
     })
-}
-
-/// The bytes that the quota charges for an operation; 0 if it cannot make the store grow.
-fn cost_bytes(operation: &Operation) -> u64 {
-    match operation {
-        Operation::Put(put) => put_cost_bytes(put),
-        Operation::Txn(txn) => txn_cost_bytes(txn),
-        Operation::LeaseGrant { .. } => LEASE_COST_BYTES,
-        _ => 0,
-    }
-}
-
-fn put_cost_bytes(put: &PutRequest) -> u64 {
-    PUT_COST_BYTES + (put.key.len() + put.value.len()) as u64
-}
-
-/// The cost of the more expensive branch.
-fn txn_cost_bytes(txn: &TxnRequest) -> u64 {
-    let cost = |op: &RequestOp| match op {
-        RequestOp::Put(put) => put_cost_bytes(put),
-        RequestOp::Txn(txn) => txn_cost_bytes(txn),
-        RequestOp::Range(_) | RequestOp::Delete(_) => 0,
-    };
-    u64::max(txn.success.iter().map(cost).sum(), txn.failure.iter().map(cost).sum())
 }
 
 pub(super) fn refused(refusal: Refusal) -> BackendError {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use synod_database::maintenance::Usage;
 use synod_database::shard_map::SpanSet;
 use synod_database::{Job, raft};
 use synod_machine::{NodeId, RequestId};
@@ -300,6 +301,10 @@ impl Shared {
     /// The size of the store that the quota counts. The engine's own size is in `views`.
     pub fn size_bytes(&self) -> u64 {
         self.size_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn usage(&self) -> Usage {
+        Usage::new(self.size_bytes(), self.revision(), self.compacted())
     }
 
     pub fn set_size_bytes(&self, bytes: u64) {

@@ -1,14 +1,12 @@
-//! The member's part in the [votes](synod_database::votes): it reports them, and limits them in
-//! a cluster that was founded with more than five members.
+//! The member's part in the [votes](synod_database::votes): it reports them, and tells its
+//! maintenance whether to limit those of the founders.
 //!
 //! All founders vote at first. A cluster that an older program has founded keeps these votes, so a
 //! file in the data directory says that this program was there from the beginning.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use synod_database::auth::{AuthChange, Caller};
-use synod_database::{Command, VOTERS_MAX, VoteChange, Write};
+use synod_database::{ListedMember, VOTERS_MAX, Write};
 use synod_machine::NodeId;
 
 use super::config::{MemberConfig, StartError, directory_error};
@@ -17,8 +15,6 @@ use super::membership::Membership;
 use super::requests::MemberBackend;
 
 const MARK: &str = "five-votes";
-/// How often a founder checks whether it leads, and whether all members know observers.
-const LIMIT_EVERY: Duration = Duration::from_millis(100);
 
 /// Marks the directory, if this is the first start of one of more than five founders.
 pub(super) fn note_founding(
@@ -34,28 +30,14 @@ pub(super) fn note_founding(
     super::checked_file::create(&path, std::io::empty()).map_err(directory_error(&path))
 }
 
-/// Limits the votes of a cluster that this program has founded, and ends when that is done. The
-/// leader keeps its vote, which saves an election.
-pub(super) async fn limit(backend: MemberBackend) {
-    let (config, me) = (&backend.config, NodeId(backend.config.member_id));
+/// The founders by name, if this program has founded their cluster with more than five.
+pub(super) fn founders_to_limit(config: &MemberConfig) -> Vec<(NodeId, ListedMember)> {
     if !config.data_dir.join("member").join(MARK).exists() {
-        return;
+        return Vec::new();
     }
-    loop {
-        let voters = backend.shared.members.state().voters(config);
-        if voters.len() <= VOTERS_MAX {
-            return;
-        }
-        if backend.leads() {
-            let mut others: Vec<NodeId> = voters.into_iter().filter(|id| *id != me).collect();
-            others.sort_by_cached_key(|id| config.name_of(id.0));
-            let voters = [me].into_iter().chain(others).take(VOTERS_MAX).collect();
-            let change = AuthChange::Votes(VoteChange::Limit { founders: config.listed(), voters });
-            // It is refused until each member has said that it knows observers.
-            let _ = backend.command(Command::Auth(Caller::Member, change)).await;
-        }
-        tokio::time::sleep(LIMIT_EVERY).await;
-    }
+    let mut founders = Vec::from_iter(config.listed());
+    founders.sort_by_cached_key(|(id, _)| config.name_of(id.0));
+    founders
 }
 
 /// Shows the votes in the metrics, and logs those that have moved between two states.

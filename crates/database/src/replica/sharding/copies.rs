@@ -17,9 +17,9 @@ use synod_protocols::consensus::raft::Entry;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{CopyCursor, Revision};
 
-use super::ShardFlaw;
 use super::calls::Owner;
 use super::messages::{Request, Response};
+use super::{ShardFlaw, Sharding};
 use crate::replica::expect_engine;
 use crate::shard_map::{CopyProgress, SpanSet};
 use crate::{Node, Replica};
@@ -73,7 +73,7 @@ impl<K: Kv> Replica<K> {
         self.sharding.copies.open.values().map(|copy| copy.progress.clone()).collect()
     }
 
-    /// Stops or continues requesting pages of copies, for example while the store is nearly full.
+    /// Stops or continues requesting pages of copies.
     pub fn suspend_copies(&mut self, is_suspended: bool) {
         self.sharding.copies.is_suspended = is_suspended;
     }
@@ -195,7 +195,7 @@ impl<K: Kv> Replica<K> {
 
     fn advance_copy(&mut self, number: u64, out: &mut Output<Node>) {
         let is_flawed = self.sharding.has(ShardFlaw::CopyTooNew);
-        let (revision, may_request) = (self.store.revision(), self.may_request_page());
+        let (revision, may_request) = (self.store.revision(), self.may_request_page(number));
         let Copies { open, pause, .. } = &mut self.sharding.copies;
         let Some(copy) = open.get_mut(&number).filter(|copy| copy.asked.is_none() && !copy.waits) else {
             return;
@@ -222,8 +222,14 @@ impl<K: Kv> Replica<K> {
         self.request_page(number, span, cursor);
     }
 
-    fn may_request_page(&self) -> bool {
-        !self.sharding.copies.is_suspended
+    fn may_request_page(&self, number: u64) -> bool {
+        // A replica that is behind catches up however full it is: the changes that it lacks may be
+        // the deletions that make room.
+        let Sharding { map, copies, .. } = &*self.sharding;
+        let is_replica =
+            |copy: &ShardCopy| map.shards[map.rank(&copy.span.start)].replicas.contains(&self.config.me);
+        !copies.is_suspended
+            && (!self.lacks_room_for_copies() || copies.open.get(&number).is_some_and(is_replica))
             && self.sharding.copies.debt < self.sharding.config.copy_bytes_per_tick()
             && self.unpersisted.bytes < self.config.persist_bytes.saturating_mul(UNPERSISTED_FACTOR_MAX)
     }

@@ -19,11 +19,19 @@ pub struct Administration {
 impl Administration {
     /// Records the change of an entry.
     pub fn change(&mut self, entry: u64, change: &AuthChange, is_permitted: bool) {
+        match (change, is_permitted) {
+            (AuthChange::Alarm(change), true) => self.change_alarms(entry, change),
+            (AuthChange::Membership(_), false) => _ = self.denied.insert(entry),
+            _ => {}
+        }
+    }
+
+    /// Records a permitted change of the alarms. Comparisons of sound replicas raise none.
+    pub fn change_alarms(&mut self, entry: u64, change: &MemberChange) {
         let mut alarms = self.alarms_after(entry);
-        let has_changed = match (change, is_permitted) {
-            (AuthChange::Alarm(MemberChange::Raise(alarm)), true) => alarms.insert(*alarm),
-            (AuthChange::Alarm(MemberChange::Lower(alarm)), true) => alarms.remove(alarm),
-            (AuthChange::Membership(_), false) => self.denied.insert(entry),
+        let has_changed = match change {
+            MemberChange::Raise(alarm) => alarms.insert(*alarm),
+            MemberChange::Lower(alarm) => alarms.remove(alarm),
             _ => false,
         };
         if has_changed {
@@ -31,13 +39,15 @@ impl Administration {
         }
     }
 
-    fn alarms_after(&self, entry: u64) -> BTreeSet<Alarm> {
+    /// The alarms that were requested and not lowered up to an entry, also those of former members.
+    pub fn alarms_after(&self, entry: u64) -> BTreeSet<Alarm> {
         self.alarms.range(..=entry).next_back().map(|(_, alarms)| alarms.clone()).unwrap_or_default()
     }
 
     /// Checks a replica. The error says how it differs.
     pub fn check(&self, replica: &Replica<MemoryKv>) -> Result<(), String> {
-        let (found, expected) = (&replica.cluster().alarms, self.alarms_after(replica.point().index.0));
+        let (found, mut expected) = (&replica.cluster().alarms, self.alarms_after(replica.point().index.0));
+        expected.retain(|alarm| !replica.member_list().is_some_and(|list| list.is_former(alarm.member)));
         if *found != expected {
             return Err(format!("has the alarms {found:?} and not {expected:?}"));
         }

@@ -48,6 +48,7 @@ impl Database {
             }
             _ => {}
         }
+        self.maintainers.stepped(view, step, &self.oracle)?;
         self.check_consensus(group, step)?;
         if self.planner.is_some() && !self.driver.has_lost_data(node) {
             self.durability.note(view.replica(node).expect("a node that steps is up"));

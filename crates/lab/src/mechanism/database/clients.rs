@@ -33,6 +33,9 @@ use crate::client_history::{Asked, ClientHistory};
 /// Ids from this one on belong to watch streams.
 const STREAMS_FROM: u64 = 1 << 62;
 
+/// The least pause of a client whose node has not admitted its commands.
+const REFUSED_PAUSE: Duration = Duration::from_millis(30);
+
 /// The least number of operations that are checked together.
 const WINDOW_OPERATIONS: usize = 200;
 /// The limits of the search for a linearization of a window. The oracle's history leaves little to
@@ -210,13 +213,15 @@ impl ClientPool {
         }
     }
 
-    /// Starts a client's next operations. With `probes_only`, only added clients continue.
+    /// Starts a client's next operations. With `probes_only`, only added clients continue. A
+    /// node gets only the commands that it `admits`.
     pub fn act(
         &mut self,
         index: usize,
         load: &Load,
         probes_only: bool,
         oracle: &Oracle,
+        mut admits: impl FnMut(NodeId, &Command) -> bool,
         clients: &mut Clients<Node>,
     ) -> NextTimer {
         let permissions = oracle.permissions().newest();
@@ -224,7 +229,7 @@ impl ClientPool {
         let client = &mut self.clients[index];
         let nodes = clients.nodes().count() as u64;
         client.round += 1;
-        let commands = match &client.probes {
+        let mut commands: Vec<Command> = match &client.probes {
             Some(probes) => {
                 self.logins.be_root(index, permissions);
                 probes.first().cloned().into_iter().collect()
@@ -258,6 +263,10 @@ impl ClientPool {
         };
         if commands.is_empty() {
             return NextTimer::Nothing;
+        }
+        commands.retain(|command| admits(client.home, command));
+        if commands.is_empty() {
+            return NextTimer::Think(load.think.max(REFUSED_PAUSE), client.round);
         }
         self.send(index, commands, oracle.applied(), clients);
         NextTimer::Wait(self.clients[index].round)

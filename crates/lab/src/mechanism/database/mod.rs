@@ -54,6 +54,14 @@
 //! workers take time for each byte, and some stay slow. Whenever no fault is active, every member
 //! must answer within a bound that follows from these speeds.
 //!
+//! # Quotas and comparisons
+//! Some worlds have quotas that hold a few dozen versions, and a third compare their replicas. Each
+//! member decides about these with the code of the server:
+//! - a change is refused for lack of room only if etcd would need the quota for the keys and their
+//!   history, and no member takes a put that it knows to have no room;
+//! - when keys are deleted and compacted, the alarm is lowered and puts succeed again;
+//! - a full store does not change the leader, and a sound replica never gets the alarm CORRUPT.
+//!
 //! # What is left out
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
 //! expiry of tokens and the permissions of watches are the work of the server alone. One hash
@@ -72,6 +80,7 @@ mod guarded_reads;
 mod incidents;
 mod leases;
 mod logins;
+mod maintenance;
 mod model;
 mod nodes;
 mod operator;
@@ -164,6 +173,7 @@ impl DatabaseEntry {
         }
         let mut database = Database::new(plan, config);
         database.driver.flaw = bug.and_then(Planted::driver_flaw);
+        database.maintainers.flaw = bug.and_then(Planted::maintenance_flaw);
         database.sharding.flaw = bug.and_then(Planted::shard_flaw);
         database
     }

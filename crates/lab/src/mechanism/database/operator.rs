@@ -12,7 +12,7 @@ use std::time::Duration;
 use synod_database::auth::{AuthChange, Caller, ROOT};
 use synod_database::{
     Attributes, Command, ListedMember, MembershipAction, MembershipChange, MembershipRefusal, Node, Observed,
-    Reply, VOTERS_MAX, VoteChange, raft,
+    Reply, VOTERS_MAX, raft,
 };
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
@@ -53,8 +53,6 @@ enum Task {
     Change(MembershipAction),
     /// A change that is requested only once.
     Attempt(MembershipAction),
-    /// Only these founders keep their votes.
-    Limit(BTreeSet<NodeId>),
 }
 
 /// Whether the operator of a plan has a list of changes from the beginning.
@@ -99,14 +97,9 @@ impl Operator {
         operator
     }
 
-    /// Limits the votes of the founders, as their drivers would, and adds all other nodes.
+    /// Adds all nodes that are no founders.
     fn draw_observers(&mut self, nodes: u64, draw: &mut Stream) {
-        let mut founders = self.members.clone();
-        if founders.len() > VOTERS_MAX {
-            draw.shuffle(&mut founders);
-            self.tasks.push_back(Task::Limit(founders[..VOTERS_MAX].iter().copied().collect()));
-        }
-        for id in founders.len() as u64 + 1..=nodes {
+        for id in self.members.len() as u64 + 1..=nodes {
             self.add(NodeId(id), draw.below(3) == 0);
         }
     }
@@ -198,10 +191,6 @@ impl Operator {
         if let Some(task) = self.tasks.front().filter(|task| self.waiting.is_none() && !is_early(task)) {
             let command = match task {
                 Task::Publish(id) => publish(*id),
-                Task::Limit(voters) => {
-                    let limit = VoteChange::Limit { founders: self.founders.clone(), voters: voters.clone() };
-                    Command::Auth(Caller::Member, AuthChange::Votes(limit))
-                }
                 Task::Change(action) | Task::Attempt(action) => {
                     Command::Auth(Caller::certified(ROOT), change(&self.founders, action.clone()))
                 }

@@ -19,6 +19,11 @@ pub const VOTES: &str = "only an observer with the log gets a vote";
 pub const WATCHES: &str = "watchers see every event once, in order, without a gap";
 pub const LEASES: &str = "leases never expire early";
 pub const EQUAL_REPLICAS: &str = "replicas are equal at equal applied index";
+pub const NO_SPACE: &str = "only a full store refuses changes";
+pub const NO_GROWTH: &str = "a full store takes no puts";
+pub const ROOM_RETURNS: &str = "the alarm ends when there is room";
+pub const FULL_LEADER: &str = "a sound leader does not hand over";
+pub const SOUND_REPLICAS: &str = "a sound replica is never called corrupt";
 pub const LOG_INTEGRITY: &str = "log integrity";
 pub const WIRE: &str = "messages survive the wire";
 pub const LIMITS: &str = "writes and messages fit their limits";
@@ -71,6 +76,16 @@ pub const PROPERTIES: &[Property] = properties![
     new(LEASES, "etcd API guarantees, lease"),
     /// This also holds after restarts and installed snapshots, and for each copy of a shard.
     new(EQUAL_REPLICAS, "state machine replication (Schneider 1990)"),
+    /// A member raises NOSPACE only if etcd would need its quota for the keys and their history.
+    new(NO_SPACE, "etcd maintenance, space quota"),
+    /// A store exceeds its quota only by the changes that were on their way when it got full.
+    new(NO_GROWTH, "etcd maintenance, space quota"),
+    /// After keys are deleted and compacted, a member lowers its alarm without any further write.
+    new(ROOM_RETURNS, "the maintenance of a member"),
+    /// A full store is no reason to hand over leadership, or to end watches.
+    new(FULL_LEADER, "the maintenance of a member"),
+    /// No comparison of equal replicas raises the alarm CORRUPT.
+    new(SOUND_REPLICAS, "the maintenance of a member"),
     /// Log records read back as they were written, or the log is refused.
     new(LOG_INTEGRITY, "the format of the write-ahead log"),
     /// Messages read back as they were sent.

@@ -94,7 +94,7 @@ const LAZY_WORLDS_BETWEEN: u64 = 4;
 /// More entries than a short run has.
 pub(super) const NEVER: u64 = 100_000;
 /// From this length on, clients are active until the end of the run.
-const LONG: Duration = Duration::from_secs(60);
+pub(super) const LONG: Duration = Duration::from_secs(60);
 /// The mean number of operations per second of all clients in a long run. It is low enough that no
 /// client still waits for an operation that the run has already forgotten.
 const LONG_RUN_RATE: u64 = 200;

@@ -25,6 +25,7 @@ use super::driver::{Driver, DriverFlaw};
 use super::guarded_reads::GuardedReplicas;
 use super::incidents::Incidents;
 use super::leases::Leases;
+use super::maintenance::Maintainers;
 use super::nodes::{GROUP, Nodes};
 use super::operator::Operator;
 use super::oracle::{Horizon, MARKED_KEYS_MIN, Oracle};
@@ -65,6 +66,7 @@ pub struct Database {
     incidents: Incidents,
     pub(super) operator: Operator,
     pub(super) administrator: Administrator,
+    pub(super) maintainers: Maintainers,
     /// The operator of the shards, in a world that has some.
     pub(super) planner: Option<Planner>,
     pub(super) sharding: ShardingConfig,
@@ -112,6 +114,7 @@ impl Database {
             sizes.clone().filter(|_| !operator.has_work()).and_then(|it| ProgressJudge::new(plan, it));
         Database {
             driver: Driver::new(plan, operator.bootstrap()),
+            maintainers: Maintainers::new(plan, &mut config, &operator),
             is_tick_due: false,
             inherited: 0,
             incidents: Incidents::new(plan, operator.members.len()),
@@ -171,7 +174,7 @@ impl Database {
     }
 
     /// Makes the node and the worker of a replica.
-    fn start(&mut self, replica: Replica<MemoryKv>) -> (Node, GuardedReplicas) {
+    fn start(&mut self, mut replica: Replica<MemoryKv>) -> (Node, GuardedReplicas) {
         let me = replica.node();
         let shard = replica.boot().unwrap_or_else(|error| panic!("expected {me}'s leases, found: {error}"));
         let life = self.lives.entry(me).or_default();
@@ -193,6 +196,7 @@ impl Database {
             self.consensus.lost_data(me);
             self.pool.applied.remove(&me);
         }
+        self.maintainers.set_up(&mut replica);
         let replicas = Replicas::new([(GROUP, replica)]);
         (node, GuardedReplicas::new(replicas, self.pool.logins.readers.clone()))
     }
@@ -270,6 +274,7 @@ impl Subject for Database {
             self.driver.laggard = None;
             self.follow_operator();
         }
+        self.maintain(view, is_tick_due, clients)?;
         self.driver.intervene(clients)
     }
 
@@ -281,6 +286,7 @@ impl Subject for Database {
         draw: &mut Stream,
     ) -> MemoryKv {
         self.driver.crashed(node);
+        self.maintainers.crashed(node);
         self.watchers.node_gone(node);
         self.pool.node_gone(node);
         let replica = worker.replicas.into_inner().remove(&GROUP).expect("every node has the group");
@@ -325,7 +331,7 @@ impl Subject for Database {
         if let Reply::Watch(output) = &reply {
             return self.watchers.output(from, id, output, &self.oracle);
         }
-        if self.driver.takes_reply(from, id) {
+        if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
             return Ok(());
         }
         if self.operator.awaits(id) {
@@ -404,6 +410,10 @@ impl Subject for Database {
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, _: &[NodeId]) -> bool {
         let Some(recovery) = &mut self.recovery else { return true };
+        if self.maintainers.awaits_limit(view, &recovery.survivors) {
+            recovery.obstacle = "the founders have not limited their votes".to_owned();
+            return false;
+        }
         match recovery.missing(view, &self.driver, &self.pool, &self.oracle, &mut self.watchers) {
             Ok(()) => self.judge.as_ref().is_none_or(|judge| !judge.owes_round),
             Err(obstacle) => {
@@ -448,6 +458,7 @@ impl Subject for Database {
         ];
         counts.extend(self.pool.bursts.as_ref().map(|bursts| ("client.bursts", bursts.count)));
         counts.extend(self.judge.as_ref().map(|judge| ("client.rounds of probes in time", judge.rounds)));
+        counts.extend(self.maintainers.counts.clone());
         counts.extend(self.driver.counts.clone());
         counts
     }

@@ -137,7 +137,8 @@ impl Database {
     /// Starts a client's next operations.
     pub(super) fn act(&mut self, index: usize, clients: &mut Clients<Node>) {
         let draining = self.recovery.is_some();
-        let timer = self.pool.act(index, &self.config.load, draining, &self.oracle, clients);
+        let admits = |node, command: &_| self.maintainers.admits(node, command, &self.oracle);
+        let timer = self.pool.act(index, &self.config.load, draining, &self.oracle, admits, clients);
         self.set_timer(index, timer, clients);
     }
 

@@ -23,7 +23,7 @@ use synod_database::held_keys_of;
 use synod_database::shard_map::{CopyProgress, ShardMap, SpanSet};
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{KeyRange, Operation, RangeRequest, Step, StoreError};
+use synod_storage::mvcc::{KeyRange, RangeRequest, StoreError};
 use tokio::sync::watch;
 
 pub use self::gather::GatheredRange;
@@ -81,16 +81,6 @@ impl Shards {
     /// Whether a small job of the replica may go on with a large read.
     pub fn has_large_reads(&self) -> bool {
         self.large_reads.load(Ordering::Relaxed) > 0
-    }
-
-    /// Whether an operation that makes stores grow may do so at a member.
-    pub fn may_grow(&self, member: NodeId, operation: &Operation) -> bool {
-        let map = &self.state().map;
-        let is_held = |step: &Step<'_>| match step {
-            Step::Put(put) => map.shards[map.rank(&put.key)].replicas.contains(&member),
-            _ => false,
-        };
-        !map.is_divided() || operation.steps(None).iter().any(is_held)
     }
 }
 

@@ -1,5 +1,5 @@
 //! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
-//! updates their metrics. When the store is nearly full, it suspends copies.
+//! updates their metrics.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,16 +19,12 @@ use crate::metrics::signed;
 const EXAMINE_EVERY: Duration = Duration::from_millis(90);
 /// The characters of a key that a log line shows.
 const KEY_CHARACTERS_MAX: usize = 64;
-/// Copies stop at this share of the quota. At the quota itself, the alarm would stop the changes of
-/// the shards that the member holds already.
-const COPIES_STOP_AT_PERCENT: u64 = 95;
 /// Why copies are suspended.
 pub(super) const LACKS_ROOM: &str = "the store is too close to its quota; move the shard to another member, \
     or make room: raise --quota-backend-bytes, or compact history";
 
 /// The state that was reported last.
 pub struct Reporter {
-    quota_bytes: u64,
     lacks_room: bool,
     map: Arc<ShardMap>,
     examined_at: Instant,
@@ -43,9 +39,8 @@ pub struct Reporter {
 
 impl Reporter {
     /// Publishes the state of a replica that was just opened.
-    pub fn new(replica: &Replica<Engine>, shared: &Shared, quota_bytes: u64) -> Reporter {
+    pub fn new(replica: &Replica<Engine>, shared: &Shared) -> Reporter {
         let mut reporter = Reporter {
-            quota_bytes,
             lacks_room: false,
             map: Arc::new(replica.shard_map().clone()),
             examined_at: Instant::now(),
@@ -60,7 +55,7 @@ impl Reporter {
     }
 
     /// Call this after each job, which began at `now`.
-    pub fn follow(&mut self, replica: &mut Replica<Engine>, shared: &Shared, now: Instant) {
+    pub fn follow(&mut self, replica: &Replica<Engine>, shared: &Shared, now: Instant) {
         let map = replica.shard_map();
         shared.shards.set_may_be_divided(map.is_divided());
         let has_changed = map.version != self.map.version;
@@ -69,24 +64,20 @@ impl Reporter {
             self.map = Arc::new(map.clone());
             if was_moving && !is_moving(map) && shared.raft_status().leader == Some(replica.node()) {
                 tracing::info!("all shards are where the plan wants them");
-                // A wrong copy would otherwise serve until the next regular comparison.
-                shared.alarms.compare_soon();
             }
         }
         if has_changed || (map.is_divided() && now >= self.examined_at + EXAMINE_EVERY) {
             self.examined_at = now;
             self.examine(replica, shared);
         }
-        self.check_room(replica, shared);
+        self.report_room(replica);
     }
 
-    fn check_room(&mut self, replica: &mut Replica<Engine>, shared: &Shared) {
+    fn report_room(&mut self, replica: &Replica<Engine>) {
         let is_copying = !self.lacked.spans().is_empty();
-        let lacks_room = is_copying
-            && self.quota_bytes > 0
-            && shared.size_bytes() >= self.quota_bytes / 100 * COPIES_STOP_AT_PERCENT;
+        let is_new = |shard: &Shard| shard.names(replica.node()) && !shard.replicas.contains(&replica.node());
+        let lacks_room = is_copying && replica.lacks_room_for_copies() && self.map.shards.iter().any(is_new);
         if std::mem::replace(&mut self.lacks_room, lacks_room) != lacks_room {
-            replica.suspend_copies(lacks_room);
             if lacks_room {
                 tracing::warn!("this member stops copying shards: {LACKS_ROOM}");
             } else if is_copying {

@@ -1,4 +1,4 @@
-//! Hashes of a divided keyspace: one for all keys, and one for each shard of a comparison.
+//! The hash of all keys of a divided keyspace.
 //!
 //! The hash of all keys comes from the sum of the hashes of their versions. So a member adds up its
 //! own shards, and asks a replica of each other shard for its sum at the same revisions. That takes
@@ -13,8 +13,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use synod_database::auth::AuthError;
 use synod_database::codec::Codec;
-use synod_database::raft::Index;
-use synod_database::shard_map::{ShardComparison, ShardError, ShardMap, SpanSet};
+use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{Revision, RevisionHash, StoreError};
 use tokio::sync::{Semaphore, mpsc};
@@ -219,15 +218,4 @@ async fn sum(held: HeldView, (_, (compacted, revision)): Point, keys: SpanSet) -
     };
     let sum = background::run("synod-hash", move || keys.spans().iter().try_fold(0, add)).await?;
     Ok(sum.ok_or_else(|| BackendError::Internal("hashing failed".to_owned()))??)
-}
-
-impl HeldView {
-    /// The sums of the held shards for the comparison that the entry `at` has requested, by rank.
-    /// Shards whose history was compacted since are left out.
-    pub fn sums_for(&self, at: Index, compacted: Revision, revision: Revision) -> Option<Vec<(u32, u64)>> {
-        let comparison = ShardComparison::of(&*self.view, at).ok()??;
-        let held = comparison.spans().filter(|(_, span)| self.holds_span(span));
-        let sum = |(rank, span)| Some((rank, self.view.span_sum(span, compacted, revision).ok()?));
-        Some(held.filter_map(sum).collect())
-    }
 }

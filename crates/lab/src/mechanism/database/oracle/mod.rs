@@ -362,7 +362,12 @@ impl Oracle {
             other => {
                 self.store.skip(self.applied);
                 let reply = match other {
+                    Proposed::Auth(_, AuthChange::Compared { .. }) => Reply::Completed,
                     Proposed::Auth(caller, change) => self.change_users(id, caller, change),
+                    Proposed::Member(change) => {
+                        self.administration.change_alarms(self.applied, change);
+                        Reply::Completed
+                    }
                     _ => Reply::Completed,
                 };
                 if envelope.origin != INTERNAL {

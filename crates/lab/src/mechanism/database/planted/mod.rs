@@ -5,6 +5,7 @@
 //! system would choose for a hunt. They do not give the exact run.
 
 use synod_database::ShardFlaw;
+use synod_database::maintenance::MaintenanceFlaw;
 use synod_sim::{Plan, Run, Swarm};
 
 use super::RunConfig;
@@ -13,15 +14,21 @@ use crate::entry::{Origin, Weakness};
 
 mod catalogue;
 mod focus;
+mod maintenance;
 mod shards;
 
 /// Every known bug.
 pub const BUGS: &[Planted] = &{
-    let whole = catalogue::BUGS.len();
-    let mut all = [catalogue::BUGS[0]; catalogue::BUGS.len() + shards::BUGS.len()];
+    const WHOLE: usize = catalogue::BUGS.len();
+    const SHARDED: usize = WHOLE + shards::BUGS.len();
+    let mut all = [catalogue::BUGS[0]; SHARDED + maintenance::BUGS.len()];
     let mut next = 0;
     while next < all.len() {
-        all[next] = if next < whole { catalogue::BUGS[next] } else { shards::BUGS[next - whole].1 };
+        all[next] = match next {
+            ..WHOLE => catalogue::BUGS[next],
+            WHOLE..SHARDED => shards::BUGS[next - WHOLE].1,
+            _ => maintenance::BUGS[next - SHARDED].1,
+        };
         next += 1;
     }
     all
@@ -58,6 +65,11 @@ impl Planted {
     /// The switch in the replicas, if it is a bug of a divided keyspace.
     pub(super) fn shard_flaw(&self) -> Option<ShardFlaw> {
         shards::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
+    }
+
+    /// The switch in the maintenance, if the bug is there.
+    pub(super) fn maintenance_flaw(&self) -> Option<MaintenanceFlaw> {
+        maintenance::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
     }
 
     /// The bug as a weakness of the catalogue. Its `setting` is looked up by name.

@@ -1,0 +1,184 @@
+//! When the replicas are compared, and a member's hashes for a comparison.
+
+use std::time::Duration;
+
+use synod_machine::Mono;
+use synod_protocols::consensus::raft::{Configuration, Index};
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{Revision, View};
+
+use super::{Action, Facts, Maintenance, MaintenanceFlaw, Purpose, Usage};
+use crate::auth::{AuthChange, Caller};
+use crate::shard_map::ShardComparison;
+use crate::{Command, Comparison, Level, MemberChange, held_keys_of};
+
+/// How often replicas are compared by default.
+pub const COMPARE_EVERY: Duration = Duration::from_secs(600);
+/// The first comparison raises the cluster's format level. After that no member can go back to an
+/// older version, so there is a day to do so after an upgrade.
+const FIRST_COMPARISON_AFTER: Duration = Duration::from_secs(24 * 3600);
+
+/// The hashing of a member's keys as of a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HashJob {
+    at: Index,
+    revision: Revision,
+    compacted: Revision,
+    ignores_compaction: bool,
+}
+
+/// The result of a [`HashJob`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hashes {
+    at: Index,
+    command: Command,
+}
+
+/// A member's part in the comparisons.
+#[derive(Debug)]
+pub(super) struct Comparisons {
+    /// When the last regular comparison was due.
+    compared_at: Mono,
+    /// Since when this member has wanted one out of turn.
+    wanted_since: Option<Mono>,
+    /// Whether the store had keys at the start; `None` once the member has caught up.
+    had_keys: Option<bool>,
+    /// The newest comparison, the configuration, and whether shards moved, as of the last step.
+    seen: (Option<Index>, Configuration, bool),
+    /// The last comparison for which a job was begun.
+    hashed: Option<Index>,
+    hashing_since: Option<Mono>,
+    hashing_time: Duration,
+    /// The hashes that are not in the log yet.
+    unreported: Option<Hashes>,
+    /// The comparison whose hashes were sent last.
+    sent: Option<Index>,
+}
+
+impl HashJob {
+    /// Hashes the keys of a view that has the comparison. `None` if history was compacted since, or
+    /// the store cannot be read.
+    pub fn run<S: Reader>(self, view: &View<S>) -> Option<Hashes> {
+        let HashJob { at, revision, compacted, ignores_compaction } = self;
+        if view.compacted() != compacted && !ignores_compaction {
+            return None;
+        }
+        let Some(held) = held_keys_of(view).ok()? else {
+            let hash = view.hash_kv(revision).ok()?.hash;
+            return Some(Hashes { at, command: Command::Member(MemberChange::Compared { at, hash }) });
+        };
+        let comparison = ShardComparison::of(view, at).ok()??;
+        let sum = |(rank, span)| Some((rank, view.span_sum(span, compacted, revision).ok()?));
+        let sums = comparison.spans().filter(|(_, span)| held.covers(span)).filter_map(sum).collect();
+        Some(Hashes { at, command: Command::Auth(Caller::Member, AuthChange::Compared { at, sums }) })
+    }
+}
+
+impl Comparisons {
+    pub fn new(now: Mono, facts: &Facts, usage: Usage) -> Comparisons {
+        Comparisons {
+            compared_at: now,
+            wanted_since: None,
+            had_keys: Some(usage.revision > 1),
+            seen: (newest(facts), facts.configuration.clone(), is_moving(facts)),
+            hashed: None,
+            hashing_since: None,
+            hashing_time: Duration::ZERO,
+            unreported: None,
+            sent: None,
+        }
+    }
+
+    /// The hashes that were sent last are in the log.
+    pub fn reported(&mut self) {
+        self.unreported.take_if(|hashes| Some(hashes.at) == self.sent);
+    }
+}
+
+impl Maintenance {
+    /// The job of [`Action::Hash`] has ended with this result.
+    pub fn hashed(&mut self, now: Mono, hashes: Option<Hashes>) {
+        let comparisons = &mut self.comparisons;
+        let since = comparisons.hashing_since.take().expect("a job was begun");
+        (comparisons.hashing_time, comparisons.unreported) = (now.since(since), hashes);
+    }
+
+    pub(super) fn review_comparisons(&mut self, facts: &Facts, usage: Usage, leads: bool) {
+        self.note_reasons(facts, usage, leads);
+        if let Some(comparison) = &facts.cluster.comparison {
+            self.take_part(facts, comparison);
+        }
+        let Maintenance { config, requests, comparisons, .. } = self;
+        let default =
+            if facts.cluster.level < Level::ALARMS { FIRST_COMPARISON_AFTER } else { COMPARE_EVERY };
+        let every = config.compare_every.unwrap_or(default);
+        if every.is_zero() || facts.is_alone() {
+            return;
+        }
+        let (now, every) = (requests.now, every.max(comparisons.hashing_time * config.comparing_share));
+        let is_regular = now.since(comparisons.compared_at) >= every;
+        if is_regular {
+            comparisons.compared_at = now;
+        }
+        // The request is repeated until a comparison begins: a member may not have sent its level.
+        let is_wanted = comparisons.wanted_since.is_some_and(|it| now.since(it) >= config.compare_soon_after);
+        if is_wanted {
+            comparisons.wanted_since = Some(now);
+        }
+        if is_wanted || (is_regular && leads) {
+            requests.send(Purpose::Compare, Command::Member(MemberChange::Compare));
+        }
+        // A longer interval may be beyond the clock.
+        requests.wake_at(now + (every - now.since(comparisons.compared_at)).min(FIRST_COMPARISON_AFTER));
+        if let Some(since) = comparisons.wanted_since {
+            requests.wake_at(since + config.compare_soon_after);
+        }
+    }
+
+    /// Notes whether something has happened that needs a comparison out of turn.
+    fn note_reasons(&mut self, facts: &Facts, usage: Usage, leads: bool) {
+        let comparisons = &mut self.comparisons;
+        let present = (newest(facts), facts.configuration.clone(), is_moving(facts));
+        let (comparison, configuration, was_moving) = std::mem::replace(&mut comparisons.seen, present);
+        if comparison != newest(facts) {
+            comparisons.wanted_since = None;
+        }
+        let may_be_first = facts.cluster.level >= Level::ALARMS || !self.config.is_upgraded;
+        // A founder may have applied the first writes of clients by now, which need no comparison.
+        let has_joined_keys = facts.list.is_some() && usage.revision > 1;
+        let had_keys = comparisons.had_keys.take_if(|_| self.has_caught_up);
+        let has_started = may_be_first && had_keys.is_some_and(|had_keys| had_keys || has_joined_keys);
+        let has_new_members = configuration != facts.configuration
+            && facts.list.as_ref().is_none_or(|list| list.configuration() == facts.configuration);
+        let has_moved = was_moving && !is_moving(facts);
+        if has_started || (leads && (has_new_members || has_moved)) {
+            comparisons.wanted_since = Some(self.requests.now);
+        }
+    }
+
+    fn take_part(&mut self, facts: &Facts, comparison: &Comparison) {
+        let Maintenance { requests, comparisons, .. } = self;
+        let &Comparison { at, revision, compacted, .. } = comparison;
+        if comparison.hashes.contains_key(&facts.me) {
+            return;
+        }
+        if comparisons.hashed != Some(at) && comparisons.hashing_since.is_none() {
+            (comparisons.hashed, comparisons.hashing_since) = (Some(at), Some(requests.now));
+            let ignores_compaction = facts.has(MaintenanceFlaw::HashIgnoresCompaction);
+            requests.actions.push(Action::Hash(HashJob { at, revision, compacted, ignores_compaction }));
+        }
+        if let Some(hashes) = comparisons.unreported.as_ref().filter(|hashes| hashes.at == at)
+            && requests.send(Purpose::ReportHashes, hashes.command.clone())
+        {
+            comparisons.sent = Some(at);
+        }
+    }
+}
+
+fn newest(facts: &Facts) -> Option<Index> {
+    facts.cluster.comparison.as_ref().map(|comparison| comparison.at)
+}
+
+fn is_moving(facts: &Facts) -> bool {
+    facts.map.shards.iter().any(|shard| shard.replicas != shard.target)
+}

@@ -1,0 +1,331 @@
+//! A member's own decisions about alarms, comparisons of replicas, and the votes of founders.
+//!
+//! # Problem
+//! Some changes have no client. A member must notice that its store is full or has room again,
+//! that it is time to compare the replicas, or that it should not lead. A mistake here stops a
+//! healthy cluster, so these decisions have to run in the simulator like all others.
+//!
+//! # How it works
+//! [`Maintenance`] is a state machine beside the node. Its driver gives it the [`Facts`] that the
+//! replica has applied, the store's [`Usage`] and the time. It answers with [`Action`]s, most of
+//! which are ordinary commands for the node. It looks at the state, not at events, and repeats a
+//! command until the state shows its effect. Before a client's change goes to the node, the driver
+//! asks for a [`Verdict`].
+//!
+//! # Rules
+//! - A member raises its `NoSpace` alarm when its store has reached the quota, or has no room for a
+//!   request. It lowers the alarm when there is room again. etcd leaves that to the operator.
+//! - The leader compares the replicas regularly. There is also a comparison after each start of a
+//!   member that finds keys, after a change of the members, and after shards have moved: restores,
+//!   forced starts and copies make replicas differ.
+//! - A corrupt member ends its watches and hands over leadership, since followers that lag get the
+//!   leader's store. Its votes and its log are sound, so it stays in consensus.
+//! - The leader of more than [`VOTERS_MAX`] founders limits their votes, and keeps its own.
+//! - After a start the store may be far behind. So its size is no reason to raise or lower the
+//!   alarm until a linearizable read has succeeded.
+
+mod comparisons;
+mod facts;
+mod quota;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_machine::{Mono, NodeId};
+
+use crate::auth::{AuthChange, Caller};
+use crate::{
+    Alarm, AlarmKind, Command, Consistency, ListedMember, MemberChange, Query, VOTERS_MAX, VoteChange,
+};
+
+use self::comparisons::Comparisons;
+pub use self::comparisons::{COMPARE_EVERY, HashJob, Hashes};
+pub use self::facts::{Facts, Usage};
+pub(crate) use self::quota::Quota;
+pub use self::quota::{Verdict, fits};
+
+/// The pause before a command that has failed is repeated.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// The settings of a member's maintenance. Begin with the default.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MaintenanceConfig {
+    /// How often the member checks whether its store is full, or has room again.
+    pub check_every: Duration,
+    /// How often a leader compares the replicas. With zero this member never begins a comparison.
+    /// `None` stands for [`COMPARE_EVERY`], but for a day while the cluster can still go back to a
+    /// version without alarms.
+    pub compare_every: Option<Duration>,
+    /// The wait before a comparison out of turn, so that members that start together share one.
+    pub compare_soon_after: Duration,
+    /// Regular comparisons take at most one part in this many of the member's time.
+    pub comparing_share: u32,
+    /// Whether a version without alarms has made the member's directory. Then its start is no
+    /// reason for the first comparison, which closes the way back.
+    pub is_upgraded: bool,
+    /// The founders whose votes are to be limited, in the order in which they keep them. Empty if
+    /// an older program has founded the cluster: its voters keep their votes.
+    pub founders: Vec<(NodeId, ListedMember)>,
+}
+
+impl Default for MaintenanceConfig {
+    fn default() -> Self {
+        MaintenanceConfig {
+            check_every: Duration::from_secs(1),
+            compare_every: None,
+            compare_soon_after: Duration::from_secs(2),
+            comparing_share: 200,
+            is_upgraded: false,
+            founders: Vec::new(),
+        }
+    }
+}
+
+/// A known bug of the maintenance. Tests switch one on and require the simulator to find it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MaintenanceFlaw {
+    /// The quota counts all that the engine stores.
+    DeadDataCounts,
+    /// The store is measured only when its revision has changed.
+    MeasuresOnlyAfterWrites,
+    /// A member ignores the `NoSpace` alarms of the others.
+    AlarmBindsOnlyItsMember,
+    /// A leader takes its full store for a fault.
+    FullLeaderHandsOver,
+    /// A member hashes its keys although it has compacted since the comparison began.
+    HashIgnoresCompaction,
+}
+
+/// What a driver does for the maintenance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Action {
+    /// Give the node this command, and report its end to [`Maintenance::answered`].
+    Request(Purpose, Command),
+    /// Run this job on a view of the store, and pass the result to [`Maintenance::hashed`]. It
+    /// reads all keys.
+    Hash(HashJob),
+    /// End the watch streams of all clients, so that they go to other members.
+    EndWatches,
+}
+
+/// The purpose of a command. At most one command of each purpose is under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// Wait until the replica has all that was committed before the start.
+    CatchUp,
+    /// Raise this member's `NoSpace` alarm.
+    Raise,
+    /// Lower it.
+    Lower,
+    /// Begin a comparison.
+    Compare,
+    /// Give this member's hashes for it.
+    ReportHashes,
+    /// Let another voter lead.
+    HandOver,
+    /// Limit the votes of the founders.
+    LimitVotes,
+}
+
+/// The maintenance of one member, from its start to its end.
+///
+/// Call [`Maintenance::step`] at the start, after each other call, when the facts or the leader
+/// have changed, and at the [`Maintenance::deadline`].
+#[derive(Debug)]
+pub struct Maintenance {
+    config: MaintenanceConfig,
+    requests: Requests,
+    comparisons: Comparisons,
+    has_caught_up: bool,
+    had_no_space: bool,
+    /// The store when it was found to be full. `None` if that was before the start, after which the
+    /// quota may be a larger one.
+    full: Option<Usage>,
+    /// A request was refused, and the alarm is not requested yet.
+    owes_alarm: bool,
+    /// The usage on which the last step has decided.
+    measured: Usage,
+    was_corrupt: bool,
+    /// The number of attempts to hand over, which go to the voters in turn.
+    handovers: usize,
+}
+
+/// The commands under way, and the outputs of the present step.
+#[derive(Debug, Default)]
+struct Requests {
+    now: Mono,
+    /// The earliest time of the next command of a purpose; `None` while one is under way.
+    next_at: BTreeMap<Purpose, Option<Mono>>,
+    actions: Vec<Action>,
+    deadline: Option<Mono>,
+}
+
+impl Maintenance {
+    /// The maintenance of a member that starts with this replica.
+    pub fn new(config: MaintenanceConfig, now: Mono, facts: &Facts, usage: Usage) -> Maintenance {
+        Maintenance {
+            config,
+            requests: Requests::default(),
+            comparisons: Comparisons::new(now, facts, usage),
+            has_caught_up: false,
+            had_no_space: facts.has_alarm(facts.me, AlarmKind::NoSpace),
+            full: None,
+            owes_alarm: false,
+            measured: usage,
+            was_corrupt: false,
+            handovers: 0,
+        }
+    }
+
+    /// Decides what to do now. `leader` is the one that the node knows.
+    pub fn step(&mut self, now: Mono, facts: &Facts, usage: Usage, leader: Option<NodeId>) -> Vec<Action> {
+        (self.requests.now, self.requests.deadline) = (now, None);
+        let leads = leader == Some(facts.me);
+        if !self.has_caught_up && leader.is_some() {
+            let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
+            self.requests.send(Purpose::CatchUp, read);
+        }
+        self.review_space(facts, usage);
+        self.review_corruption(facts, leads);
+        self.review_comparisons(facts, usage, leads);
+        if leads {
+            self.review_votes(facts);
+        }
+        std::mem::take(&mut self.requests.actions)
+    }
+
+    /// The time of the next step, if nothing else happens.
+    pub fn deadline(&self) -> Option<Mono> {
+        self.requests.deadline
+    }
+
+    /// The command of this purpose has succeeded, or was refused.
+    pub fn answered(&mut self, now: Mono, purpose: Purpose, has_succeeded: bool) {
+        // A command that succeeds without an effect must not fill the log.
+        let pause =
+            if has_succeeded && purpose == Purpose::Raise { self.config.check_every } else { RETRY_AFTER };
+        self.requests.next_at.insert(purpose, Some(now + pause));
+        match purpose {
+            Purpose::CatchUp => self.has_caught_up = has_succeeded,
+            Purpose::ReportHashes if has_succeeded => self.comparisons.reported(),
+            _ => {}
+        }
+    }
+
+    /// A request has got [`Verdict::Full`] at this usage.
+    pub fn refused(&mut self, usage: Usage) {
+        if !self.had_no_space {
+            (self.full, self.owes_alarm) = (Some(usage), !self.requests.is_under_way(Purpose::Raise));
+        }
+    }
+
+    /// Whether the alarm is being raised. As in etcd, a client learns of [`Verdict::Full`] only
+    /// after that.
+    pub fn is_raising(&self) -> bool {
+        self.requests.is_under_way(Purpose::Raise)
+    }
+
+    /// Changes [`MaintenanceConfig::compare_every`].
+    pub fn set_compare_every(&mut self, every: Option<Duration>) {
+        self.config.compare_every = every;
+    }
+
+    fn review_space(&mut self, facts: &Facts, usage: Usage) {
+        let alarm = Alarm { member: facts.me, kind: AlarmKind::NoSpace };
+        let has_no_space = facts.has_alarm(alarm.member, alarm.kind);
+        if !facts.has(MaintenanceFlaw::MeasuresOnlyAfterWrites) || usage.revision != self.measured.revision {
+            self.measured = usage;
+        }
+        let usage = self.measured;
+        match (std::mem::replace(&mut self.had_no_space, has_no_space), has_no_space) {
+            // Room may have been made while this member's own alarm was on its way. So the present
+            // usage counts only for an alarm that an operator has raised.
+            (false, true) if self.has_caught_up => self.full = self.full.or(Some(usage)),
+            (true, false) if !self.is_raising() => self.full = None,
+            _ => {}
+        }
+        let owes_alarm = std::mem::take(&mut self.owes_alarm);
+        if has_no_space {
+            if self.has_caught_up && !self.is_raising() && facts.quota.has_room_again(usage, self.full) {
+                self.requests.send(Purpose::Lower, Command::Member(MemberChange::Lower(alarm)));
+            }
+        } else if facts.is_former() {
+            // Nobody would lower the alarm of a removed member.
+        } else if owes_alarm {
+            self.requests.send_now(Purpose::Raise, Command::Member(MemberChange::Raise(alarm)));
+        } else if self.has_caught_up && facts.quota.is_reached(usage.bytes) {
+            self.full = Some(usage);
+            self.requests.send(Purpose::Raise, Command::Member(MemberChange::Raise(alarm)));
+        }
+        // The store changes its size without any change of the facts.
+        if has_no_space || facts.quota.limit_bytes > 0 {
+            self.requests.wake_at(self.requests.now + self.config.check_every);
+        }
+    }
+
+    fn review_corruption(&mut self, facts: &Facts, leads: bool) {
+        let is_corrupt = facts.refuses_reads();
+        if !std::mem::replace(&mut self.was_corrupt, is_corrupt) && facts.refuses_watches() {
+            self.requests.actions.push(Action::EndWatches);
+        }
+        let is_unfit = is_corrupt || (self.had_no_space && facts.has(MaintenanceFlaw::FullLeaderHandsOver));
+        if !is_unfit || !leads {
+            return;
+        }
+        let is_heir = |id: &NodeId| *id != facts.me && !facts.has_alarm(*id, AlarmKind::Corrupt);
+        let heirs: Vec<NodeId> = facts.voters().into_iter().filter(is_heir).collect();
+        if let Some(heir) = heirs.get(self.handovers % heirs.len().max(1)) {
+            self.handovers += usize::from(self.requests.send(Purpose::HandOver, Command::Transfer(*heir)));
+        }
+    }
+
+    /// The command is refused until each member has said that it knows observers.
+    fn review_votes(&mut self, facts: &Facts) {
+        let (founders, voters) = (&self.config.founders, facts.voters());
+        if founders.is_empty() || voters.len() <= VOTERS_MAX {
+            return;
+        }
+        let rank = |id: &NodeId| founders.iter().position(|(founder, _)| founder == id).unwrap_or(usize::MAX);
+        let mut voters = Vec::from_iter(voters);
+        // The leader keeps its vote, which saves an election.
+        voters.sort_by_key(|id| (*id != facts.me, rank(id)));
+        let voters = voters.into_iter().take(VOTERS_MAX).collect();
+        let limit = VoteChange::Limit { founders: founders.iter().cloned().collect(), voters };
+        self.requests.send(Purpose::LimitVotes, Command::Auth(Caller::Member, AuthChange::Votes(limit)));
+    }
+}
+
+impl Requests {
+    /// Sends a command, unless one of its purpose is under way or has just ended. Returns whether
+    /// it did.
+    fn send(&mut self, purpose: Purpose, command: Command) -> bool {
+        match self.next_at.get(&purpose).copied() {
+            Some(None) => return false,
+            Some(Some(at)) if at > self.now => {
+                self.wake_at(at);
+                return false;
+            }
+            _ => self.send_now(purpose, command),
+        }
+        true
+    }
+
+    fn send_now(&mut self, purpose: Purpose, command: Command) {
+        let was_under_way = self.next_at.insert(purpose, None) == Some(None);
+        assert!(!was_under_way, "expected no command under way for {purpose:?}, found one");
+        self.actions.push(Action::Request(purpose, command));
+    }
+
+    fn is_under_way(&self, purpose: Purpose) -> bool {
+        self.next_at.get(&purpose) == Some(&None)
+    }
+
+    fn wake_at(&mut self, at: Mono) {
+        self.deadline = Some(self.deadline.map_or(at, |earlier| earlier.min(at)));
+    }
+}

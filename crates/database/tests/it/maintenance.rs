@@ -1,0 +1,203 @@
+//! A member's decisions about alarms, comparisons and votes.
+
+use std::time::Duration;
+
+use synod_database::auth::AuthChange;
+use synod_database::maintenance::{Action, Facts, Maintenance, MaintenanceConfig, Purpose, Verdict};
+use synod_database::proposal::Change;
+use synod_database::*;
+use synod_machine::{Mono, NodeId, Output};
+use synod_storage::kv::MemoryKv;
+use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, PutRequest};
+
+use crate::common::*;
+
+const QUOTA_BYTES: u64 = 10_000;
+const NO_SPACE: Alarm = Alarm { member: ME, kind: AlarmKind::NoSpace };
+const RAISE: (Purpose, Command) = (Purpose::Raise, Command::Member(MemberChange::Raise(NO_SPACE)));
+const LOWER: (Purpose, Command) = (Purpose::Lower, Command::Member(MemberChange::Lower(NO_SPACE)));
+const COMPARE: (Purpose, Command) = (Purpose::Compare, Command::Member(MemberChange::Compare));
+
+/// A replica with its maintenance. The test decides when a command is applied.
+struct Member {
+    replica: Replica<MemoryKv>,
+    maintenance: Maintenance,
+    now: Mono,
+    leader: NodeId,
+}
+
+impl Member {
+    /// The leader of so many members.
+    fn new(members: u64, settings: MaintenanceConfig) -> Member {
+        let mut replica = open(config(ME, &Vec::from_iter((1..=members).map(NodeId))));
+        replica.set_quota(QUOTA_BYTES);
+        let maintenance = Maintenance::new(settings, Mono::ZERO, &Facts::of(&replica), replica.usage());
+        let mut member = Member { replica, maintenance, now: Mono::ZERO, leader: ME };
+        member.maintenance.answered(Mono::ZERO, Purpose::CatchUp, true);
+        member
+    }
+
+    fn restart(&mut self, settings: MaintenanceConfig) {
+        self.maintenance =
+            Maintenance::new(settings, self.now, &Facts::of(&self.replica), self.replica.usage());
+    }
+
+    fn apply(&mut self, change: Change) {
+        let index = self.replica.point().index.0 + 1;
+        apply(&mut self.replica, &[entry(index, ME, change)]);
+        while self.replica.idle(&mut Output::default()) {}
+    }
+
+    fn clear(&mut self) {
+        self.apply(Change::Store(Operation::Delete(DeleteRequest {
+            range: KeyRange::all(),
+            prev_kv: false,
+        })));
+        self.apply(Change::Store(Operation::Compact { revision: self.replica.revision() }));
+    }
+
+    fn step_after(&mut self, seconds: u64) -> Vec<Action> {
+        self.now = self.now + Duration::from_secs(seconds);
+        self.maintenance.step(self.now, &Facts::of(&self.replica), self.replica.usage(), Some(self.leader))
+    }
+
+    #[track_caller]
+    fn expect(&mut self, seconds: u64, (purpose, command): (Purpose, Command)) {
+        assert_eq!(self.step_after(seconds), [Action::Request(purpose, command)]);
+    }
+
+    fn commit(&mut self, (purpose, command): (Purpose, Command)) {
+        let Command::Member(change) = command else {
+            panic!("expected a member's change, found {command:?}")
+        };
+        self.apply(Change::Member(change));
+        self.maintenance.answered(self.now, purpose, true);
+    }
+
+    fn judge(&self, operation: &Operation) -> Verdict {
+        Facts::of(&self.replica).judge(operation, self.replica.usage().bytes)
+    }
+}
+
+fn put_of(bytes: u64) -> Operation {
+    Operation::Put(PutRequest {
+        key: "k".into(),
+        value: vec![0; bytes as usize].into(),
+        ..PutRequest::default()
+    })
+}
+
+// Guarantee (node): A member lowers its `NOSPACE` alarm when there is room, even if that was made
+// before the alarm reached the log.
+#[test]
+fn an_alarm_that_arrives_after_the_room_is_lowered() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    member.apply(Change::Store(put_of(QUOTA_BYTES)));
+    member.expect(0, RAISE);
+    member.clear();
+    assert_eq!(member.step_after(1), []);
+    member.commit(RAISE);
+    assert_eq!(member.judge(&put_of(1)), Verdict::NoSpace);
+    member.expect(0, LOWER);
+    member.commit(LOWER);
+    assert_eq!((member.step_after(1), member.judge(&put_of(1))), (vec![], Verdict::Accept));
+}
+
+#[test]
+fn the_alarm_of_a_large_request_or_an_operator_stays_until_a_compaction() {
+    for is_by_hand in [false, true] {
+        let mut member = Member::new(3, MaintenanceConfig::default());
+        member.apply(Change::Store(put_of(QUOTA_BYTES / 2)));
+        if !is_by_hand {
+            assert_eq!(member.judge(&put_of(QUOTA_BYTES / 2)), Verdict::Full);
+            member.maintenance.refused(member.replica.usage());
+            member.expect(0, RAISE);
+            assert!(member.maintenance.is_raising());
+        }
+        member.commit(RAISE);
+        assert_eq!([member.step_after(1), member.step_after(1)], [[], []]);
+        member.apply(Change::Store(Operation::Compact { revision: 2 }));
+        member.expect(1, LOWER);
+    }
+}
+
+// Guarantee (node): A member that starts on an old, full store raises no alarm before it has caught
+// up.
+#[test]
+fn an_old_store_is_no_reason_for_the_alarm() {
+    let mut member = Member::new(1, MaintenanceConfig::default());
+    member.apply(Change::Store(put_of(QUOTA_BYTES)));
+    member.restart(MaintenanceConfig::default());
+    assert!(matches!(member.step_after(1)[..], [Action::Request(Purpose::CatchUp, _)]));
+    member.clear();
+    member.maintenance.answered(member.now, Purpose::CatchUp, true);
+    assert_eq!(member.step_after(1), []);
+}
+
+// Guarantee (node): A corrupt leader offers its leadership to each sound voter in turn.
+#[test]
+fn a_corrupt_leader_hands_over() {
+    let mut member = Member::new(4, MaintenanceConfig::default());
+    member.leader = PEER;
+    for id in [ME, PEER] {
+        member.apply(Change::Member(MemberChange::Raise(Alarm { member: id, kind: AlarmKind::Corrupt })));
+    }
+    assert_eq!(
+        (member.step_after(0), member.judge(&put_of(1))),
+        (vec![Action::EndWatches], Verdict::Corrupt)
+    );
+    member.leader = ME;
+    for heir in [3, 4, 3] {
+        member.expect(1, (Purpose::HandOver, Command::Transfer(NodeId(heir))));
+        member.maintenance.answered(member.now, Purpose::HandOver, false);
+    }
+}
+
+#[test]
+fn a_start_with_keys_is_compared_unless_that_closes_the_way_back() {
+    for is_upgraded in [false, true] {
+        let mut member = Member::new(3, MaintenanceConfig::default());
+        member.apply(Change::Store(put_of(1)));
+        let mut settings = MaintenanceConfig::default();
+        settings.is_upgraded = is_upgraded;
+        member.restart(settings);
+        member.maintenance.answered(member.now, Purpose::CatchUp, true);
+        assert_eq!(member.step_after(0), []);
+        if is_upgraded {
+            assert_eq!(member.step_after(3_600), []);
+        }
+        member.expect(if is_upgraded { 23 * 3_600 } else { 2 }, COMPARE);
+    }
+}
+
+#[test]
+fn hashes_are_sent_until_they_are_in_the_log() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    member.commit(COMPARE);
+    let [Action::Hash(job)] = member.step_after(0)[..] else { panic!("expected a job") };
+    member.maintenance.hashed(member.now, job.run(&member.replica.view()));
+    let [Action::Request(purpose, command)] = &member.step_after(0)[..] else { panic!("expected hashes") };
+    member.maintenance.answered(member.now, *purpose, false);
+    member.expect(1, (*purpose, command.clone()));
+    member.commit((*purpose, command.clone()));
+    assert_eq!(member.step_after(1), []);
+    member.expect(600, COMPARE);
+}
+
+#[test]
+fn the_leader_of_many_founders_keeps_its_own_vote() {
+    let mut settings = MaintenanceConfig::default();
+    settings.founders = (1..=7).rev().map(|id| (NodeId(id), ListedMember::default())).collect();
+    assert_eq!(
+        Member::new(7, MaintenanceConfig::default()).step_after(1),
+        [],
+        "an older program has founded it"
+    );
+    let actions = Member::new(7, settings).step_after(0);
+    let [Action::Request(_, Command::Auth(_, AuthChange::Votes(VoteChange::Limit { voters, .. })))] =
+        &actions[..]
+    else {
+        panic!("expected a limit, found {actions:?}")
+    };
+    assert_eq!(*voters, [1, 4, 5, 6, 7].map(NodeId).into());
+}

@@ -1,0 +1,251 @@
+//! [`Room`]: the quotas of a world, the checks of the decisions about them, and the operator who
+//! makes room after the faults.
+//!
+//! A quota holds a few dozen versions, and clients delete and compact all the time. So stores fill
+//! up and get room again several times in a run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_database::maintenance::{Usage, Verdict};
+use synod_database::shard_map::SpanSet;
+use synod_database::{Alarm, AlarmKind, Command, MemberChange, Replica};
+use synod_machine::NodeId;
+use synod_sim::{Plan, Stream, Violation};
+use synod_storage::kv::MemoryKv;
+use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, RequestOp, Revision};
+
+use super::history::History;
+use crate::mechanism::database::oracle::{IN_MEMORY, Oracle};
+use crate::mechanism::database::properties::{NO_GROWTH, NO_SPACE, ROOM_RETURNS};
+use crate::mechanism::database::run_config::{LONG, RunConfig};
+use crate::mechanism::database::scenario::{self, Scenario};
+use crate::mechanism::database::shards::Layout;
+use crate::mechanism::database::sizes::Sizes;
+
+/// One in this many of the worlds that can have quotas has them.
+const WORLDS_BETWEEN: u64 = 3;
+/// What etcd charges for a put beside its key and value.
+const PUT_BYTES: u64 = 256;
+/// What etcd charges for a lease, which is more than it stores.
+const LEASE_BYTES: u64 = 64;
+/// The pause between two requests of the operator.
+const ERRANDS_EVERY: Duration = Duration::from_millis(1_000);
+/// The operator leaves a store alone below this share of the smallest quota. A request needs at
+/// most half of a quota, so such a store is well below any that was full.
+const ROOMY_PERCENT: u64 = 40;
+/// How long a member that knows of the room may keep its alarm.
+const LOWERED_WITHIN: Duration = Duration::from_secs(20);
+
+/// The quotas of a world.
+pub struct Room {
+    quota_bytes: u64,
+    /// In some worlds only this member has that quota, and the others have twice as much.
+    smallest: Option<NodeId>,
+    history: History,
+    next_errand_at: Duration,
+    /// Since when each member has had room and the alarm.
+    roomy_since: BTreeMap<NodeId, Duration>,
+    draw: Stream,
+}
+
+/// The state of a replica on which its member decides.
+#[derive(Default)]
+pub struct Sample {
+    node: NodeId,
+    pub usage: Usage,
+    /// Whether a request has found no room since the last step of the maintenance.
+    pub has_refused: bool,
+    applied: u64,
+    /// The members with the alarm `NoSpace`.
+    full: Vec<NodeId>,
+    is_divided: bool,
+    /// The keys of which the store has exactly the history since `swept`. `None` while it removes
+    /// or copies some.
+    exact: Option<SpanSet>,
+    swept: Revision,
+}
+
+/// Whether the world of a plan has quotas. Users raise alarms by hand, which would stop most runs.
+pub fn has_quotas(plan: &Plan) -> bool {
+    let is_possible = !plan.heal.is_zero()
+        && plan.safety < LONG
+        && !scenario::has_users(plan)
+        && Sizes::of(plan).is_none()
+        && !Scenario::of(plan).ends_cluster();
+    is_possible && Stream::named(plan.workload, "has quotas").below(WORLDS_BETWEEN) == 0
+}
+
+impl Sample {
+    pub fn of(replica: &Replica<MemoryKv>) -> Sample {
+        let mut sample = Sample { node: replica.node(), ..Sample::default() };
+        sample.follow(replica);
+        sample
+    }
+
+    pub fn follow(&mut self, replica: &Replica<MemoryKv>) {
+        (self.usage, self.applied) = (replica.usage(), replica.point().index.0);
+        let alarms = replica.cluster().alarms.iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace);
+        self.full = alarms.map(|alarm| alarm.member).collect();
+        (self.is_divided, self.swept) = (replica.is_divided(), replica.sweepable().min(replica.compacted()));
+        let (held, mut shards) = (replica.held_keys(), replica.shard_map().iter());
+        let is_copying = shards.any(|(span, shard)| shard.names(self.node) && !held.covers(&span));
+        self.exact =
+            (!replica.is_compacting() && !replica.is_clearing() && !is_copying).then(|| held.clone());
+    }
+}
+
+impl Room {
+    /// The quotas of a plan, if it has any.
+    pub fn draw(plan: &Plan, run: &mut RunConfig) -> Option<Room> {
+        if !has_quotas(plan) || run.has_users {
+            return None;
+        }
+        let (mut draw, load) = (Stream::named(plan.workload, "quotas"), &mut run.load);
+        (load.mix.delete, load.mix.compact) = (load.mix.delete.max(3), load.mix.compact.max(2));
+        // A transaction has up to four puts, and a probe of shards one for each key.
+        let probe_bytes = Layout::of(plan).map_or(0, |_| load.keys * (PUT_BYTES + 20));
+        let request_bytes = probe_bytes.max(4 * (PUT_BYTES + 20 + load.value_bytes_max));
+        Some(Room {
+            quota_bytes: 2 * request_bytes + draw.between(0, 40 * (load.value_bytes_max + 40)),
+            smallest: (draw.below(2) == 0).then(|| NodeId(draw.between(1, plan.nodes))),
+            history: History::default(),
+            next_errand_at: Duration::ZERO,
+            roomy_since: BTreeMap::new(),
+            draw,
+        })
+    }
+
+    /// The quota of a member.
+    pub fn quota_bytes(&self, node: NodeId) -> u64 {
+        self.quota_bytes * if self.smallest.is_none_or(|smallest| smallest == node) { 1 } else { 2 }
+    }
+
+    /// Checks a member's verdict about an operation.
+    pub fn check_verdict(
+        &mut self,
+        sample: &Sample,
+        operation: &Operation,
+        verdict: Verdict,
+        oracle: &Oracle,
+    ) -> Result<(), Violation> {
+        let cost = match operation {
+            Operation::Put(put) => PUT_BYTES + (put.key.len() + put.value.len()) as u64,
+            Operation::Txn(txn) => cost_of(&txn.success).max(cost_of(&txn.failure)),
+            Operation::LeaseGrant { .. } => LEASE_BYTES,
+            _ => 0,
+        };
+        match verdict {
+            Verdict::Accept if cost == 0 || sample.is_divided => Ok(()),
+            Verdict::Accept => self.check_growth(sample, cost, oracle),
+            Verdict::Full if cost > 0 => self.check_full(sample, cost, oracle),
+            Verdict::NoSpace if cost > 0 => Ok(()),
+            _ => {
+                let sentence = format!("{} refuses {operation:?} with {verdict:?}", sample.node);
+                Err(Violation::new(NO_SPACE, [sample.node], sentence))
+            }
+        }
+    }
+
+    /// Checks that etcd too would lack room for `cost` bytes with the keys of this member.
+    pub fn check_full(&mut self, sample: &Sample, cost: u64, oracle: &Oracle) -> Result<(), Violation> {
+        let Some(truth) = oracle.view(sample.applied) else { return Ok(()) };
+        self.history.follow(oracle);
+        let size = match &sample.exact {
+            Some(held) => self.history.size(truth.revision(), sample.swept, |key| held.contains(key)),
+            None => self.history.size(truth.revision(), 0, |_| true),
+        };
+        let bytes = size.etcd_bytes + truth.leases().expect(IN_MEMORY).len() as u64 * LEASE_BYTES;
+        let (node, quota) = (sample.node, self.quota_bytes(sample.node));
+        if bytes + cost >= quota {
+            return Ok(());
+        }
+        let sentence = format!(
+            "{node} has no room for {cost} bytes after entry {}, where keys, history and leases take {bytes} of its {quota} bytes",
+            sample.applied
+        );
+        Err(Violation::new(NO_SPACE, [node], sentence))
+    }
+
+    /// Checks that a member of a whole keyspace may take `cost` bytes, by all that it has applied.
+    /// So stores exceed their quotas only by the changes that were on their way.
+    fn check_growth(&mut self, sample: &Sample, cost: u64, oracle: &Oracle) -> Result<(), Violation> {
+        self.history.follow(oracle);
+        let Sample { node, usage, .. } = *sample;
+        let bytes = self.history.size(usage.revision, usage.compacted, |_| true).payload_bytes;
+        let reason = match sample.full.first() {
+            Some(full) => format!("{full} has the alarm NOSPACE"),
+            None if sample.exact.is_some() && bytes + cost > self.quota_bytes(node) => {
+                format!("keys and values take {bytes} of its {} bytes", self.quota_bytes(node))
+            }
+            None => return Ok(()),
+        };
+        let sentence = format!("{node} takes {cost} bytes after entry {}, where {reason}", sample.applied);
+        Err(Violation::new(NO_GROWTH, [node], sentence))
+    }
+
+    /// Checks that a member which has room and a leader does not keep its alarm.
+    pub fn check_return(
+        &mut self,
+        sample: &Sample,
+        has_leader: bool,
+        now: Duration,
+        oracle: &Oracle,
+    ) -> Result<(), Violation> {
+        self.history.follow(oracle);
+        let Sample { node, usage, swept, .. } = *sample;
+        let bytes = self.history.size(usage.revision, swept, |_| true).etcd_bytes;
+        if !(has_leader && sample.exact.is_some() && sample.full.contains(&node) && self.is_roomy(bytes)) {
+            self.roomy_since.remove(&node);
+        } else if now >= *self.roomy_since.entry(node).or_insert(now) + LOWERED_WITHIN {
+            let sentence = format!(
+                "{node} has had only {bytes} of {} bytes for {LOWERED_WITHIN:?}, and keeps its alarm NOSPACE",
+                self.quota_bytes(node)
+            );
+            return Err(Violation::new(ROOM_RETURNS, [node], sentence));
+        }
+        Ok(())
+    }
+
+    /// The operator's next request after the faults, with the member that gets it. The operator
+    /// deletes and compacts, and disarms only the alarms of members that are gone.
+    pub fn errand(
+        &mut self,
+        survivors: &[NodeId],
+        now: Duration,
+        oracle: &Oracle,
+    ) -> Option<(NodeId, Command)> {
+        if now < self.next_errand_at || survivors.is_empty() {
+            return None;
+        }
+        self.history.follow(oracle);
+        let (revision, compacted) = (oracle.revision(), oracle.compacted());
+        let bytes = |compacted| self.history.size(revision, compacted, |_| true).etcd_bytes;
+        let is_orphan = |alarm: &Alarm| !survivors.contains(&alarm.member);
+        let orphan = oracle.administration.alarms_after(oracle.applied()).into_iter().find(is_orphan);
+        let command = if let Some(alarm) = orphan {
+            Command::Member(MemberChange::Lower(alarm))
+        } else if self.is_roomy(bytes(compacted)) {
+            return None;
+        } else if !self.is_roomy(2 * bytes(revision + 1)) {
+            Command::Propose(Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }))
+        } else {
+            Command::Propose(Operation::Compact { revision })
+        };
+        self.next_errand_at = now + ERRANDS_EVERY;
+        Some((*self.draw.pick(survivors), command))
+    }
+
+    fn is_roomy(&self, bytes: u64) -> bool {
+        bytes < self.quota_bytes * ROOMY_PERCENT / 100
+    }
+}
+
+fn cost_of(branch: &[RequestOp]) -> u64 {
+    let cost = |op: &RequestOp| match op {
+        RequestOp::Put(put) => PUT_BYTES + (put.key.len() + put.value.len()) as u64,
+        RequestOp::Txn(txn) => cost_of(&txn.success).max(cost_of(&txn.failure)),
+        RequestOp::Range(_) | RequestOp::Delete(_) => 0,
+    };
+    branch.iter().map(cost).sum()
+}

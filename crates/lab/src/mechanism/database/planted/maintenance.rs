@@ -1,0 +1,82 @@
+//! The known bugs of a member's maintenance, with the worlds of their hunts.
+
+use synod_database::maintenance::MaintenanceFlaw;
+use synod_sim::{Delay, Plan};
+
+use super::Planted;
+use super::focus::{ms, quiet, replicated};
+use crate::mechanism::database::maintenance::{compares, room};
+use crate::mechanism::database::properties::{
+    FULL_LEADER, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
+};
+
+/// The parts that most of these bugs share: a world with quotas, whose clients mostly put.
+const USUAL: Planted = Planted {
+    name: "",
+    sentence: "",
+    breaks: &[],
+    space: replicated,
+    plan: |plan| world_that(room::has_quotas, plan),
+    setting: |setting| (setting.load.think, setting.load.mix.put) = (ms(40), 60),
+};
+
+/// Each bug, with its switch.
+pub const BUGS: &[(MaintenanceFlaw, Planted)] = &[
+    (
+        MaintenanceFlaw::DeadDataCounts,
+        Planted {
+            name: "dead-data-counts",
+            sentence: "The quota counts all that the engine stores, and not only keys and their history.",
+            breaks: &[NO_SPACE],
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::MeasuresOnlyAfterWrites,
+        Planted {
+            name: "alarm-waits-for-a-write",
+            sentence: "A member measures its store only after a write, so the alarm that stops writes stays.",
+            breaks: &[ROOM_RETURNS],
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::AlarmBindsOnlyItsMember,
+        Planted {
+            name: "alarm-binds-one-member",
+            sentence: "Members with room go on taking puts, which fill the member that has the alarm.",
+            breaks: &[NO_GROWTH],
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::FullLeaderHandsOver,
+        Planted {
+            name: "full-leader-hands-over",
+            sentence: "A leader takes its full store for a fault, and hands over to a member that is as full.",
+            breaks: &[FULL_LEADER],
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::HashIgnoresCompaction,
+        Planted {
+            name: "hash-ignores-compaction",
+            sentence: "A member hashes its keys for a comparison although it has compacted some of their history since.",
+            breaks: &[SOUND_REPLICAS],
+            plan: |plan| world_that(compares, plan),
+            setting: |setting| (setting.load.think, setting.load.mix.compact) = (ms(40), 10),
+            ..USUAL
+        },
+    ),
+];
+
+/// A short world without faults, with the next workload that has a quality.
+fn world_that(has: fn(&Plan) -> bool, plan: &mut Plan) {
+    quiet(plan);
+    plan.safety = ms(4_000);
+    plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
+    while !plan.heal.is_zero() && !has(plan) {
+        plan.workload = plan.workload.wrapping_add(1);
+    }
+}
