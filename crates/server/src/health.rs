@@ -4,8 +4,11 @@
 //! the service manager read it. That takes no lock of the parts themselves, which may hang.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use tokio::runtime::Handle;
 
 /// A watchdog that has not reported for this long is dead itself.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -14,6 +17,9 @@ const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Health {
     last: Mutex<Report>,
+    is_restoring_shards: AtomicBool,
+    /// The threads for client connections that were started beside the member's own runtime.
+    io_threads: Mutex<Vec<Handle>>,
 }
 
 #[derive(Debug)]
@@ -34,7 +40,8 @@ pub struct Complaint {
 impl Default for Health {
     /// There are no complaints at first.
     fn default() -> Self {
-        Health { last: Mutex::new(Report { at: Instant::now(), complaints: Vec::new() }) }
+        let last = Mutex::new(Report { at: Instant::now(), complaints: Vec::new() });
+        Health { last, is_restoring_shards: AtomicBool::new(false), io_threads: Mutex::default() }
     }
 }
 
@@ -53,6 +60,20 @@ impl Health {
     /// Replaces the last report.
     pub fn report(&self, complaints: Vec<Complaint>) {
         *self.lock() = Report { at: Instant::now(), complaints };
+    }
+
+    /// See [`Replica::is_restoring_shards`](synod_database::Replica::is_restoring_shards).
+    pub(crate) fn is_restoring_shards(&self) -> bool {
+        self.is_restoring_shards.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_restoring_shards(&self, is_restoring: bool) {
+        self.is_restoring_shards.store(is_restoring, Ordering::Release);
+    }
+
+    /// The further threads for client connections, which the watchdog checks too.
+    pub(crate) fn io_threads(&self) -> MutexGuard<'_, Vec<Handle>> {
+        self.io_threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Report> {

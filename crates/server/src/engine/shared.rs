@@ -72,6 +72,8 @@ pub struct Shared {
     pub snapshots: Arc<Semaphore>,
     /// One permit.
     pub defragmentation: Arc<Semaphore>,
+    /// Until when renewals of leases are checked against this member's own keys only.
+    pub own_lease_keys_until: Mutex<Option<Instant>>,
     /// Counts calls of [`Shared::publish`].
     published: AtomicU64,
     revision: AtomicI64,
@@ -169,6 +171,7 @@ impl Shared {
             raft_status: RwLock::default(),
             leader: watch::Sender::default(),
             own_ids: AtomicU64::new(0),
+            own_lease_keys_until: Mutex::new(None),
             view_dropped_at: Mutex::default(),
             failure: watch::Sender::new(None),
         }

@@ -176,6 +176,8 @@ impl Watchdog {
         let long = timeout * LONG_TIMEOUT_FACTOR;
         let [disk, apply, core] = [(); 3].map(|()| Arc::clone(&backend.shared));
         let views = backend.shared.views.clone();
+        let (metrics, mut first) = (Arc::clone(&backend.shared.metrics), responses_of(runtime));
+        let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let parts = Parts(vec![
             Part::new("segments", "the disk has not prepared the log's next segment", long, move || {
                 segments.steps()
@@ -194,8 +196,10 @@ impl Watchdog {
             .fatal_after(FATAL_APPLY_AFTER),
             Part::new("core", "consensus has stood still", timeout, move || core.core.progress().steps())
                 .fatal_after(FATAL_AFTER),
-            Part::new("io", "the thread that serves sockets has not answered", long, responses_of(runtime))
-                .fatal_after(FATAL_AFTER),
+            Part::new("io", "a thread that serves sockets has not answered", long, move || {
+                first().or(others())
+            })
+            .fatal_after(FATAL_AFTER),
         ]);
         Watchdog { backend, parts, offer: OfferTimer::FIRST }
     }
@@ -259,6 +263,23 @@ fn responses_of(runtime: Handle) -> impl FnMut() -> Option<u64> + Send {
     }
 }
 
+/// The same for runtimes that may end, and then drop their tasks. It counts the rounds in which all
+/// have run their task or dropped it.
+fn responses_of_all(runtimes: impl Fn() -> Vec<Handle> + Send) -> impl FnMut() -> Option<u64> + Send {
+    let (pending, mut rounds) = (Arc::new(()), 0);
+    move || {
+        if Arc::strong_count(&pending) > 1 {
+            return Some(rounds);
+        }
+        rounds += 1;
+        for runtime in runtimes() {
+            let pending = Arc::clone(&pending);
+            runtime.spawn(async move { drop(pending) });
+        }
+        None
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Mutex;
@@ -273,6 +294,19 @@ mod tests {
         let seen = Arc::clone(&steps);
         let part = Part::new(name, "nothing has been done", 2 * SECOND, move || *seen.lock().unwrap());
         (part, steps)
+    }
+
+    #[test]
+    fn one_blocked_thread_among_several_is_noticed_and_one_that_has_ended_is_not() {
+        let [running, blocked] =
+            [(); 2].map(|()| tokio::runtime::Builder::new_current_thread().build().unwrap());
+        let handles = vec![running.handle().clone(), blocked.handle().clone()];
+        let mut steps = responses_of_all(move || handles.clone());
+        assert_eq!(steps(), None);
+        running.block_on(tokio::task::yield_now());
+        assert_eq!([steps(), steps()], [Some(1); 2]);
+        drop((running, blocked));
+        assert_eq!([steps(), steps()], [None; 2]);
     }
 
     #[test]

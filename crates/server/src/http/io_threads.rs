@@ -59,6 +59,11 @@ impl IoThreads {
         IoThreads { caller: IoThread::new(Handle::current(), None), started }
     }
 
+    /// The runtimes of all threads but the caller's.
+    pub fn started(&self) -> impl Iterator<Item = Handle> {
+        self.started.iter().map(|thread| thread.runtime.clone())
+    }
+
     /// Spawns `serve` into `connections`, on the thread that has the fewest connections.
     pub fn spawn<F>(
         &self,

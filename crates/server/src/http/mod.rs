@@ -108,9 +108,10 @@ pub async fn serve<B: Backend>(
         limits: options.limits,
     });
     let permits = Arc::new(Semaphore::new(edge.limits.connections_max.min(Semaphore::MAX_PERMITS)));
+    let threads = Arc::new(IoThreads::new(options.threads));
+    edge.metrics.health.io_threads().extend(threads.started());
     let dispatch = Arc::new(Dispatch::new(edge));
     let mut accepting = JoinSet::new();
-    let threads = Arc::new(IoThreads::new(options.threads));
     for mut listener in listeners {
         // In etcd the gateway is one gRPC client, so a lowered limit on streams holds for all its
         // calls together.

@@ -3,9 +3,9 @@
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
-//! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails `/health`,
-//! but not `/livez`: a restart does not repair it. Unlike in etcd it fails `/readyz` only on the
-//! members that refuse clients because of it, so that a load balancer keeps the others.
+//! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails
+//! `/health`, but not `/livez`: a restart does not repair it. Unlike in etcd it fails `/readyz`
+//! only on the members that refuse clients because of it, so that a load balancer keeps the others.
 
 use ::http::{Method, Response, StatusCode, Uri};
 use serde_json::json;
@@ -22,6 +22,8 @@ use crate::metrics::{CONTENT_TYPE, Metrics};
 enum Check {
     /// etcd has no such check.
     Progress,
+    /// Nor this one. Whoever replaces disks one by one must wait until each has its shards again.
+    Shards,
     DataCorruption,
     SerializableRead,
     LinearizableRead,
@@ -33,6 +35,7 @@ impl Check {
     const LIVE: &[Check] = &[Check::Progress, Check::SerializableRead];
     const READY: &[Check] = &[
         Check::Progress,
+        Check::Shards,
         Check::DataCorruption,
         Check::SerializableRead,
         Check::LinearizableRead,
@@ -42,6 +45,7 @@ impl Check {
     fn name(self) -> &'static str {
         match self {
             Check::Progress => "progress",
+            Check::Shards => "shards",
             Check::DataCorruption => "data_corruption",
             Check::SerializableRead => "serializable_read",
             Check::LinearizableRead => "linearizable_read",
@@ -52,6 +56,10 @@ impl Check {
     async fn run<B: Backend>(self, edge: &Edge<B>) -> Result<(), String> {
         match self {
             Check::Progress => check_progress(edge),
+            Check::Shards if edge.metrics.health.is_restoring_shards() => {
+                Err("this member is still copying shards of which it is a replica".to_owned())
+            }
+            Check::Shards => Ok(()),
             Check::DataCorruption => {
                 // The alarm of member 0 binds all members.
                 let own = [0, edge.backend.identity().member_id];
@@ -146,7 +154,7 @@ async fn checks<B: Backend>(
         count_check(&edge.metrics, probe, check, result.is_ok());
         match result {
             // The list of a healthy member is etcd's.
-            Ok(()) if check == Check::Progress && rest.is_empty() => {}
+            Ok(()) if matches!(check, Check::Progress | Check::Shards) && rest.is_empty() => {}
             Ok(()) => report.push_str(&format!("[+]{} ok\n", check.name())),
             Err(error) => {
                 status = StatusCode::SERVICE_UNAVAILABLE;

@@ -54,7 +54,7 @@ impl<K: Kv> Replica<K> {
     }
 
     /// The last compaction that the sweep may carry out now.
-    pub fn sweepable(&self) -> Revision {
+    pub(in crate::replica) fn sweepable(&self) -> Revision {
         let delay = &self.sharding.sweep_delay;
         delay.allowed.filter(|_| !delay.waiting.is_empty()).unwrap_or(Revision::MAX)
     }

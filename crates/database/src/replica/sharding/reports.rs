@@ -49,6 +49,17 @@ impl<K: Kv> Replica<K> {
         self.sharding.reports.peers.get(&member)?.report.as_ref()
     }
 
+    /// Whether this member is a replica of a shard that it does not have on disk, and can expect to
+    /// get from another replica. That is so after a lost disk, or after a long absence.
+    pub fn is_restoring_shards(&self) -> bool {
+        let (me, (_, held)) = (self.config.me, self.persisted_keys());
+        let mut own = self.sharding.map.iter().filter(|(_, shard)| shard.replicas.contains(&me));
+        own.any(|(span, shard)| {
+            let may_hold = |id: &NodeId| self.report_of(*id).is_none_or(|report| report.held.covers(&span));
+            !held.covers(&span) && shard.replicas.iter().filter(|id| **id != me).any(may_hold)
+        })
+    }
+
     /// The members to ask for the keys of a shard, the most promising first.
     pub(super) fn sources(&self, rank: usize) -> Vec<NodeId> {
         let (me, map) = (self.config.me, &self.sharding.map);
@@ -70,10 +81,16 @@ impl<K: Kv> Replica<K> {
 
     pub(super) fn note_heard(&mut self, member: NodeId) {
         if !self.is_in_touch(member) {
-            self.sharding.reports.status_of = None;
+            self.forget_report(member);
         }
         let peer = self.sharding.reports.peers.entry(member).or_default();
         (peer.heard, peer.is_down) = (self.sharding.now, false);
+    }
+
+    /// A member that returns may have lost its disk meanwhile, so its last report no longer counts.
+    fn forget_report(&mut self, member: NodeId) {
+        self.sharding.reports.peers.entry(member).or_default().report = None;
+        self.sharding.reports.status_of = None;
     }
 
     pub(super) fn take_report(&mut self, from: NodeId, report: Report) {
@@ -85,6 +102,7 @@ impl<K: Kv> Replica<K> {
 
     pub(super) fn link(&mut self, peer: NodeId, up: bool, out: &mut Output<Node>) {
         if up {
+            self.forget_report(peer);
             let report = self.report();
             return self.send(peer, ShardMessage::Report(report));
         }

@@ -85,7 +85,7 @@ fn the_only_complete_replica_is_not_removed() {
 }
 
 // Guarantee (shards): A member is not removed while the other replicas of one of its shards are
-// down, however lately they have failed.
+// down, even if they have only just failed.
 #[test]
 fn the_last_replica_that_runs_is_not_removed() {
     for silent_for_millis in [0, 5_000] {
@@ -103,6 +103,34 @@ fn the_last_replica_that_runs_is_not_removed() {
         world.run(100);
         assert_eq!(world.stored_keys(4), 3, "a removed member leaves its keys on the disk");
     }
+}
+
+// Guarantee (shards): A member that has lost its disk does not count as a replica until it has
+// copied the shard again.
+#[test]
+fn a_replica_that_has_lost_its_disk_does_not_stand_in_for_a_removed_one() {
+    let mut world = World::started(8, &[("", &[1, 2, 3]), ("c", &[4, 5])]);
+    world.elect(1);
+    world.fill("d", 30);
+    world.run(3_000);
+    let has_shard = |world: &World| {
+        let report = world.replica(1).report_of(NodeId(5));
+        report.is_some_and(|report| report.persisted_held.contains(b"d"))
+    };
+    assert!(has_shard(&world) && !world.replica(5).is_restoring_shards());
+    world.crash(5);
+    world.engines.remove(&NodeId(5));
+    world.cluster.wipe(NodeId(5));
+    world.start_with(5, Node::recover);
+    suspend_copies(&mut world, [3, 5]);
+    world.run(1);
+    assert!(!has_shard(&world), "the leader believes the report from before the loss");
+    world.run_until("the end of the recovery", |world| !world.group(5).is_recovering());
+    assert!(world.replica(5).is_restoring_shards());
+    let refusal = world.change_members(MembershipAction::Remove(NodeId(4)));
+    assert_eq!(refusal, refused(ShardError::OnlyReplica { shard: 2 }));
+    world.cluster.environment.0.get_mut(&NodeId(5)).unwrap().get_mut(GROUP).unwrap().suspend_copies(false);
+    world.run_until("the shard", |world| has_shard(world) && !world.replica(5).is_restoring_shards());
 }
 
 #[test]

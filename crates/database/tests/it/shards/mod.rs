@@ -58,6 +58,10 @@ impl World {
 
     /// Starts a node on what its disk has.
     fn start(&mut self, id: u64) {
+        self.start_with(id, |_| ());
+    }
+
+    fn start_with(&mut self, id: u64, prepare: fn(&mut Node)) {
         let me = NodeId(id);
         let engine = self.engines.remove(&me).unwrap_or_default();
         let config = ReplicaConfig { persist_entries: 5, ..config(me, &self.members) };
@@ -67,6 +71,7 @@ impl World {
         let groups = vec![(GROUP, GroupConfig::new(raft), replica.boot().unwrap())];
         let mut node = Node::new(NodeConfig { me, groups });
         node.remember(GROUP, replica.remembered());
+        prepare(&mut node);
         self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
         self.cluster.start(me, node);
         for peer in self.up().into_iter().filter(|peer| *peer != me) {

@@ -50,8 +50,9 @@ impl Database {
         }
         self.maintainers.stepped(view, step, &self.oracle)?;
         self.check_consensus(group, step)?;
-        if self.planner.is_some() && !self.driver.has_lost_data(node) {
-            self.durability.note(view.replica(node).expect("a node that steps is up"));
+        if self.planner.is_some() {
+            let replica = view.replica(node).expect("a node that steps is up");
+            self.durability.note(replica, self.driver.has_lost_data(node));
         }
         self.durability.removals.note(step);
         for effect in step.effects {

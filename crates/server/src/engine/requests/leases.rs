@@ -4,7 +4,8 @@
 //! Other members, where etcd has no order at all, list the leases by their time to live. So does
 //! the leader if there are very many.
 
-use std::time::Duration;
+use std::sync::PoisonError;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::AuthError;
@@ -21,6 +22,8 @@ use crate::backend::{BackendError, Consistency};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;
+/// How long renewals are checked against this member's own keys only, in election timeouts.
+const OWN_KEYS_ELECTIONS: u32 = 10;
 
 impl MemberBackend {
     /// The keys of a lease, if the caller may read all of them.
@@ -33,13 +36,27 @@ impl MemberBackend {
 
     /// Fails unless the caller may write all keys of a lease.
     ///
-    /// A lease must not expire because a shard is down that may have none of its keys. So if the
-    /// other members take longer than an election timeout, only this member's keys count.
+    /// A lease must not expire because this member's disk hangs, or because a shard is down that
+    /// may have none of its keys. So if the check takes longer than an election timeout, only this
+    /// member's keys and users count. That stays so for a while, because the renewals of a stream
+    /// wait for each other.
     pub(super) async fn permit_renewal(&self, id: LeaseId) -> Result<(), BackendError> {
-        self.wait_for(Consistency::Linearizable).await?;
-        let keys = match tokio::time::timeout(self.config.election, self.attached_keys(id)).await {
-            Ok(Err(BackendError::Auth(AuthError::Shards(_)))) | Err(_) => self.own_attached_keys(id).await,
-            Ok(keys) => keys,
+        let own_until = || self.shared.own_lease_keys_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let all_keys = async {
+            self.wait_for(Consistency::Linearizable).await?;
+            self.attached_keys(id).await
+        };
+        let is_degraded = own_until().is_some_and(|until| Instant::now() < until);
+        let keys = if is_degraded {
+            self.own_attached_keys(id).await
+        } else {
+            match tokio::time::timeout(self.config.election, all_keys).await {
+                Ok(Err(BackendError::Auth(AuthError::Shards(_)))) | Err(_) => {
+                    *own_until() = Some(Instant::now() + self.config.election * OWN_KEYS_ELECTIONS);
+                    self.own_attached_keys(id).await
+                }
+                Ok(keys) => keys,
+            }
         };
         let keys = none_if_ended(keys)?;
         self.permit_now(|rights| rights.write_keys(&keys))

@@ -128,6 +128,7 @@ impl Reporter {
         let replicas = |state| shared.metrics.shard_replicas.get_or_create(&[("state", state)]).clone();
         replicas("held").set(signed(holds));
         replicas("copying").set(signed(lacked.len() as u64));
+        shared.metrics.health.set_restoring_shards(map.is_divided() && replica.is_restoring_shards());
         shared.metrics.shards_unavailable.set(signed(unavailable.len() as u64));
         (self.lacked, self.unavailable) = (lacked.into_iter().collect(), unavailable.into_iter().collect());
         self.repaired = repaired.into_iter().collect();

@@ -25,7 +25,7 @@ async fn acquainted() -> Cluster {
     cluster
 }
 
-async fn wait_for_all_names(cluster: &Cluster, member: usize) {
+pub async fn wait_for_all_names(cluster: &Cluster, member: usize) {
     let backend = cluster.running(member).backend();
     wait_for("all names", async || {
         let members = backend.members(synod_server::backend::Consistency::Linearizable).await.ok()?;
@@ -111,8 +111,8 @@ async fn the_own_directory_is_welcome_after_a_start_on_an_empty_one() {
     assert_eq!(cluster.value(2, "k").await.unwrap(), "v");
 }
 
-// Guarantee (recovery): A member that was wiped repairs itself, and then completes a majority with a
-// peer that has only seen its old directory.
+// Guarantee (recovery): A member that was wiped repairs itself, and then completes a majority with
+// a peer that has only seen its old directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_member_rejoins_and_votes_again() {
     let mut cluster = acquainted().await;
@@ -166,8 +166,8 @@ async fn all_members_name_the_newest_copy() {
     assert_eq!(cluster.value(1, "paid/1").await.unwrap(), "yes");
 }
 
-// Guarantee (recovery): An outdated copy that a peer has recognized gets no vote at any later start,
-// even with a peer that never saw the original again. An up-to-date copy is accepted.
+// Guarantee (recovery): An outdated copy that a peer has recognized gets no vote at any later
+// start, even with a peer that never saw the original again. An up-to-date copy is accepted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_older_copy_stays_without_a_vote_and_a_copy_of_the_newest_state_is_admitted() {
     let mut cluster = acquainted().await;

@@ -6,6 +6,7 @@ use pb::response_op::Response;
 use serde_json::json;
 use synod_server::api::errors;
 use synod_server::backend::{Alarm, AlarmKind, Backend as _};
+use synod_server::engine::rejoin;
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::proto::shards::shards_client::ShardsClient;
 use synod_server::proto::shards::{self, ListResponse, PlanRequest, PlannedShard};
@@ -204,6 +205,55 @@ async fn locks_and_elections_work_through_members_that_lack_their_keys() {
     assert_eq!(soon(observed.message()).await.unwrap().unwrap().kv.unwrap().value, "first");
     ok(elections.proclaim(election::ProclaimRequest { leader, value: "second".into() })).await;
     assert_eq!(soon(observed.message()).await.unwrap().unwrap().kv.unwrap().value, "second");
+}
+
+// Guarantee (shards): A member that has lost its disk is not ready before it has its shards again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wiped_replica_is_not_ready_without_its_shards() {
+    let mut cluster = Cluster::down(5);
+    cluster.log_entries = Some(5);
+    cluster.start_all().await;
+    cluster.divide(&[("", &[0, 1, 2]), ("h", &[3, 4])]).await;
+    cluster.put(4, "i", "v").await;
+    super::lives::wait_for_all_names(&cluster, 4).await;
+    // Otherwise the member would get its keys from the log.
+    let mut puts = 0;
+    wait_until("logs without that put", async || {
+        cluster.put(0, "a", "v").await;
+        puts += 1;
+        let kept = (0..3).map(|member| cluster.figure(member, "synod_raft_log_kept_entries"));
+        futures_util::future::join_all(kept).await.iter().all(|kept| *kept < f64::from(puts))
+    })
+    .await;
+    cluster.stop(3).await;
+    cluster.wipe(4);
+    let config = cluster.config(4);
+    assert!(rejoin(&config, &Default::default(), |_, known| known.id == config.member_id).await.unwrap());
+    cluster.restart(4).await;
+    wait_until("a member that serves and is not ready", async || {
+        let answer = cluster.fetch(4, "/readyz").await;
+        answer.contains("[-]shards failed") && answer.contains("[+]linearizable_read ok")
+    })
+    .await;
+    cluster.restart(3).await;
+    wait_until("readiness", async || cluster.fetch(4, "/readyz").await.starts_with("HTTP/1.1 200")).await;
+    assert!(cluster.list(4).await.shards[1].held);
+}
+
+// Guarantee (shards): A user's lease is renewed while a shard is down.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_shard_lets_no_lease_of_a_user_expire() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.divide(APART).await;
+    cluster.grant(0, 7, 600).await;
+    add_users_to_all(&cluster).await;
+    let (address, renewal) = (cluster.address(0), json!({ "ID": 7 }));
+    let ann = log_in(address, "ann", "a").await;
+    cluster.stop(2).await;
+    cluster.leader().await;
+    for _ in 0..2 {
+        assert_eq!(post(address, Some(&ann), "lease/keepalive", &renewal).await["result"]["TTL"], "600");
+    }
 }
 
 // Guarantee (shards): Permissions count for the keys of other members, also for those of a lease.

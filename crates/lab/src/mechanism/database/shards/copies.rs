@@ -49,6 +49,9 @@ pub fn difference(span: &Span, view: &View<MemorySnapshot>, truth: &View<MemoryS
 #[derive(Default)]
 pub struct Durability {
     members: BTreeMap<NodeId, (Index, SpanSet)>,
+    /// The states before the losses that are not repaired yet. A settlement that is on its way to
+    /// the log may rest on one.
+    lost: BTreeMap<NodeId, (Index, SpanSet)>,
     /// The map that was checked last.
     checked: ShardMap,
     /// The check of removals.
@@ -61,10 +64,15 @@ impl Durability {
         Durability { checked: map, ..Durability::default() }
     }
 
-    /// Notes the state of a member that has all its data.
-    pub fn note(&mut self, replica: &Replica<MemoryKv>) {
+    /// Notes the state of a member.
+    pub fn note(&mut self, replica: &Replica<MemoryKv>, has_lost_data: bool) {
         let (index, held) = replica.persisted_keys();
         let known = self.members.entry(replica.node()).or_default();
+        if has_lost_data {
+            self.lost.entry(replica.node()).or_insert_with(|| known.clone());
+        } else {
+            self.lost.remove(&replica.node());
+        }
         if (known.0, &known.1) != (index, held) {
             *known = (index, held.clone());
         }
@@ -86,7 +94,8 @@ impl Durability {
                 continue;
             }
             let has_it = |(index, held): &(Index, SpanSet)| *index >= map.truncation && held.covers(&span);
-            let count = shard.replicas.iter().filter(|id| self.members.get(id).is_some_and(has_it)).count();
+            let counts = |id: &&NodeId| self.members.get(id).into_iter().chain(self.lost.get(id)).any(has_it);
+            let count = shard.replicas.iter().filter(counts).count();
             if count <= shard.replicas.len() / 2 {
                 let sentence = format!(
                     "after entry {} the log may forget the entries up to {}, and only {count} of the replicas {:?} of the shard from {:?} have them on disk",
