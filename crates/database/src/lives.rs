@@ -290,7 +290,6 @@ mod tests {
         assert_eq!(meet(&mut started(3), 0, &mut witness), Err(Mismatch::OtherDirectory));
     }
 
-    // Guarantee (recovery): Restarting an outdated copy repeatedly does not get it accepted.
     #[test]
     fn a_copy_of_a_stopped_member_is_refused_however_often_it_is_restarted() {
         let (mut member, mut witness) = (started(1), started(2));
@@ -307,8 +306,6 @@ mod tests {
         assert_eq!(meet(&mut member, 30, &mut witness), Ok(()), "the original is still welcome");
     }
 
-    // Guarantee (recovery): A copy of a running member is rejected if a peer saw the original make
-    // further progress.
     #[test]
     fn a_copy_of_a_running_member_is_refused_if_the_member_was_seen_to_go_on() {
         let (mut member, mut witness) = (started(1), started(2));

@@ -19,14 +19,18 @@ pub struct Advice {
     pub diverged: BTreeSet<NodeId>,
     /// The voters that have not been heard. They may have newer data, or complete a majority.
     pub unheard: BTreeSet<NodeId>,
-    /// The member with the newest log, which is the one to force.
-    pub newest: NodeId,
+    /// The member with the newest log, which is the one to force. `None` if that is not known: a
+    /// member has told nothing of its log, or all that have are empty.
+    pub newest: Option<NodeId>,
 }
 
 /// The advice for a cluster of which these members were heard lately, this one included. `None`
-/// while there is a leader or can be one, and if no voter has lost data.
-pub fn advice(standings: &BTreeMap<NodeId, Standing>) -> Option<Advice> {
-    let (newest, Standing { voters, .. }) = standings.iter().max_by_key(|(id, standing)| {
+/// while there is a leader or can be one, and if no voter has lost data. A member without a
+/// standing runs a version that cannot recover, so it has all its data.
+pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
+    let standings: BTreeMap<NodeId, &Standing> =
+        heard.iter().filter_map(|(id, standing)| Some((*id, standing.as_ref()?))).collect();
+    let (newest, Standing { voters, last, .. }) = standings.iter().max_by_key(|(id, standing)| {
         let condition = standing.condition;
         (condition != Condition::Diverged, standing.last, condition == Condition::Sound, Reverse(**id))
     })?;
@@ -34,16 +38,12 @@ pub fn advice(standings: &BTreeMap<NodeId, Standing>) -> Option<Advice> {
         standings.iter().filter(|(_, standing)| counts(standing.condition)).map(|(id, _)| *id).collect()
     };
     let lost = &those(|condition| condition != Condition::Sound) & voters;
-    let unheard: BTreeSet<NodeId> = voters.iter().copied().filter(|id| !standings.contains_key(id)).collect();
+    let unheard: BTreeSet<NodeId> = voters.iter().copied().filter(|id| !heard.contains_key(id)).collect();
     let has_majority = voters.len() - lost.len() - unheard.len() > voters.len() / 2;
     let has_leader = standings.values().any(|standing| standing.has_leader);
     let diverged = those(|condition| condition == Condition::Diverged);
-    (!lost.is_empty() && !has_majority && !has_leader).then_some(Advice {
-        lost,
-        diverged,
-        unheard,
-        newest: *newest,
-    })
+    let newest = (standings.len() == heard.len() && last.index.0 > 0).then_some(*newest);
+    (!lost.is_empty() && !has_majority && !has_leader).then_some(Advice { lost, diverged, unheard, newest })
 }
 
 impl Advice {
@@ -62,12 +62,17 @@ impl Advice {
         if !self.unheard.is_empty() {
             text += &format!("There is no answer from {}: start what is down first. ", names(&self.unheard));
         }
-        text += &format!(
-            "If that is not possible, restart {} once with --force-new-cluster. It has the newest data of the members that \
-             answer, and the writes that it lacks are lost",
-            name(self.newest)
-        );
-        if self.diverged.iter().any(|id| *id != self.newest) {
+        text += &match self.newest {
+            Some(newest) => format!(
+                "If that is not possible, restart {} once with --force-new-cluster. It has the newest data of the members \
+                 that answer, and the writes that it lacks are lost",
+                name(newest)
+            ),
+            None => "If that is not possible, restart the member with the newest data once with --force-new-cluster. \
+                     `synod endpoint status` shows the index of each, and the writes that it lacks are lost"
+                .to_owned(),
+        };
+        if self.diverged.iter().any(|id| Some(*id) != self.newest) {
             text += &format!(
                 ". That includes the writes that were accepted after the loss, at {}: to keep those instead, force that member",
                 names(&self.diverged)

@@ -2,9 +2,9 @@
 //! or a peer, runs on an empty disk or on an older copy of its directory.
 //!
 //! # Rules
-//! 1. A member that a peer knows better than it knows itself saves the [`Condition`] *recovering*,
-//!    and starts again. It then follows without a vote until it has caught up
-//!    ([`Node::recover`](crate::Node::recover)). That needs a majority of the others.
+//! 1. When a peer has seen more of a member than its directory has, the member saves the
+//!    [`Condition`] *recovering*, and starts again. It then follows without a vote until it has
+//!    caught up ([`Node::recover`](crate::Node::recover)). That needs a majority without it.
 //! 2. Peers admit a recovering member, and keep their sightings of it. So its own directory is
 //!    still welcome if it was only not mounted.
 //! 3. A member that has recovered is a new *incarnation*, numbered by the index of its barrier.
@@ -192,7 +192,10 @@ impl Guard {
         let ours = self.lives.credentials(peer, published, situation.records);
         let own_loss = ours.check_own(&theirs.credentials).err();
         let own_loss = own_loss.filter(|_| self.incarnations.own <= theirs.seen);
-        let peer_loss = theirs.credentials.check(&ours).err().filter(|_| {
+        let peer_mismatch = theirs.credentials.check(&ours).err();
+        // A leftover's condition and incarnation are of its own cluster, and excuse nothing here.
+        let are_strangers = [own_loss, peer_mismatch] == [Some(Mismatch::OtherDirectory); 2];
+        let peer_loss = peer_mismatch.filter(|_| {
             standing.condition == Condition::Sound && standing.incarnation <= self.seen_incarnation(peer)
         });
         let knows_leader = standing.condition == Condition::Sound && standing.has_leader;
@@ -206,8 +209,8 @@ impl Guard {
                 Verdict::SetAside(loss)
             }
             (Condition::Diverged, ..) => Verdict::Wait,
-            (Condition::Sound, Some(_), Some(_)) => Verdict::Foreign,
-            (Condition::Sound, Some(loss), None) => match self.accused((me, peer), loss, situation) {
+            (Condition::Sound, Some(_), _) if peer_loss.is_some() || are_strangers => Verdict::Foreign,
+            (Condition::Sound, Some(loss), _) => match self.accused((me, peer), loss, situation) {
                 Verdict::Recover(_) if self.condition == Condition::Diverged && knows_leader => {
                     Verdict::SetAside(loss)
                 }

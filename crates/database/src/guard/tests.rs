@@ -118,7 +118,31 @@ fn members_that_each_know_the_other_with_another_directory_believe_nothing() {
     let (mut n1, mut n3) = (Member::on_new_directory(1, 11), Member::on_new_directory(3, 33));
     n1.meet(&mut n3);
     assert_eq!(n1.meet(&mut leftover), [Verdict::Foreign; 2]);
+    leftover.guard.condition = Condition::Recovering;
+    assert_eq!(n1.meet(&mut leftover)[0], Verdict::Foreign, "it was recovering when its cluster ended");
+    leftover.guard.reinstate(Index(9));
+    assert_eq!(n1.meet(&mut leftover)[0], Verdict::Foreign, "it has once recovered");
     assert_eq!(n1.guard.condition, Condition::Sound);
+}
+
+// Guarantee (recovery): Restarting an outdated copy repeatedly does not get it a vote.
+// Guarantee (recovery): A copy of a running member loses its vote if a peer saw the original make
+// further progress.
+#[test]
+fn a_copy_of_a_running_member_stays_without_a_vote_however_often_it_starts() {
+    let [mut n1, _, mut n3] = acquainted();
+    n3.commit(10);
+    let mut copy = n3.clone();
+    copy.start(7);
+    assert_eq!(copy.clone().meet(&mut n1.clone()), ADMITTED, "the original has not gone on");
+    let seen = n3.guard.lives.present(11);
+    n1.guard.advance(n3.id, seen, None);
+    assert_eq!(copy.meet(&mut n1)[0], Verdict::Recover(Mismatch::OlderCopy(seen)));
+    for tag in 100..100 + 2 * crate::lives::LIVES_MAX as u64 {
+        copy.start(tag);
+        copy.meet(&mut n1);
+        assert_eq!(copy.guard.condition, Condition::Recovering);
+    }
 }
 
 #[test]
@@ -147,12 +171,18 @@ fn the_advice_is_given_when_no_majority_is_sound() {
     n1.commit(37);
     n2.commit(113);
     n3.commit(75);
-    let advised = |members: &[&Member]| advice(&members.iter().map(|member| member.standing()).collect());
+    let told = |member: &Member| (member.id, Some(member.standing().1));
+    let advised = |members: &[&Member]| advice(&members.iter().copied().map(told).collect());
     assert_eq!(advised(&[&n1]), None, "no loss is known");
     n1.guard.condition = Condition::Recovering;
     assert_eq!(advised(&[&n1, &n2, &n3]), None, "the others are a majority");
     let alone = advised(&[&n1, &n3]).unwrap();
-    assert_eq!((alone.newest, &alone.unheard), (n3.id, &[n2.id].into()));
+    assert_eq!((alone.newest, &alone.unheard), (Some(n3.id), &[n2.id].into()));
+    let mixed = advice(&[told(&n1), (n2.id, None)].into()).unwrap();
+    assert_eq!((mixed.newest, mixed.unheard), (None, [n3.id].into()), "n2 runs an earlier version");
+    let mut wiped = Member::on_new_directory(1, 11);
+    wiped.guard.condition = Condition::Recovering;
+    assert_eq!(advised(&[&wiped]).unwrap().newest, None);
     assert!(alone.sentences(|id| id.to_string()).contains("no answer from n2: start"));
 
     n3.guard.condition = Condition::Diverged;

@@ -3,7 +3,7 @@
 //!
 //! The directory's id is drawn when the directory is created, published to the cluster with the
 //! member's name, and sent to every peer. A member that comes back on an empty disk has lost its
-//! votes, though its name is right. Its new directory id gives it away, and the others refuse it.
+//! votes, though its name is right. Its new directory id gives it away, and it must recover.
 
 use std::fs;
 

@@ -171,12 +171,19 @@ impl LivesFile {
             return Ok(());
         }
         let record = self.record().clone();
+        // After a crash between the two files, a member must not be sound without its incarnation.
+        let is_sound = record.guard.condition == Condition::Sound;
+        if is_sound {
+            record.write(&self.directory)?;
+        }
         if written.condition != Some(record.guard.condition) {
             written.condition = None;
             condition::write(&self.directory, record.guard.condition)?;
             written.condition = Some(record.guard.condition);
         }
-        record.write(&self.directory)?;
+        if !is_sound {
+            record.write(&self.directory)?;
+        }
         written.peers =
             record.guard.lives.sightings().iter().map(|(peer, seen)| (*peer, seen.life)).collect();
         Ok(())

@@ -30,6 +30,9 @@ const ADVICE_SETTLES_IN: Duration = Duration::from_secs(3);
 /// The state of a recovering member, for the log and for its status.
 pub const RECOVERING: &str = "recovering: this member has lost data. It has no vote and serves no clients until it has caught up \
     with a majority of the others";
+/// What a diverged member says besides. It may wait for ever if no peer knows of its loss any more.
+const DIVERGED: &str = "this member has committed entries since its loss, and waits for a peer that has a leader. If \
+    the others have one and this does not end, start it on an empty directory";
 
 /// The state of recoveries, as this member knows it.
 #[derive(Default)]
@@ -38,7 +41,7 @@ pub struct Recovery {
     /// Locked while the next start is being prepared.
     must_restart: Mutex<bool>,
     /// The peers' last standings, with the time when each was heard.
-    standings: Mutex<BTreeMap<NodeId, (Standing, Instant)>>,
+    standings: Mutex<BTreeMap<NodeId, (Option<Standing>, Instant)>>,
 }
 
 impl Recovery {
@@ -58,15 +61,16 @@ impl Recovery {
 
     /// Records a peer's standing. A version without one is sound, or it would have ended.
     pub fn hear(&self, peer: NodeId, standing: Option<Standing>) {
-        self.standings().insert(peer, (standing.unwrap_or_default(), Instant::now()));
+        self.standings().insert(peer, (standing, Instant::now()));
     }
 
     /// Whether a peer has last said that it has lost data.
     pub fn has_lost_data(&self, peer: NodeId) -> bool {
-        self.standings().get(&peer).is_some_and(|(standing, _)| standing.condition != Condition::Sound)
+        let has_lost = |standing: &Standing| standing.condition != Condition::Sound;
+        self.standings().get(&peer).is_some_and(|(standing, _)| standing.as_ref().is_some_and(has_lost))
     }
 
-    fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Standing, Instant)>> {
+    fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Option<Standing>, Instant)>> {
         self.standings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -125,6 +129,8 @@ impl MemberBackend {
     /// The sentences about lost data for the member's status.
     pub(super) fn describe_recovery(&self) -> Vec<String> {
         let own = self.shared.recovery.is_recovering().then(|| RECOVERING.to_owned());
+        let is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;
+        let own = own.map(|own| if is_diverged { format!("{own}; {DIVERGED}") } else { own });
         own.into_iter().chain(self.advice()).collect()
     }
 
@@ -141,7 +147,7 @@ impl MemberBackend {
         let mut standings = shared.recovery.standings().clone();
         standings.retain(|peer, (_, at)| is_heard(peer, at));
         let situation = shared.situation();
-        let own = (NodeId(self.config.member_id), shared.lives.record().guard.standing(&situation));
+        let own = (NodeId(self.config.member_id), Some(shared.lives.record().guard.standing(&situation)));
         let standings = standings.into_iter().map(|(peer, (standing, _))| (peer, standing)).chain([own]);
         Some(advice(&standings.collect())?.sentences(|id| self.name_of(id)))
     }

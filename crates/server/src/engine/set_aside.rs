@@ -26,7 +26,8 @@ pub fn prepare(data_dir: &Path, membership: &Membership) -> Result<(), StartErro
 }
 
 /// Sets the member's directory aside, if its last run has found that it is diverged. Returns
-/// whether it has. A start does this by itself; call it earlier to read the new directory's members.
+/// whether it has. A start does this by itself; call it earlier to read the new directory's
+/// members.
 ///
 /// # Errors
 /// When the directories cannot be renamed.
@@ -102,7 +103,8 @@ mod tests {
     use super::*;
     use crate::engine::{MemberConfig, PeerMember, condition};
 
-    // Guarantee (recovery): The data of a diverged member is kept, also if its log is on another disk.
+    // Guarantee (recovery): The data of a diverged member is kept, also if its log is on another
+    // disk.
     #[test]
     fn a_directory_is_set_aside_with_its_log_wherever_that_is() {
         let folder = tempfile::tempdir().unwrap();

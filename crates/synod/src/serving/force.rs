@@ -15,20 +15,20 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     if !config.force_new_cluster {
         return Ok(None);
     }
-    if !config.has_identity() {
+    if !config.has_identity() && can_be_forced(&config.data_dir) {
         return Ok(Some(
             "--force-new-cluster: the data directory is empty, so this member creates a cluster WITHOUT \
              DATA, as etcd does. If you expected data, stop the member and check --data-dir and its \
              disk",
         ));
     }
-    let member = member(config)?;
     if !can_be_forced(&config.data_dir) {
         return Ok(Some(
             "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
              restored. It works again after one start without it",
         ));
     }
+    let member = member(config)?;
     let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
     refuse_if_served(config, &member)?;
     force_new_cluster_with(&member, &survivors)
@@ -47,7 +47,8 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
 /// cluster's, and this member's disk is probably not mounted.
 pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
     let is_alone = config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
-    if !config.force_new_cluster || is_alone || config.has_identity() {
+    // A member that has set its directory aside has no data either, but its flag was used before.
+    if !config.force_new_cluster || is_alone || config.has_identity() || !can_be_forced(&config.data_dir) {
         return Ok(());
     }
     Err(Failure::usage(format!(

@@ -40,7 +40,8 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
     // A fresh file system has this folder.
     if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")) {
         return Err(Failure::usage(format!(
-            "--wal-dir {}: expected an empty directory for the log of a new member, found files in it",
+            "--wal-dir {}: expected an empty directory for the log of a new member, found files in it. If this member \
+             has lost its data directory, empty this one too, and the member copies the data from the others",
             wal_dir.display()
         )));
     }

@@ -227,6 +227,9 @@ fn an_empty_directory_is_forced_only_without_other_members() {
     let mut refused = one_of_two(&machine, "a", [PEER, PEER2], "--force-new-cluster");
     refused.wait_for_words("Is its disk mounted?");
     assert_eq!(refused.wait(), Some(64));
+    // A member that has set its directory aside has this mark, and no data.
+    machine.ok("mkdir -p b.etcd/member; touch b.etcd/member/forced");
+    one_of_two(&machine, "b", [PEER, PEER2], "--force-new-cluster").wait_for_words("is ignored");
     let alone = machine.serve("", "--force-new-cluster");
     assert!(alone.log().contains("creates a cluster WITHOUT DATA"), "{}", alone.log());
 }
