@@ -44,11 +44,16 @@ impl<B: Backend> ClusterService<B> {
         Ok(ListResponse { header: listed.header, members: listed.members, observers })
     }
 
-    /// This member's status and its own list of members, as far as any client may know them.
-    pub(crate) async fn summary(&self) -> Result<SummaryResponse, Status> {
-        let request = ListRequest { linearizable: false, observers: true };
+    /// The members without their peer URLs.
+    pub(crate) async fn public_member_list(&self, request: ListRequest) -> Result<ListResponse, Status> {
         let mut list = self.member_list_with_observers(request).await?;
         list.members.iter_mut().for_each(|member| member.peer_ur_ls.clear());
+        Ok(list)
+    }
+
+    /// This member's status and its own list of members, as far as any client may know them.
+    pub(crate) async fn summary(&self) -> Result<SummaryResponse, Status> {
+        let list = self.public_member_list(ListRequest { linearizable: false, observers: true }).await?;
         let mut summary = SummaryResponse::default();
         summary.status = Some(MaintenanceService(Arc::clone(&self.0)).status(pb::StatusRequest {}).await?);
         summary.list = Some(list);

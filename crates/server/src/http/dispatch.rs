@@ -132,6 +132,15 @@ impl<B: Backend> Dispatch<B> {
         })))
     }
 
+    /// Calls a method that [earlier versions](methods::is_for_status) call without a user.
+    pub fn for_status(&self, method: Method, message: Bytes, credentials: Credentials) -> Dispatched {
+        let (edge, caller) = (Arc::clone(&self.edge), self.identify(method, credentials));
+        Dispatched::Pending(Box::pin(async move {
+            let is_user = caller.await.is_ok();
+            methods::answer_for_status(edge, method, message, is_user).await
+        }))
+    }
+
     /// Calls a method that may wait for long, in a task of its own. If the client goes away, the
     /// task cleans up before it ends.
     pub fn in_line(
@@ -140,7 +149,7 @@ impl<B: Backend> Dispatch<B> {
         message: Bytes,
         caller: Option<CallerFuture>,
     ) -> Result<Dispatched, Status> {
-        let (permit, edge) = (self.line_permit()?, self.edge_for(caller));
+        let (permit, edge) = ((self.line_permit()?, self.byte_permit(&message)?), self.edge_for(caller));
         let (client, client_gone) = oneshot::channel();
         let task = tokio::spawn(async move {
             let _permit = permit;
@@ -178,7 +187,8 @@ impl<B: Backend> Dispatch<B> {
 
     /// Observes an election. The messages are made as they are taken.
     pub fn observe(&self, message: Bytes, caller: Option<Caller>) -> Result<(Pieces, AbortOnDrop), Status> {
-        let (request, permit) = (decode(message)?, self.line_permit()?);
+        let permit = (self.line_permit()?, self.byte_permit(&message)?);
+        let request = decode(message)?;
         let (observer, messages) = Observer::new();
         let edge = Arc::clone(&self.edge);
         let service = ElectionService(match caller {

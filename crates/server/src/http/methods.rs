@@ -10,7 +10,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use prost::Message;
 use synod_api::Method;
-use synod_api::etcdserverpb::StatusRequest;
+use synod_api::etcdserverpb::alarm_request::AlarmAction;
+use synod_api::etcdserverpb::{AlarmRequest, StatusRequest};
 use synod_api::summary::SummaryRequest;
 use tonic::Status;
 
@@ -19,6 +20,9 @@ use crate::api::{
     LeaseService, LockService, MaintenanceService, ShardsService,
 };
 use crate::backend::{Backend, BackendError, Caller, Credentials, Need};
+
+/// More than a request for the status, the members or the alarms has.
+const STATUS_REQUEST_BYTES_MAX: usize = 64;
 
 /// An encoded response message.
 pub type ResponseFuture = BoxFuture<'static, Result<Bytes, Status>>;
@@ -188,6 +192,35 @@ pub async fn identify<B: Backend>(
 /// Whether a request asks for a [summary](synod_api::summary), which needs no user.
 pub fn is_summary(method: Method, message: &[u8]) -> bool {
     method == Method::Status && SummaryRequest::decode(message).is_ok_and(|request| request.summary)
+}
+
+/// Whether a call only reads what a summary has too. Earlier versions of Synod's commands and pages
+/// make these calls without a login, so they are not refused.
+pub fn is_for_status(method: Method, message: &[u8]) -> bool {
+    let lists = |request: AlarmRequest| request.action == AlarmAction::Get as i32;
+    message.len() <= STATUS_REQUEST_BYTES_MAX
+        && match method {
+            Method::Status | Method::MemberList => true,
+            Method::Alarm => AlarmRequest::decode(message).is_ok_and(lists),
+            _ => false,
+        }
+}
+
+/// Answers a call that [`is_for_status`]. Only a user learns the peer URLs.
+pub async fn answer_for_status<B: Backend>(
+    edge: Arc<Edge<B>>,
+    method: Method,
+    message: Bytes,
+    is_user: bool,
+) -> Result<Bytes, Status> {
+    match method {
+        Method::MemberList if is_user => {
+            encode(ClusterService(edge).member_list_with_observers(decode(message)?).await)
+        }
+        Method::MemberList => encode(ClusterService(edge).public_member_list(decode(message)?).await),
+        Method::Alarm => encode(MaintenanceService(edge).alarm(decode(message)?).await),
+        _ => status(edge, message).await,
+    }
 }
 
 /// Whether a learner passes a call on to its service.

@@ -23,6 +23,8 @@ pub struct PartialRequest {
     credentials: Option<Credentials>,
     /// The format, if this is a request for a snapshot.
     snapshot_format: SnapshotFormat,
+    /// Whether it comes from a version of Synod's own client.
+    is_synod: bool,
     /// Whether the response, if it is a stream, ends when there has been no leader for long.
     requires_leader: bool,
 }
@@ -39,6 +41,7 @@ impl PartialRequest {
             messages: Messages::encoded(encoding),
             credentials,
             snapshot_format: snapshot_format(head),
+            is_synod: is_synod(head),
             requires_leader,
             ..Self::default()
         }
@@ -69,8 +72,7 @@ impl<B: Backend> Calls<B> {
         // Authentication may have been enabled since the request began.
         let is_guarded = self.dispatch.edge.backend.is_guarded();
         let credentials = request.credentials.take().or_else(|| is_guarded.then(|| self.credentials.clone()));
-        let snapshot_format = request.snapshot_format;
-        let requires_leader = request.requires_leader;
+        let PartialRequest { snapshot_format, is_synod, requires_leader, .. } = request;
         let message = match request.finish() {
             Ok(message) => message,
             Err(status) => return end(http, stream, rpc, &status),
@@ -79,7 +81,14 @@ impl<B: Backend> Calls<B> {
         let dispatch = &self.dispatch;
         let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
         let dispatched = match methods::handler(rpc.method) {
-            Handler::Unary(handler) => dispatch.unary(handler, message, caller(credentials)),
+            Handler::Unary(handler) => match credentials {
+                Some(found)
+                    if is_synod && found.token.is_none() && methods::is_for_status(rpc.method, &message) =>
+                {
+                    Ok(dispatch.for_status(rpc.method, message, found))
+                }
+                credentials => dispatch.unary(handler, message, caller(credentials)),
+            },
             Handler::InLine(handler) => dispatch.in_line(handler, message, caller(credentials)),
             Handler::Range => dispatch.range(message, caller(credentials)),
             Handler::HealthWatch => return self.start_health_watch(http, stream, rpc, message),
@@ -169,13 +178,16 @@ pub(super) fn encoding(head: &Request) -> Result<Encoding, Status> {
     }
 }
 
+fn is_synod(head: &Request) -> bool {
+    head.field("user-agent").is_some_and(|agent| agent.starts_with(b"synod/"))
+}
+
 /// `synod snapshot save` restores its own format. It names the format; its older versions name
 /// none. All other clients get etcd's format.
 fn snapshot_format(head: &Request) -> SnapshotFormat {
-    let is_synod = || head.field("user-agent").is_some_and(|agent| agent.starts_with(b"synod/"));
     match head.field("snapshot-format") {
         Some(b"synod") => SnapshotFormat::Synod,
-        None if is_synod() => SnapshotFormat::Synod,
+        None if is_synod(head) => SnapshotFormat::Synod,
         _ => SnapshotFormat::Etcd,
     }
 }

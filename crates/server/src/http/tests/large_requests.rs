@@ -25,6 +25,14 @@ fn a_large_request_is_refused_while_too_many_bytes_wait() {
         assert_eq!(put(world, 10_000).await, None);
         assert_eq!(put(world, 10_000).await, Some(Code::ResourceExhausted as u32));
         assert_eq!(put(world, 100).await, None, "a small request is not counted");
+        for path in ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Observe"] {
+            // In both requests the first field is the name.
+            let request = pb::PutRequest { key: vec![1; 10_000].into(), ..Default::default() };
+            let stream = world.client.call(path);
+            world.client.send(stream, &[request.encode_to_vec()], true);
+            world.rest().await;
+            assert_eq!(world.client.streams[&stream].status, Some(Code::ResourceExhausted as u32), "{path}");
+        }
         world.member.asked.lock().unwrap().drain(..).for_each(|answer| _ = answer.send(()));
         world.rest().await;
         assert_eq!(put(world, 10_000).await, None);

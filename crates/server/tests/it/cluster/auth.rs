@@ -223,6 +223,24 @@ async fn each_method_is_for_whom_it_is() {
     assert_eq!(untested, [""; 0], "these methods need a row with their permissions");
 }
 
+// Guarantee (users): The `synod status` of an earlier release works without a login, and learns no
+// more than a summary has.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_earlier_version_of_the_client_reads_the_status_without_a_user() {
+    let cluster = Cluster::start(1).await;
+    add_users(cluster.address(0)).await;
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
+    let channel = soon(endpoint.user_agent("synod/0.1.0").unwrap().connect()).await.unwrap();
+    let mut maintenance = pb::maintenance_client::MaintenanceClient::new(channel.clone());
+    assert_eq!(ok(maintenance.status(pb::StatusRequest {})).await.leader, 1);
+    assert_eq!(ok(maintenance.alarm(pb::AlarmRequest::default())).await.alarms, []);
+    let raise = pb::AlarmRequest { action: 1, member_id: 1, alarm: 1 };
+    assert_refused(soon(maintenance.alarm(raise)).await, errors::USER_EMPTY);
+    let mut members = pb::cluster_client::ClusterClient::new(channel);
+    let listed = ok(members.member_list(pb::MemberListRequest::default())).await.members;
+    assert_eq!((listed.len(), listed[0].peer_ur_ls.len()), (1, 0));
+}
+
 // Guarantee (users): A stream that renews a lease ends when its user may no longer write the keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_renewal_of_a_stream_is_checked() {
