@@ -184,4 +184,5 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            storage: 10Gi
+            # Six times the quota, and room for the log.
+            storage: 16Gi

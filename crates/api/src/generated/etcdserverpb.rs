@@ -863,7 +863,7 @@ pub struct StatusResponse {
     /// The etcd version whose behaviour is kept.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    /// Bytes on disk.
+    /// The bytes of keys and history that the quota counts.
     #[prost(int64, tag = "3")]
     pub db_size: i64,
     /// 0 when this member knows of no leader.
@@ -879,7 +879,7 @@ pub struct StatusResponse {
     /// The member's problems, if any.
     #[prost(string, repeated, tag = "8")]
     pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Bytes on disk that hold live data.
+    /// The same, since dead data does not count.
     #[prost(int64, tag = "9")]
     pub db_size_in_use: i64,
     #[prost(bool, tag = "10")]

@@ -6,7 +6,7 @@
 //! | proposed, not applied at its origin | [`GroupConfig::window_bytes`] | It waits its turn. |
 //! | waiting for a reservation | the leader's window | It passes. |
 //! | in the leader's log, not committed | Raft's `uncommitted_bytes_max` | The leader refuses. |
-//! | not on disk, or not applied | [`GroupConfig::backlog_bytes_max`] | The node takes no entries. |
+//! | not on disk, or not applied | [`GroupConfig::backlog_bytes_max`] | The node takes no more. |
 //!
 //! So a slow disk or replica slows its member down, and a slow majority slows the clients down. The
 //! origin of a refused change sends it again, or tells its client that nothing was done.
@@ -92,7 +92,7 @@ impl Group {
         }
     }
 
-    /// Sends the changes for which the window has got room.
+    /// Sends the changes for which the window now has room.
     pub(super) fn advance_window(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         if self.proposals.has_held_back() {
             self.send_proposals(cx, None, fx);

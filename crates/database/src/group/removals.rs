@@ -1,4 +1,4 @@
-//! The leader's care that a removal leaves every shard a replica that runs.
+//! The leader's check that every shard keeps a running replica when a member is removed.
 //!
 //! All members judge a removal by the map ([`ShardMap::check_removal`]), and so agree. But the map
 //! hears of a lost replica only seconds later. So the leader holds a removal back until the map is

@@ -20,8 +20,9 @@ const COPIES_STOP_AT_PERCENT: u64 = 95;
 const COMPACTION_KEY: &[u8] = b"compact_rev_key";
 /// Its value is a revision in decimal digits.
 const COMPACTION_VALUE_BYTES_MAX: usize = 20;
-/// Writes of that key may fill the store up to this share of the quota.
-const COMPACTION_KEY_PERCENT_MAX: u64 = 110;
+/// Writes of that key may fill the store up to this share of the quota. A store can reach twice
+/// its quota while it takes new data in the place of history that turns out to be small.
+const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
 
 /// Whether a client's change goes to the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +103,7 @@ impl Quota {
         (self.limit_bytes == 0 || is_well_below(self.limit_bytes)) && full.is_none_or(has_changed)
     }
 
-    /// Whether a full store takes an operation all the same: the transaction that Kubernetes makes
+    /// Whether a full store accepts an operation anyway: the transaction that Kubernetes makes
     /// before each compaction. If it were refused, Kubernetes would never make room again.
     fn exempts(self, operation: &Operation, used_bytes: u64) -> bool {
         let Operation::Txn(txn) = operation else { return false };

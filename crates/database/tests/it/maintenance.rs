@@ -8,7 +8,9 @@ use synod_database::proposal::Change;
 use synod_database::*;
 use synod_machine::{Mono, NodeId, Output};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, PutRequest};
+use synod_storage::mvcc::{
+    DeleteRequest, KeyRange, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
 
 use crate::common::*;
 
@@ -118,6 +120,19 @@ fn the_alarm_of_a_large_request_or_an_operator_stays_until_a_compaction() {
         assert_eq!([member.step_after(1), member.step_after(1)], [[], []]);
         member.apply(Change::Store(Operation::Compact { revision: 2 }));
         member.expect(1, LOWER);
+    }
+}
+
+#[test]
+fn kubernetes_can_announce_a_compaction_up_to_a_limit() {
+    let put = PutRequest { key: "compact_rev_key".into(), value: "17".into(), ..PutRequest::default() };
+    let (success, failure) = (vec![RequestOp::Put(put)], vec![RequestOp::Range(RangeRequest::default())]);
+    let announcement = Operation::Txn(TxnRequest { success, failure, ..TxnRequest::default() });
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    member.commit(RAISE);
+    for verdict in [Verdict::Accept, Verdict::Accept, Verdict::NoSpace] {
+        member.apply(Change::Store(put_of(QUOTA_BYTES)));
+        assert_eq!(member.judge(&announcement), verdict);
     }
 }
 

@@ -6,7 +6,7 @@ use synod_storage::mvcc::{Store, StoreError, Sweep};
 /// The entries that one step counts or sweeps.
 const STEP_ENTRIES: usize = 10_000;
 
-/// Counts the store of a member that is being made, so that it starts with its exact size. Returns
+/// Counts the store of a new member, so that it starts with its exact size. Returns
 /// a note for the operator if that has reached the quota, which is 0 for none.
 pub(super) fn check_new_store(engine: impl Kv, quota_bytes: u64) -> Result<Option<String>, StoreError> {
     let mut store = Store::open(engine)?;

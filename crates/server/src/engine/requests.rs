@@ -45,6 +45,8 @@ use crate::proto::shards::{ListRequest, ListResponse};
 
 /// The least size that the status reports.
 const EMPTY_STORE_BYTES: u64 = 4_096;
+/// How long a defragmentation waits for the removal of compacted history.
+const SWEEP_TIME_MAX: Duration = Duration::from_secs(60);
 /// How often a member with a request to add another checks whether its links have come up.
 const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
@@ -506,9 +508,9 @@ impl Backend for MemberBackend {
     }
 
     async fn defragment(&self) -> Result<(), BackendError> {
-        // Scripts compact, defragment and disarm the alarm, and then expect room. If the sweep takes
-        // too long, the defragmentation only frees less.
-        let _ = self.compaction_finished(0).await;
+        // Scripts compact, defragment and disarm the alarm, and then expect room. If the sweep
+        // takes too long, the defragmentation only frees less.
+        let _ = tokio::time::timeout(SWEEP_TIME_MAX, self.compaction_finished(self.shared.compacted())).await;
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| BackendError::Stopped)?;

@@ -135,6 +135,12 @@ impl Span {
         Self { start: prefix, end }
     }
 
+    /// A span with short bounds that has the same keys of up to `key_bytes_max` bytes.
+    pub fn shortened(&self, key_bytes_max: usize) -> Self {
+        let cut = |bound: &Bytes| bound.slice(..bound.len().min(key_bytes_max.saturating_add(1)));
+        Self { start: cut(&self.start), end: self.end.as_ref().map(cut) }
+    }
+
     /// Whether no key can be in it.
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| *end <= self.start)

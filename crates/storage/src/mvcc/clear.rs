@@ -93,7 +93,8 @@ impl<K: Kv> Store<K> {
         Ok(if cursor.spaces < SPACES.len() { Sweep::Unfinished } else { Sweep::Done })
     }
 
-    /// Removes the version in `Past` that a change points to, and takes the change off the size.
+    /// Removes the version in `Past` that a change points to, and subtracts the change from the
+    /// size.
     fn clear_versions_of(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {
             self.overlay.sum_bytes -= superseded_bytes(&self.overlay, &change.key, pointer)?;

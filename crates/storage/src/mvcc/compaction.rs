@@ -53,7 +53,7 @@ impl<K: Kv> Store<K> {
         }
         let end = self.sweep_end();
         if swept.main >= end {
-            self.set_sweeping(false);
+            self.end_sweep();
             return Ok(Sweep::Done);
         }
         let mut span = LoggedChange::span(swept, end);
@@ -76,7 +76,7 @@ impl<K: Kv> Store<K> {
         if self.sweep_from.is_some() {
             return Ok(Sweep::Unfinished);
         }
-        self.set_sweeping(false);
+        self.end_sweep();
         Ok(Sweep::Done)
     }
 

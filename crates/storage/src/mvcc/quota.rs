@@ -23,7 +23,8 @@
 //! The size never includes more than etcd would store, except for history that a hold keeps
 //! (`retention.rs`). It is too low while the store is being counted, while range tombstones are
 //! expanded, and while compacted history is being removed: new data is then assumed to take the
-//! place of that history, so that a slow sweep causes no refusal.
+//! place of that history, so that a slow sweep causes no refusal. A further compaction or a restart
+//! ends that allowance, or frequent compactions would suspend the quota.
 
 use std::{fmt, panic::AssertUnwindSafe, sync::Arc};
 
@@ -157,9 +158,16 @@ impl<K: Kv> Store<K> {
         self.sizing.stored = Some(sum);
     }
 
-    /// Records whether compacted history waits for the sweep from now on.
-    pub(super) fn set_sweeping(&mut self, is_sweeping: bool) {
-        self.sizing.ceiling = (is_sweeping && !self.is_counting()).then(|| self.sum());
+    /// Records that compacted history waits for the sweep from now on.
+    pub(super) fn begin_sweep(&mut self) {
+        self.sizing.ceiling = (!self.is_counting()).then(|| self.sum());
+    }
+
+    /// Records that the sweep has done all that it may.
+    pub(super) fn end_sweep(&mut self) {
+        if !self.is_sweep_held() {
+            self.sizing.ceiling = None;
+        }
     }
 
     fn sum(&self) -> u64 {

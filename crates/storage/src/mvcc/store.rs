@@ -363,6 +363,8 @@ impl<K: Kv> Store<K> {
 
     /// Deletes the keys of a span at the next revision, and returns their number.
     pub(super) fn add_range_tombstone(&mut self, span: Span) -> Result<i64, StoreError> {
+        // Every piece of a snapshot has all tombstones, and must fit a message.
+        let span = span.shortened(super::KEY_BYTES_MAX);
         while self.overlay.tombstones.len() >= RANGE_TOMBSTONES_MAX {
             self.expand_oldest(usize::MAX, usize::MAX)?;
         }
@@ -398,7 +400,7 @@ impl<K: Kv> Store<K> {
     pub(super) fn raise_compacted(&mut self, revision: Revision) {
         let compacted = std::mem::replace(&mut self.state.compacted, revision);
         self.formerly_compacted = compacted;
-        self.set_sweeping(true);
+        self.begin_sweep();
         self.sweep_from = None;
         // The sweep kept the changes at the former compacted revision, and now has to visit them
         // again.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_storage::{
-    kv::{Batch, Kv as _, MemoryKv, Reader as _, Space},
+    kv::{Batch, Kv as _, MemoryKv, Reader as _, Space, Span},
     mvcc::*,
 };
 
@@ -38,13 +38,16 @@ fn new_data_takes_the_place_of_compacted_history() {
     assert_eq!(store.quota_bytes(), 30 * VERSION_BYTES);
     let revision = store.revision();
     apply(&mut store, &Operation::Compact { revision });
+    store.hold_sweep("a test", Some(0));
+    sweep(&mut store, 3);
     write(&mut store, 0..10);
     assert_eq!(store.quota_bytes(), 30 * VERSION_BYTES);
+    store.hold_sweep("a test", None);
     let mut unswept = store.clone();
     sweep(&mut store, 3);
     assert_eq!(store.quota_bytes(), 20 * VERSION_BYTES);
     write(&mut unswept, 0..90);
-    assert_eq!(unswept.quota_bytes(), 100 * VERSION_BYTES, "a sweep that never comes ends no quota");
+    assert_eq!(unswept.quota_bytes(), 100 * VERSION_BYTES, "the quota holds even if the sweep never comes");
 }
 
 #[test]
@@ -57,6 +60,22 @@ fn a_step_of_the_sweep_reads_a_bounded_number_of_bytes() {
     apply(&mut store, &Operation::Compact { revision });
     assert_eq!(store.compact_step(1_000), Ok(Sweep::Unfinished));
     assert_eq!(store.quota_bytes() >> 20, 12);
+}
+
+#[test]
+fn the_long_bounds_of_a_deletion_do_not_enlarge_a_snapshot() {
+    let mut store = Store::open(MemoryKv::new()).unwrap();
+    store.set_range_tombstone_keys_min(1);
+    write(&mut store, 0..3);
+    let range = Span { start: "00001".into(), end: Some(vec![b'z'; 1 << 20].into()) }.into();
+    apply(&mut store, &Operation::Delete(DeleteRequest { range, prev_kv: false }));
+    assert!(store.has_range_tombstones());
+    let chunk = store.view().snapshot_chunk(&SnapshotCursor::default(), 1 << 20).unwrap();
+    assert!(chunk.bytes.len() < 100_000, "found {} bytes", chunk.bytes.len());
+    assert_eq!(
+        store.view().range(&RangeRequest { range: KeyRange::all(), ..Default::default() }).unwrap().count,
+        1
+    );
 }
 
 // Guarantee (store): A store that an older version has changed is counted again, while it serves.

@@ -40,7 +40,7 @@ impl Summary {
 }
 
 impl Client {
-    /// The members. A client that is no user gets the member's own list, without peer URLs.
+    /// The members. A client without a user gets the member's own list, without peer URLs.
     pub async fn members(&self, linearizable: bool) -> Result<MemberListResponse, Failure> {
         let list = async |channel| cluster(channel).member_list(MemberListRequest { linearizable }).await;
         match self.call(Repeat::Allowed, list).await {
@@ -53,7 +53,7 @@ impl Client {
         }
     }
 
-    /// The status of a member, also for a client that is no user.
+    /// The status of a member, also for a client without a user.
     pub async fn status(&self) -> Result<StatusResponse, Failure> {
         match self
             .call(Repeat::Allowed, async |channel| maintenance(channel).status(StatusRequest {}).await)

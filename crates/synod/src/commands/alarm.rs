@@ -14,7 +14,7 @@ use crate::failure::{Exit, Failure};
 
 const DISARM_EXAMPLE: &str = "\
 Example:
-  After compaction and defragmentation have freed enough space:
+  After deletions and a compaction have freed enough space:
       synod alarm disarm
 ";
 

@@ -15,7 +15,7 @@ use crate::config::ServeConfig;
 /// A member that takes longer to answer is skipped.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// An etcd of the cluster that runs.
+/// A running etcd member of the cluster.
 struct Running<'m> {
     url: &'m str,
     has_leader: bool,

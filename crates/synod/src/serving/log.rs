@@ -39,6 +39,8 @@ use queue::Queue;
 const OPEN_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a process that ends waits for outputs that are slow, but not blocked.
 const FLUSH_TIME_MAX: Duration = Duration::from_secs(5);
+/// The same for a thread that panics, which may have heartbeats to send.
+const PANIC_FLUSH_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// Whether messages on standard error are in JSON, whose readers can read nothing else.
 static IS_JSON: AtomicBool = AtomicBool::new(false);
@@ -66,7 +68,11 @@ pub fn use_queues() -> Result<(), Failure> {
 
 /// Waits for a bounded time until the lines so far are written.
 pub fn flush() {
-    let deadline = Instant::now() + FLUSH_TIME_MAX;
+    flush_within(FLUSH_TIME_MAX);
+}
+
+fn flush_within(time: Duration) {
+    let deadline = Instant::now() + time;
     let files = FILES.get().into_iter().flatten();
     STDERR.get().into_iter().chain(STDOUT.get()).chain(files).for_each(|queue| queue.flush(deadline));
 }
@@ -194,7 +200,7 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
     let backtrace = backtrace.map_or_else(String::new, |trace| format!("\n{trace}"));
     note!("Error: thread '{}' {panic}{backtrace}", std::thread::current().name().unwrap_or("<unnamed>"));
     // A second panic while this one unwinds aborts the process.
-    flush();
+    flush_within(PANIC_FLUSH_TIME_MAX);
 }
 
 fn time_now() -> String {

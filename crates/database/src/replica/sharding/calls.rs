@@ -221,7 +221,8 @@ impl<K: Kv> Replica<K> {
                 let Some(call) = calls.open.get_mut(&number) else { return };
                 let Some(response) = call.assemble(from, response) else { return };
                 if from == call.asked.member {
-                    // A page of a copy may be full of the changes of other keys, which are left out.
+                    // A page of a copy may be full of the changes of other keys, which are left
+                    // out.
                     let is_full =
                         matches!(response, Response::Copy(_)) || response.bytes() >= call.asked.bytes / 2;
                     calls.page_sizes.note_response(call.asked, is_full, now, &self.sharding.config);

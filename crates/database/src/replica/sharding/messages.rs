@@ -170,8 +170,7 @@ impl Request {
     /// The same request, with bounds that are at most one byte longer than a key can be. A client's
     /// range may have bounds that no frame holds, but their further bytes decide about no key.
     pub fn with_short_bounds(mut self) -> Request {
-        let cut = |bound: &Bytes| bound.slice(..bound.len().min(KEY_BYTES_MAX + 1));
-        let short = |span: &Span| Span { start: cut(&span.start), end: span.end.as_ref().map(cut) };
+        let short = |span: &Span| span.shortened(KEY_BYTES_MAX);
         match &mut self {
             Request::Page(page) => page.span = short(&page.span),
             Request::Events(events) => events.spans = events.spans.spans().iter().map(short).collect(),

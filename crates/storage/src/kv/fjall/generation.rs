@@ -412,8 +412,8 @@ mod tests {
         dead.find(|dead| should_merge_all(live, *dead, live, disk - live - dead))
     }
 
-    // Guarantee (store): Dead data is freed on a disk of 2.6 times the live data, and never for less
-    // than a quarter of what has to be rewritten.
+    // Guarantee (store): Dead data is freed on a disk of 2.6 times the live data plus 256 MiB, and
+    // never for less than a quarter of what has to be rewritten.
     #[test]
     fn all_tables_are_merged_before_the_disk_is_too_full_for_that() {
         const LIVE: u64 = 2 << 30;
@@ -423,5 +423,8 @@ mod tests {
             assert!(tenths < 40 || dead > LIVE, "a large disk is no reason to merge early");
         }
         assert_eq!(merged_at(LIVE, LIVE / 10 * 24), None);
+        for live in [64 << 20, 256 << 20, 512 << 20, 1 << 30] {
+            assert!(merged_at(live, live / 10 * 26 + RESERVE_BYTES).is_some(), "{live} live bytes");
+        }
     }
 }

@@ -9,11 +9,15 @@ use std::{
     io::{self, Write as _},
     panic::{self, AssertUnwindSafe},
     path::{Path, PathBuf},
-    sync::Once,
+    sync::{Once, mpsc},
     thread,
+    time::Duration,
 };
 
 use super::{KvError, errors::damaged};
+
+/// How long a panic waits for its sentence to be written.
+const PRINT_TIME_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
     /// The file or directory that this thread is opening.
@@ -42,9 +46,19 @@ fn install_hook() {
         earlier(panic);
         // Taken, because a second panic only follows from the first.
         if let Ok(Some(path)) = OPENING.try_with(RefCell::take) {
-            let _ = writeln!(io::stderr(), "{}", refusal(&path, panic.payload_as_str()));
+            print(refusal(&path, panic.payload_as_str()));
         }
     }));
+}
+
+/// Writes to standard error from another thread, because that output may be blocked.
+fn print(error: KvError) {
+    let (line, (printing, printed)) = (error.to_string(), mpsc::channel::<()>());
+    let _ = thread::Builder::new().spawn(move || {
+        let _ = writeln!(io::stderr(), "{line}");
+        drop(printing);
+    });
+    let _ = printed.recv_timeout(PRINT_TIME_MAX);
 }
 
 fn refusal(path: &Path, message: Option<&str>) -> KvError {

@@ -47,7 +47,7 @@ struct State {
 
 impl Queue {
     /// Starts the thread, which calls `open` first. `dropped` counts the dropped lines, and
-    /// `notice` words the line that stands for a number of them.
+    /// `notice` returns the line that stands for a number of them.
     pub fn start<W: Write>(
         open: impl FnOnce() -> W + Send + 'static,
         dropped: Counter,
