@@ -67,8 +67,8 @@ impl Probes {
         Self { machines: cluster.members.iter().map(start).collect(), _tasks: tasks }
     }
 
-    /// Fails if a member has given wrong answers for long. It must be called while each fault lasts.
-    /// `may_lack_keys` excuses reads, for a time in which replicas of a shard are away.
+    /// Fails if a member has given wrong answers for long. It must be called while each fault
+    /// lasts. `may_lack_keys` excuses reads, for a time in which replicas of a shard are away.
     pub fn judge(
         &mut self,
         cluster: &Cluster,
@@ -117,7 +117,7 @@ impl Series {
     fn violation(&self) -> Option<String> {
         let time = self.times.map(|(first, last)| last - first)?;
         (time >= WRONG_TIME_MAX && self.count >= WRONG_ANSWERS_MAX)
-            .then(|| format!("for {time:.0?}, at last with {}", self.last))
+            .then(|| format!("for {time:.0?}, most recently with {}", self.last))
     }
 }
 
@@ -135,8 +135,11 @@ async fn ask(shared: Shared, address: SocketAddr, answers: Answers) {
         answers.lock().not_live.add(asked, problem);
 
         let (asked, mut problem) = (Instant::now(), None);
-        if let Ok(Ok(200)) = timeout(PROBE_MAX, probe(address, "/readyz")).await {
+        let ready = timeout(PROBE_MAX, probe(address, "/readyz")).await;
+        if let Ok(Ok(200 | 404)) = ready {
             shared.count("probes of /readyz passed");
+        }
+        if let Ok(Ok(200)) = ready {
             let read = timeout(PROBE_MAX, read(&shared, address, connection.take())).await;
             match read.unwrap_or_else(|late| Err(late.into())) {
                 Ok(kept) => connection = Some(kept),

@@ -37,7 +37,7 @@ enum HandshakeError {
     Hello(#[from] HelloError),
     #[error("handshake not finished within {0:?}")]
     Timeout(Duration),
-    #[error("handshake failed by a bug: {0}")]
+    #[error("handshake failed because of a bug: {0}")]
     Panic(String),
     #[error("refused member {from:x} of cluster {cluster:x}, which wanted member {to:x}: {refusal:?}")]
     Refused { from: u64, cluster: u64, to: u64, refusal: Refusal },

@@ -1,9 +1,12 @@
 //! Worlds of the database with sizes and speeds, and their judge of progress.
 
+use std::time::Duration;
+
 use synod_database::limits::SEND_QUEUE_BYTES_MAX;
 use synod_lab::entry::Entry;
 use synod_lab::mechanism::database::{Database, DatabaseEntry, RunConfig};
-use synod_sim::{Plan, Run};
+use synod_machine::NodeId;
+use synod_sim::{Fault, FaultKind, Plan, Run};
 
 const DATABASE: &dyn Entry = &DatabaseEntry;
 
@@ -45,4 +48,18 @@ fn the_judge_finds_members_that_refuse_every_change() {
     let refusing = |plan| run(plan, |config| config.shard.proposals_max = 0).found.expect("a violation");
     let mut found = plans(512).filter(is_calm).take(12).map(refusing);
     assert!(found.any(|found| found.violation.sentence.contains("a majority is connected")));
+}
+
+#[test]
+fn the_judge_asks_a_bare_majority_too() {
+    let mut rounds = 0;
+    for mut plan in plans(512).filter(is_calm).take(3) {
+        let (at, what) = (Duration::from_millis(1), FaultKind::Crash(NodeId(3)));
+        plan.faults.faults.push(Fault { at, what, lasts: None });
+        let Run { seed, found, exercised, .. } = run(plan, |_| ());
+        assert_eq!(found, None, "seed {seed}");
+        // One round comes after the heal.
+        rounds += exercised.count("client.rounds of probes in time") - 1;
+    }
+    assert!(rounds > 0, "no round was judged while a member was down");
 }

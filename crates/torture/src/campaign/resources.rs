@@ -16,9 +16,13 @@ impl Campaign {
         let own = resident(std::process::id()).unwrap_or_default();
         let mut figures = vec![("the tool", "MiB of memory of this tool at most", own, RESIDENT_BYTES_MAX)];
         for member in &self.nemesis.cluster.members {
-            let memory =
-                member.process.as_ref().and_then(|process| resident(process.id())).unwrap_or_default();
-            figures.push((&member.name, "MiB of memory of a member at most", memory, RESIDENT_BYTES_MAX));
+            // The peak, since a burst is over when a window ends.
+            let peak = member
+                .process
+                .as_ref()
+                .and_then(|process| memory(process.id(), "VmHWM:"))
+                .unwrap_or_default();
+            figures.push((&member.name, "MiB of memory of a member at most", peak, RESIDENT_BYTES_MAX));
             let disk = allocated(&member.data) + allocated(&member.log);
             figures.push((&member.name, "MiB of disk of a member at most", disk, DIRECTORY_BYTES_MAX));
         }
@@ -39,8 +43,12 @@ impl Campaign {
 
 /// The resident memory of a process.
 pub fn resident(process: u32) -> Option<u64> {
+    memory(process, "VmRSS:")
+}
+
+fn memory(process: u32, field: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.split_whitespace().next()?;
+    let kib = status.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?;
     Some(kib.parse::<u64>().ok()? << 10)
 }
 

@@ -50,7 +50,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Waits until a member that has lost data serves again, which it may do only after a recovery.
+    /// Waits until a member that has lost data serves again.
     /// Returns `false` if it has ended instead, with a reason why it cannot recover.
     pub(super) async fn recovers(&mut self, one: usize) -> anyhow::Result<bool> {
         let began = Instant::now();

@@ -1,10 +1,10 @@
 //! [`Permissions`]: the access of users to keys. [`PermissionHistory`] has them for every entry of
 //! the log.
 //!
-//! This is a model of its own of the rule "a user has roles, and a role has ranges". It uses nothing
-//! of the product, so that it finds mistakes in it. It is simple, because permissions are only
-//! granted for [whole prefixes](prefix) that do not touch: a range is permitted only if one of them
-//! has all of it.
+//! This is a model of its own of the rule "a user has roles, and a role has ranges". It uses
+//! nothing of the product, so that it finds mistakes in it. It is simple, because permissions are
+//! only granted for [whole prefixes](prefix) that do not touch: a range is permitted only if one of
+//! them has all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

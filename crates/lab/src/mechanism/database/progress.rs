@@ -1,10 +1,10 @@
 //! [`ProgressJudge`]: a majority that is connected and has room answers within a bound.
 //!
 //! Every world must work again within a minute after its faults. A world with
-//! [sizes](super::sizes) is also judged while its clients work, whenever it is *calm*: no fault is
-//! active, a majority is up, and no alarm or full log refuses changes. A *round* of probes then
-//! writes and reads at every member that is up, and repeats what is refused. Some rounds write a
-//! value of the largest size.
+//! [sizes](super::sizes) is also judged while its clients work, whenever it is *calm*: no fault but
+//! a crash is active, a majority is up, and no alarm or full log refuses changes. A *round* of
+//! probes then writes and reads at every member that is up, and repeats what is refused. Some
+//! rounds write a value of the largest size.
 //!
 //! The bound of a round follows from the world's speeds. It is the sum of:
 //! - the time until the bursts so far have passed the slowest link, disk and worker twice;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_database::{Command, Consistency, Query, VOTERS_MAX};
 use synod_machine::NodeId;
-use synod_sim::{Odds, Plan, Violation};
+use synod_sim::{Fault, FaultKind, Odds, Plan, Violation};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
 use super::bursts::padded;
@@ -78,7 +78,9 @@ impl ProgressJudge {
     /// The judge of a plan, unless it loses messages or commands without a fault.
     pub fn new(plan: &Plan, sizes: Sizes) -> Option<ProgressJudge> {
         let needs_all = Layout::of(plan).is_some() || plan.nodes > VOTERS_MAX as u64;
-        let faults = plan.faults.faults.iter();
+        // A node that is down excuses only itself.
+        let excuses_all = |fault: &&Fault| !matches!(fault.what, FaultKind::Crash(_) | FaultKind::Kill(_));
+        let faults = plan.faults.faults.iter().filter(excuses_all);
         let end = |at, lasts: Option<Duration>| lasts.map_or(Duration::MAX, |lasts| at + lasts + AFTERMATH);
         (plan.network.loss == Odds::NEVER && plan.commands_lost.is_empty()).then(|| ProgressJudge {
             sizes,

@@ -27,7 +27,7 @@ use super::shards::Layout;
 pub const SCALE: usize = 512;
 /// One in this many worlds without incidents has sizes.
 const WORLDS_BETWEEN: u64 = 4;
-/// One in this many of these has the true sizes.
+/// One in this many such worlds has the true sizes.
 const TRUE_SIZES_BETWEEN: u64 = 40;
 /// The default of `--max-request-bytes`.
 const USUAL_REQUEST_BYTES: usize = 3 << 19;

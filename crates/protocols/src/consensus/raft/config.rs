@@ -46,7 +46,7 @@ pub struct Config {
     pub read_tries_max: u32,
     /// Reads that may wait at one node.
     pub reads_max: usize,
-    /// Bytes of entries in one append, be it a message or a write. A single larger entry goes
+    /// Bytes of entries in one append, whether a message or a write. A single larger entry goes
     /// alone.
     pub append_bytes_max: usize,
     /// Unanswered appends to one follower. Further entries wait and are sent together.

@@ -1,5 +1,5 @@
-//! The short text of messages, commands, replies, events, writes, jobs and timers. An entry is named
-//! by index and term, as `44@3`.
+//! The short text of messages, commands, replies, events, writes, jobs and timers. An entry is
+//! named by index and term, as `44@3`.
 
 use core::fmt::{self, Display};
 

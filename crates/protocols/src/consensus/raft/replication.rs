@@ -224,9 +224,9 @@ impl Raft {
         known.unwrap_or(self.config.retry)
     }
 
-    /// Adapts [`Raft::patience`]: it doubles when something is sent again, and halves when an answer
-    /// took less than a quarter of it. A link that needs a second for a megabyte would otherwise
-    /// carry each megabyte several times.
+    /// Adapts [`Raft::patience`]: it doubles when something is sent again, and halves when an
+    /// answer took less than a quarter of it. A link that needs a second for a megabyte would
+    /// otherwise carry each megabyte several times.
     fn adapt_patience(&mut self, peer: NodeId, is_late: bool, took: Duration) {
         let (retry, patience) = (self.config.retry, self.patience(peer));
         let adapted = if is_late {

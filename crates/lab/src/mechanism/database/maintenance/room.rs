@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_database::maintenance::{Usage, Verdict};
 use synod_database::shard_map::SpanSet;
 use synod_database::{Alarm, AlarmKind, Command, MemberChange, Replica};
 use synod_machine::NodeId;
 use synod_sim::{Plan, Stream, Violation};
-use synod_storage::kv::MemoryKv;
+use synod_storage::kv::{MemoryKv, Span};
 use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, RequestOp, Revision};
 
 use super::history::History;
@@ -87,7 +88,12 @@ impl Sample {
         (self.usage, self.applied) = (replica.usage(), replica.point().index.0);
         let alarms = replica.cluster().alarms.iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace);
         self.full = alarms.map(|alarm| alarm.member).collect();
-        (self.is_divided, self.swept) = (replica.is_divided(), replica.sweepable().min(replica.compacted()));
+        (self.is_divided, self.swept) = (replica.is_divided(), replica.compacted());
+        if self.is_divided {
+            // Watches and copies of other members hold the sweep back. No copy has an empty span.
+            let nothing = Span { end: Some(Bytes::new()), ..Span::ALL };
+            self.swept = replica.view().oldest_revision(&nothing).expect(IN_MEMORY);
+        }
         let (held, mut shards) = (replica.held_keys(), replica.shard_map().iter());
         let is_copying = shards.any(|(span, shard)| shard.names(self.node) && !held.covers(&span));
         self.exact =
