@@ -20,7 +20,7 @@ pub struct Advice {
     /// The voters that have not been heard. They may have newer data, or complete a majority.
     pub unheard: BTreeSet<NodeId>,
     /// The member with the newest log, which is the one to force. `None` if that is not known: a
-    /// member has told nothing of its log, or all that have are empty.
+    /// member has not reported its log, or all that have are empty.
     pub newest: Option<NodeId>,
 }
 

@@ -217,9 +217,9 @@ impl Maintenance {
         }
     }
 
-    /// A request has got [`Verdict::Full`] at this usage.
+    /// A request has received [`Verdict::Full`] at this usage.
     pub fn refused(&mut self, usage: Usage) {
-        if !self.had_no_space {
+        if self.has_caught_up && !self.had_no_space {
             (self.full, self.owes_alarm) = (Some(usage), !self.requests.is_under_way(Purpose::Raise));
         }
     }

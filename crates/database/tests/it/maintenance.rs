@@ -143,6 +143,7 @@ fn an_old_store_is_no_reason_for_the_alarm() {
     let mut member = Member::new(1, MaintenanceConfig::default());
     member.apply(Change::Store(put_of(QUOTA_BYTES)));
     member.restart(MaintenanceConfig::default());
+    member.maintenance.refused(member.replica.usage());
     assert!(matches!(member.step_after(1)[..], [Action::Request(Purpose::CatchUp, _)]));
     member.clear();
     member.maintenance.answered(member.now, Purpose::CatchUp, true);

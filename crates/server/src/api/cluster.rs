@@ -44,8 +44,9 @@ impl<B: Backend> ClusterService<B> {
         Ok(ListResponse { header: listed.header, members: listed.members, observers })
     }
 
-    /// The members without their peer URLs.
+    /// This member's own list, which needs no leader, without the peer URLs.
     pub(crate) async fn public_member_list(&self, request: ListRequest) -> Result<ListResponse, Status> {
+        let request = ListRequest { linearizable: false, ..request };
         let mut list = self.member_list_with_observers(request).await?;
         list.members.iter_mut().for_each(|member| member.peer_ur_ls.clear());
         Ok(list)

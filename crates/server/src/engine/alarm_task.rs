@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::clients::ClientResponse;
 use super::requests::MemberBackend;
 use super::{background, votes};
-use crate::backend::BackendError;
+use crate::backend::{BackendError, Consistency};
 
 /// How often replicas are compared by default.
 pub const COMPARE_EVERY: Duration = synod_database::maintenance::COMPARE_EVERY;
@@ -97,7 +97,12 @@ impl MemberBackend {
     /// # Errors
     /// When it is refused. If this member is full, it raises its alarm first, as in etcd.
     pub(super) async fn judge(&self, operation: &Operation) -> Result<(), BackendError> {
-        let (alarms, usage) = (&self.shared.alarms, self.shared.usage());
+        let alarms = &self.shared.alarms;
+        if alarms.facts().judge(operation, self.shared.size_bytes()) == Verdict::Full {
+            // The alarm stops all members, so it must not rest on a store that is behind.
+            self.wait_for(Consistency::Linearizable).await?;
+        }
+        let usage = self.shared.usage();
         match alarms.facts().judge(operation, usage.bytes) {
             Verdict::Accept => return Ok(()),
             Verdict::Corrupt => return Err(BackendError::Corrupt),
