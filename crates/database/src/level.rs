@@ -14,7 +14,7 @@
 //! 1. The first byte of an entry's envelope is the level that is needed to read it.
 //! 2. When a connection is established, a member requests the level that its peer reads
 //!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). A peer that does not answer reads
-//!    the first.
+//!    the first. The answer may be lost, so the request is repeated at growing intervals.
 //! 3. A leader accepts a change into its log only if the group has reached its level, or if every
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
@@ -31,8 +31,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
-use synod_machine::NodeId;
+use synod_machine::{Mono, NodeId};
 
 /// A format level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -91,13 +92,26 @@ pub(crate) fn exit_with(sentence: String) -> ! {
 pub(crate) struct PeerLevels {
     levels: BTreeMap<NodeId, Level>,
     connected: BTreeSet<NodeId>,
+    /// The peers that have not answered, with the time of the last request and the wait after it.
+    asked: BTreeMap<NodeId, (Mono, Duration)>,
 }
 
+/// The first wait for a peer's level. It doubles, because the first program never answers.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
 impl PeerLevels {
-    /// Records that a peer was connected. Its level is forgotten: it may run another program.
-    pub fn connect(&mut self, peer: NodeId) {
+    /// Records that a peer was connected and asked. Its level is forgotten: it may run another
+    /// program.
+    pub fn connect(&mut self, peer: NodeId, now: Mono) {
         self.levels.remove(&peer);
         self.connected.insert(peer);
+        self.asked.insert(peer, (now, ASK_AGAIN_AFTER));
+    }
+
+    /// Whether to ask a peer that was just heard for its level again.
+    pub fn asks_again(&mut self, peer: NodeId, now: Mono) -> bool {
+        let due = self.asked.get_mut(&peer).filter(|(at, wait)| now.since(*at) >= *wait);
+        due.map(|asked| *asked = (now, asked.1 * 2)).is_some()
     }
 
     /// Records that the connection to a peer is down.
@@ -113,6 +127,7 @@ impl PeerLevels {
     /// Records the level that a peer reads.
     pub fn set(&mut self, peer: NodeId, level: Level) {
         self.levels.insert(peer, level);
+        self.asked.remove(&peer);
     }
 
     /// Whether a peer has reported that it reads only lower levels.

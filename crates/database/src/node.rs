@@ -163,6 +163,9 @@ impl Node {
                 self.receive_member_message(cx, from, message, fx)
             }
             Input::Receive { from, message } => {
+                if self.peers.asks_again(from, cx.now) {
+                    fx.send(from, reads(true));
+                }
                 let group = message.group();
                 self.with_group(group, fx, |group, fx| group.receive(cx, from, message, fx));
             }
@@ -250,7 +253,7 @@ impl Node {
 
     fn link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Effects<'_, Node>) {
         if up {
-            self.peers.connect(peer);
+            self.peers.connect(peer, cx.now);
             fx.send(peer, reads(true));
         } else {
             self.peers.disconnect(peer);

@@ -265,6 +265,18 @@ fn the_next_leader_finishes_what_the_list_asks_for() {
 }
 
 #[test]
+fn a_request_for_a_level_that_is_lost_is_repeated() {
+    let mut world = published(3);
+    let (leader, [peer, other]) = world.roles();
+    world.cluster.step(leader, Input::Link { peer, up: true });
+    world.cluster.network.retain(|sent| !matches!(sent.message, Message::Member(_)));
+    let remove = MembershipAction::Remove(other);
+    assert_eq!(world.change(leader, remove.clone()), Reply::Refused(Refusal::Outdated(peer)));
+    world.run(2_000);
+    assert_eq!(world.change(leader, remove), Reply::Membership(Ok(())));
+}
+
+#[test]
 fn a_lost_member_is_removed_though_nobody_knows_its_version_and_an_old_one_is_named() {
     let mut world = published(3);
     let (leader, [old, lost]) = world.roles();
