@@ -10,3 +10,4 @@ mod process;
 mod serving;
 mod setups;
 mod shards;
+mod take_over;

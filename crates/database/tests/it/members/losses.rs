@@ -6,7 +6,7 @@ use super::*;
 
 /// Checks that a node stops soon, with this in its message.
 #[track_caller]
-fn stops_with(mut world: World, expected: &str) {
+fn stops_with(world: &mut World, expected: &str) {
     assert_stops(&[expected], || world.cluster.run(Duration::from_secs(5), |_| ()));
 }
 
@@ -24,7 +24,8 @@ fn a_member_ends_when_a_leader_contradicts_its_committed_entries() {
     world.start(wiped);
     world.run(5_000);
     world.cluster.cut.clear();
-    stops_with(world, "expected the leader's log to have all entries that are committed");
+    stops_with(&mut world, "expected the leader's log to have all entries that are committed");
+    assert!(!world.group(leader).has_lost_data(), "its data must be kept");
 }
 
 // Guarantee (recovery): A member stops if its leader relies on entries that the member has lost.
@@ -35,7 +36,8 @@ fn a_member_ends_when_its_leader_counts_on_entries_that_it_has_lost() {
     world.put(leader, "k".to_owned());
     world.wipe(wiped);
     world.start(wiped);
-    stops_with(world, "which this member had acknowledged");
+    stops_with(&mut world, "which this member had acknowledged");
+    assert!(world.group(wiped).has_lost_data());
 }
 
 // Guarantee (recovery): A member on an outdated copy stops before it can give a client the result
@@ -52,7 +54,8 @@ fn a_member_ends_before_it_takes_the_changes_of_another_life_for_its_own() {
         world.start(node);
     }
     world.start(wiped);
-    stops_with(world, "found one of another start with the number 1");
+    stops_with(&mut world, "found one of another start with the number 1");
+    assert!(world.group(wiped).has_lost_data());
 }
 
 // Guarantee (recovery): A member that has lost data catches up, and then its changes take effect

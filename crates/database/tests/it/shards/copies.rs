@@ -52,6 +52,12 @@ impl World {
         self.change(leader, Operation::Compact { revision: self.replica(leader).revision() });
     }
 
+    /// Every store is too full for a quota of one byte, and none for 0.
+    fn set_quota(&mut self, id: u64, limit_bytes: u64) {
+        let replicas = self.cluster.environment.0.get_mut(&NodeId(id)).unwrap();
+        replicas.get_mut(GROUP).unwrap().set_quota(limit_bytes);
+    }
+
     fn copied_bytes(&self, id: u64) -> u64 {
         self.replica(id).copy_progress().iter().map(|copy| copy.bytes).sum()
     }
@@ -134,6 +140,36 @@ fn a_pause_ends_when_the_source_fails() {
     assert!(!is_paused(&world));
     world.start(1);
     world.assert_replicas_agree();
+}
+
+#[test]
+fn a_full_member_takes_no_new_shard_until_it_has_room() {
+    let mut world = World::divided(12, SPREAD, |_| ());
+    world.fill("a", 20);
+    world.set_quota(5, 1);
+    assert_eq!(world.plan(MOVED), Reply::Completed);
+    world.run(5_000);
+    assert_eq!((world.stored_keys(5), world.stored_keys(1)), (0, 20));
+    world.set_quota(5, 0);
+    world.assert_replicas_agree();
+    assert_eq!((world.stored_keys(5), world.stored_keys(1)), (20, 0));
+}
+
+/// They may be the deletions that make room.
+#[test]
+fn a_full_replica_copies_the_changes_that_it_lacks() {
+    let mut world = World::divided(13, &[("", &[1, 2, 3]), ("c", &[3, 4, 5])], |_| ());
+    world.elect(4);
+    world.fill("a", 5);
+    world.run(2_000);
+    world.crash(1);
+    world.change(4, Operation::Delete(DeleteRequest { range: KeyRange::key("a1"), prev_kv: false }));
+    world.fill("b", 3);
+    world.outrun();
+    world.start(1);
+    world.set_quota(1, 1);
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(1), 7);
 }
 
 #[test]

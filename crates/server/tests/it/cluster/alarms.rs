@@ -177,3 +177,15 @@ async fn a_corrupt_member_lives_and_is_not_ready() {
     let output = soon(watch.outputs.recv()).await;
     assert!(matches!(output, Some(WatchOutput::Events { .. })), "a member that is alone keeps its watches");
 }
+
+/// That alarm names no member, and binds all of them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_member_is_ready_while_member_0_is_corrupt() {
+    let cluster = Cluster::start(1).await;
+    let corrupt = (0, pb::AlarmType::Corrupt);
+    for (action, status) in [(AlarmAction::Activate, 503), (AlarmAction::Deactivate, 200)] {
+        alarm(&cluster, 0, action, corrupt).await.unwrap();
+        let response = cluster.fetch(0, "/readyz/data_corruption").await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{action:?}: {response}");
+    }
+}

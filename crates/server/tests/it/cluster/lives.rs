@@ -202,6 +202,56 @@ async fn an_older_copy_stays_without_a_vote_and_a_copy_of_the_newest_state_is_ad
     assert_eq!(cluster.value(1, "paid").await.unwrap(), "yes");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_copy_that_no_peer_recognizes_learns_of_its_loss_from_the_log() {
+    let mut cluster = acquainted().await;
+    let (directory, older) = (cluster.directory(2), cluster.directory(2).with_extension("older"));
+    cluster.stop(2).await;
+    copy_directory(&directory, &older);
+    // The second put is of a start that the copy has not reached at its next one.
+    for key in ["first", "paid"] {
+        cluster.restart(2).await;
+        cluster.put(2, key, "yes").await;
+        cluster.stop(2).await;
+    }
+    fs::remove_dir_all(&directory).unwrap();
+    fs::rename(&older, &directory).unwrap();
+    for member in cluster.members() {
+        cluster.stop(member).await;
+        // As after a program that keeps no record of the lives.
+        fs::remove_file(cluster.directory(member).join("member/lives")).unwrap();
+    }
+    cluster.restart(0).await;
+    cluster.restart(1).await;
+    cluster.leader().await;
+    cluster.restart(2).await;
+    cluster.restart_after_loss(2, "Its data directory is an older copy").await;
+    assert_eq!(value_once_recovered(&cluster, 2, "paid").await, "yes");
+    cluster.put(2, "later", "yes").await;
+}
+
+/// A program that does not know the file `lives` leaves the note of an orderly stop in it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_orderly_stop_does_not_count_when_the_log_has_grown_since() {
+    let mut cluster = acquainted().await;
+    cluster.stop(0).await;
+    let file = cluster.directory(0).join("member/lives");
+    let after_stop = fs::read(&file).unwrap();
+    cluster.restart(0).await;
+    // With member 1 away, the put has to be in the log of member 0.
+    cluster.kill(1);
+    cluster.put(0, "paid", "yes").await;
+    cluster.kill(2);
+    cluster.kill(0);
+    fs::write(&file, after_stop).unwrap();
+    cluster.restart(0).await;
+    // Its clients may wait for a leader. If they need not, they must see the key.
+    if !cluster.running(0).backend().is_guarded() {
+        let read = pb::RangeRequest { serializable: true, ..get("paid") };
+        assert_eq!(ok(cluster.kv(0).await.range(read)).await.count, 1);
+    }
+}
+
 // Guarantee (recovery): After a crash, a member's reads and snapshots include every change that it
 // knew to be committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
