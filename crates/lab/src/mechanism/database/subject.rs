@@ -410,11 +410,11 @@ impl Subject for Database {
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, _: &[NodeId]) -> bool {
         let Some(recovery) = &mut self.recovery else { return true };
-        if self.maintainers.awaits_limit(view, &recovery.survivors) {
-            recovery.obstacle = "the founders have not limited their votes".to_owned();
-            return false;
-        }
         match recovery.missing(view, &self.driver, &self.pool, &self.oracle, &mut self.watchers) {
+            Ok(()) if self.maintainers.awaits_limit(view, &recovery.survivors) => {
+                recovery.obstacle = "the founders have not limited their votes".to_owned();
+                false
+            }
             Ok(()) => self.judge.as_ref().is_none_or(|judge| !judge.owes_round),
             Err(obstacle) => {
                 recovery.obstacle = obstacle;

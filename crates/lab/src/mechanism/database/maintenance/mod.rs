@@ -105,7 +105,10 @@ impl Maintainers {
 
     /// A node's process has ended.
     pub fn crashed(&mut self, node: NodeId) {
-        self.members.remove(&node);
+        let was_raising = self.members.remove(&node).is_some_and(|member| member.maintenance.is_raising());
+        if let Some(room) = self.room.as_mut().filter(|_| was_raising) {
+            room.interrupted.insert(node);
+        }
         self.requests.values_mut().filter(|(at, _)| *at == node).for_each(|(_, purpose)| *purpose = None);
     }
 

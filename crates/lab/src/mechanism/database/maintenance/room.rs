@@ -4,7 +4,7 @@
 //! A quota holds a few dozen versions, and clients delete and compact all the time. So stores fill
 //! up and get room again several times in a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -47,6 +47,9 @@ pub struct Room {
     next_errand_at: Duration,
     /// Since when each member has had room and the alarm.
     roomy_since: BTreeMap<NodeId, Duration>,
+    /// The members that crashed while they raised their alarm. The simulator may give that command
+    /// to the next process, which then takes the alarm for an operator's.
+    pub interrupted: BTreeSet<NodeId>,
     draw: Stream,
 }
 
@@ -118,6 +121,7 @@ impl Room {
             history: History::default(),
             next_errand_at: Duration::ZERO,
             roomy_since: BTreeMap::new(),
+            interrupted: BTreeSet::new(),
             draw,
         })
     }
@@ -214,7 +218,7 @@ impl Room {
     }
 
     /// The operator's next request after the faults, with the member that gets it. The operator
-    /// deletes and compacts, and disarms only the alarms of members that are gone.
+    /// deletes and compacts, and disarms only the alarms of members that are gone or interrupted.
     pub fn errand(
         &mut self,
         survivors: &[NodeId],
@@ -227,11 +231,14 @@ impl Room {
         self.history.follow(oracle);
         let (revision, compacted) = (oracle.revision(), oracle.compacted());
         let bytes = |compacted| self.history.size(revision, compacted, |_| true).etcd_bytes;
-        let is_orphan = |alarm: &Alarm| !survivors.contains(&alarm.member);
+        let is_roomy = self.is_roomy(bytes(compacted));
+        let is_orphan = |Alarm { member, .. }: &Alarm| {
+            !survivors.contains(member) || (is_roomy && self.interrupted.contains(member))
+        };
         let orphan = oracle.administration.alarms_after(oracle.applied()).into_iter().find(is_orphan);
         let command = if let Some(alarm) = orphan {
             Command::Member(MemberChange::Lower(alarm))
-        } else if self.is_roomy(bytes(compacted)) {
+        } else if is_roomy {
             return None;
         } else if !self.is_roomy(2 * bytes(revision + 1)) {
             Command::Propose(Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }))
