@@ -16,6 +16,7 @@ mod judge;
 mod lease_holder;
 mod nemesis;
 mod network;
+mod patience;
 mod probes;
 mod proxy;
 mod quota;

@@ -19,6 +19,7 @@ use tokio::net::TcpStream;
 
 use crate::fault::Fault;
 use crate::journal::Shared;
+use crate::patience::Patience;
 use crate::workload::{Outcome, Worker};
 
 /// How long a member may neither serve, nor exit, nor report that it does not serve.
@@ -143,19 +144,18 @@ impl Supervisor {
     /// Waits until all members run and are ready. A member that has received SIGTERM serves for a
     /// few more seconds, and counts only after its restart.
     pub async fn wait_until_ready(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
-        let began = Instant::now();
+        let mut patience = Patience::new(READY_WAIT_MAX, cluster);
         loop {
             self.reap(cluster)?;
             self.restart(cluster)?;
-            let is_ready =
+            let mut is_ready =
                 |index| self.record(index).terminated.is_none() && cluster.members[index].is_ready();
-            if cluster.present().into_iter().all(is_ready) {
+            let Some(late) = cluster.present().into_iter().find(|&index| !is_ready(index)) else {
                 return Ok(());
+            };
+            if let Some(waited) = patience.exhausted(cluster) {
+                return Err(cluster.members[late].error(format!("is not ready after {waited:.0?}")));
             }
-            ensure!(
-                began.elapsed() < READY_WAIT_MAX,
-                "Not all members were ready within {READY_WAIT_MAX:?}."
-            );
             tokio::time::sleep(POLL).await;
         }
     }
@@ -166,14 +166,14 @@ impl Supervisor {
         let mut last = None;
         for index in cluster.present() {
             let mut writer = self.writer(cluster, index);
-            let mut began = Instant::now();
+            let mut patience = Patience::new(HANG_MAX, cluster);
             last = loop {
                 if let Outcome::Answered(answer) = writer.put(KEY).await {
                     break Some(answer);
                 }
                 self.reap(cluster)?;
                 if cluster.members[index].process.is_some() {
-                    if began.elapsed() < HANG_MAX {
+                    if patience.exhausted(cluster).is_none() {
                         continue;
                     }
                     self.check_livez(cluster, index).await?;
@@ -185,7 +185,7 @@ impl Supervisor {
                     self.stop(cluster, index).await?;
                 }
                 self.wait_until_ready(cluster).await?;
-                began = Instant::now();
+                patience = Patience::new(HANG_MAX, cluster);
             };
         }
         last.context("a cluster has members")

@@ -119,8 +119,10 @@ fn a_member_that_lags_by_more_than_the_kept_entries_gets_a_snapshot() {
     }
     machine.ask(PLAIN, &format!("member add b --peer-urls {PEER2}"));
     let flags = format!("--initial-cluster a={PEER},b={PEER2} --initial-cluster-state existing");
-    let _second = machine.start(&serve("b", PLAIN2, PEER2, &flags));
+    let mut second = machine.start(&serve("b", PLAIN2, PEER2, &flags));
     first.wait_for_words("sent database snapshot");
+    second.wait_for_words("receiving database snapshot");
+    second.wait_for_words("received and saved database snapshot");
     assert_eq!(machine.ask(PLAIN2, "get k"), "k\n9\n");
 }
 

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail};
 use synod_api::etcdserverpb as wire;
 use synod_harness::{Cluster, Origin, POLL};
 use synod_load::Rng;
@@ -21,6 +21,7 @@ use super::Nemesis;
 use super::operator::{self, Change};
 use super::refusal::{REFUSAL_MAX, WAS_REMOVED};
 use crate::fault::Fault;
+use crate::patience::Patience;
 
 /// How long a step may take, on a busy machine and while others crash.
 pub const STEP_MAX: Duration = Duration::from_secs(60);
@@ -229,12 +230,13 @@ impl Nemesis {
     /// Waits until a member is ready. One that joins may end because it gets no answer, and is
     /// started again then.
     pub(super) async fn starts(&mut self, one: usize, joins: bool) -> anyhow::Result<()> {
-        let began = Instant::now();
+        let (began, mut patience) = (Instant::now(), Patience::new(STEP_MAX, &self.cluster));
         let mut failed_starts = 0;
         while !self.cluster.members[one].is_ready() {
+            let is_late = patience.exhausted(&self.cluster).is_some();
             let member = &mut self.cluster.members[one];
             let status = member.exit_status();
-            if began.elapsed() > STEP_MAX || (status.is_some() && !joins) {
+            if is_late || (status.is_some() && !joins) {
                 let waited = began.elapsed();
                 return Err(member
                     .error(format!("is not ready after {waited:.1?} and {failed_starts} failed starts")));
@@ -252,7 +254,7 @@ impl Nemesis {
 
     /// Makes a change as soon as the cluster accepts it. Returns the members then.
     async fn carry_out(&mut self, change: Change) -> anyhow::Result<Vec<wire::Member>> {
-        let began = Instant::now();
+        let mut patience = Patience::new(STEP_MAX, &self.cluster);
         let mut refusals: BTreeMap<String, u64> = BTreeMap::new();
         loop {
             let rng = Rng::new(self.rng.below(u64::MAX), 1);
@@ -264,11 +266,9 @@ impl Nemesis {
                     *refusals.entry(refusal).or_default() += 1;
                 }
             }
-            ensure!(
-                began.elapsed() < STEP_MAX,
-                "{change} did not succeed within {STEP_MAX:?}: {}",
-                list(&refusals)
-            );
+            if let Some(waited) = patience.exhausted(&self.cluster) {
+                bail!("{change} did not succeed within {waited:.0?}: {}", list(&refusals));
+            }
             self.wait(RETRY).await?;
         }
     }

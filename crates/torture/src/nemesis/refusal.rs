@@ -9,6 +9,7 @@ use synod_harness::Member;
 
 use super::Nemesis;
 use super::changes::{RETRY, STEP_MAX};
+use crate::patience::Patience;
 use crate::supervisor::probe;
 
 /// How long a member that must not serve may take to end.
@@ -53,8 +54,9 @@ impl Nemesis {
     /// Waits until a member that has lost data serves again.
     /// Returns `false` if it has ended instead, with a reason why it cannot recover.
     pub(super) async fn recovers(&mut self, one: usize) -> anyhow::Result<bool> {
-        let began = Instant::now();
+        let mut patience = Patience::new(STEP_MAX, &self.cluster);
         loop {
+            let late = patience.exhausted(&self.cluster);
             let member = &mut self.cluster.members[one];
             if let Some(status) = member.exit_status() {
                 check(member, status, &CANNOT_RECOVER)?;
@@ -65,9 +67,9 @@ impl Nemesis {
             if is_ready && has_recovered {
                 return Ok(true);
             }
-            if began.elapsed() > STEP_MAX {
+            if let Some(waited) = late {
                 let found = if is_ready { "serves without a recovery" } else { "has not recovered" };
-                return Err(member.error(format!("has lost data, and {found} after {STEP_MAX:?}")));
+                return Err(member.error(format!("has lost data, and {found} after {waited:.0?}")));
             }
             self.wait(RETRY).await?;
         }

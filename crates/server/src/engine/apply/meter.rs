@@ -1,4 +1,5 @@
-//! The metrics of the apply thread: operations, compactions, and snapshots between members.
+//! The metrics and log lines of the apply thread: operations, compactions, and snapshots between
+//! members.
 //!
 //! The replica reads no clock, so its work is timed from outside. Counters change once for each
 //! batch of entries.
@@ -17,6 +18,8 @@ use crate::metrics::{Metrics, SnapshotMetrics, signed};
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 /// The most decisions that are timed. One whose proposal times out is never applied.
 const DECIDING_MAX: usize = 5_000;
+/// The time between two lines about a snapshot that is arriving.
+const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 pub struct Meter {
     metrics: Arc<Metrics>,
@@ -24,10 +27,24 @@ pub struct Meter {
     compacting_since: Option<Instant>,
     /// Snapshots for other members: when each began, and whether its last chunk was read.
     sending: BTreeMap<NodeId, (Instant, bool)>,
-    /// The sender of the snapshot that is arriving, and when it began.
-    receiving: Option<(NodeId, Instant)>,
+    receiving: Option<Arrival>,
     /// When the first decision about each proposal was made, by sequence number.
     deciding: BTreeMap<u64, Instant>,
+}
+
+/// A snapshot that is arriving.
+struct Arrival {
+    from: NodeId,
+    began: Instant,
+    bytes: u64,
+    reported_at: Option<Instant>,
+}
+
+impl Arrival {
+    fn report(&self, now: Instant, what: &str) {
+        let (from, took) = (format!("{:x}", self.from.0), now - self.began);
+        tracing::info!(from, bytes = self.bytes, ?took, "{what}");
+    }
 }
 
 impl Meter {
@@ -57,16 +74,22 @@ impl Meter {
                     end(&self.metrics.snapshots_sent, *peer, is_read.then(|| now - began));
                 }
             }
-            Job::Snapshot { job: raft::Job::Install { from, .. }, .. } => {
-                if self.receiving.is_some_and(|(sender, _)| sender != *from) {
-                    self.end_receiving(None);
+            Job::Snapshot { job: raft::Job::Install { from, chunk, .. }, .. } => {
+                if self.receiving.as_ref().is_some_and(|arrival| arrival.from != *from) {
+                    self.end_receiving(false);
                 }
-                self.receiving.get_or_insert((*from, now));
+                let first = Arrival { from: *from, began: now, bytes: 0, reported_at: None };
+                let arrival = self.receiving.get_or_insert(first);
+                arrival.bytes += chunk.data.len() as u64;
+                if arrival.reported_at.is_none_or(|last| now - last >= REPORT_EVERY) {
+                    arrival.reported_at = Some(now);
+                    arrival.report(now, "receiving database snapshot");
+                }
                 self.metrics.snapshots_received.set_running(from.0, true);
                 self.metrics.snapshot_applying.set(1);
             }
             // The member follows the log again, so the leader has given the snapshot up.
-            Job::Apply { entries, .. } if !entries.is_empty() => self.end_receiving(None),
+            Job::Apply { entries, .. } if !entries.is_empty() => self.end_receiving(false),
             _ => {}
         }
     }
@@ -105,9 +128,9 @@ impl Meter {
             Done::Snapshot { done: raft::Done::Installed { next: None, .. }, .. } => {
                 // The job with the last chunk makes the new store durable.
                 self.metrics.snapshot_sync_seconds.observe(took.as_secs_f64());
-                self.end_receiving(self.receiving.map(|(_, began)| began.elapsed()));
+                self.end_receiving(true);
             }
-            Done::Snapshot { done: raft::Done::Uninstallable { .. }, .. } => self.end_receiving(None),
+            Done::Snapshot { done: raft::Done::Uninstallable { .. }, .. } => self.end_receiving(false),
             _ => {}
         }
     }
@@ -155,14 +178,17 @@ impl Meter {
         }
     }
 
-    /// `took` is `None` if the transfer has failed.
-    fn end_receiving(&mut self, took: Option<Duration>) {
-        let Some((sender, _)) = self.receiving.take() else { return };
+    fn end_receiving(&mut self, is_complete: bool) {
+        let Some(arrival) = self.receiving.take() else { return };
+        let now = Instant::now();
+        let what = if is_complete { "received and saved database snapshot" } else { "gave up a snapshot" };
+        arrival.report(now, what);
+        let took = is_complete.then(|| now - arrival.began);
         self.metrics.snapshot_applying.set(0);
         if let Some(took) = took {
             self.metrics.snapshot_save_seconds.observe(took.as_secs_f64());
         }
-        end(&self.metrics.snapshots_received, sender, took);
+        end(&self.metrics.snapshots_received, arrival.from, took);
     }
 }
 
