@@ -144,7 +144,7 @@ impl Supervisor {
     /// Waits until all members run and are ready. A member that has received SIGTERM serves for a
     /// few more seconds, and counts only after its restart.
     pub async fn wait_until_ready(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
-        let mut patience = Patience::new(READY_WAIT_MAX, cluster);
+        let mut patience = Patience::new(READY_WAIT_MAX, &cluster.members);
         loop {
             self.reap(cluster)?;
             self.restart(cluster)?;
@@ -153,7 +153,7 @@ impl Supervisor {
             let Some(late) = cluster.present().into_iter().find(|&index| !is_ready(index)) else {
                 return Ok(());
             };
-            if let Some(waited) = patience.exhausted(cluster) {
+            if let Some(waited) = patience.exhausted() {
                 return Err(cluster.members[late].error(format!("is not ready after {waited:.0?}")));
             }
             tokio::time::sleep(POLL).await;
@@ -166,14 +166,14 @@ impl Supervisor {
         let mut last = None;
         for index in cluster.present() {
             let mut writer = self.writer(cluster, index);
-            let mut patience = Patience::new(HANG_MAX, cluster);
+            let mut patience = Patience::new(HANG_MAX, [&cluster.members[index]]);
             last = loop {
                 if let Outcome::Answered(answer) = writer.put(KEY).await {
                     break Some(answer);
                 }
                 self.reap(cluster)?;
                 if cluster.members[index].process.is_some() {
-                    if patience.exhausted(cluster).is_none() {
+                    if patience.exhausted().is_none() {
                         continue;
                     }
                     self.check_livez(cluster, index).await?;
@@ -185,7 +185,7 @@ impl Supervisor {
                     self.stop(cluster, index).await?;
                 }
                 self.wait_until_ready(cluster).await?;
-                patience = Patience::new(HANG_MAX, cluster);
+                patience = Patience::new(HANG_MAX, [&cluster.members[index]]);
             };
         }
         last.context("a cluster has members")

@@ -186,6 +186,8 @@ impl Maintenance {
     pub fn step(&mut self, now: Mono, facts: &Facts, usage: Usage, leader: Option<NodeId>) -> Vec<Action> {
         (self.requests.now, self.requests.deadline) = (now, None);
         let leads = leader == Some(facts.me);
+        // A member that was cut off may pass through a peak that has been compacted since.
+        self.has_caught_up &= leader.is_some();
         if !self.has_caught_up && leader.is_some() {
             let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
             self.requests.send(Purpose::CatchUp, read);

@@ -150,6 +150,17 @@ fn an_old_store_is_no_reason_for_the_alarm() {
     assert_eq!(member.step_after(1), []);
 }
 
+#[test]
+fn a_member_that_was_without_a_leader_catches_up_before_it_raises_the_alarm() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    let (facts, usage) = (Facts::of(&member.replica), member.replica.usage());
+    assert_eq!(member.maintenance.step(member.now, &facts, usage, None), []);
+    member.apply(Change::Store(put_of(QUOTA_BYTES)));
+    assert!(matches!(member.step_after(10)[..], [Action::Request(Purpose::CatchUp, _)]));
+    member.maintenance.answered(member.now, Purpose::CatchUp, true);
+    assert!(matches!(member.step_after(1)[..], [Action::Request(Purpose::Raise, _)]));
+}
+
 // Guarantee (node): A corrupt leader offers its leadership to each sound voter in turn.
 #[test]
 fn a_corrupt_leader_hands_over() {

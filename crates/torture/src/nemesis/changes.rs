@@ -230,10 +230,10 @@ impl Nemesis {
     /// Waits until a member is ready. One that joins may end because it gets no answer, and is
     /// started again then.
     pub(super) async fn starts(&mut self, one: usize, joins: bool) -> anyhow::Result<()> {
-        let (began, mut patience) = (Instant::now(), Patience::new(STEP_MAX, &self.cluster));
+        let (began, mut patience) = (Instant::now(), Patience::new(STEP_MAX, [&self.cluster.members[one]]));
         let mut failed_starts = 0;
         while !self.cluster.members[one].is_ready() {
-            let is_late = patience.exhausted(&self.cluster).is_some();
+            let is_late = patience.exhausted().is_some();
             let member = &mut self.cluster.members[one];
             let status = member.exit_status();
             if is_late || (status.is_some() && !joins) {
@@ -254,7 +254,7 @@ impl Nemesis {
 
     /// Makes a change as soon as the cluster accepts it. Returns the members then.
     async fn carry_out(&mut self, change: Change) -> anyhow::Result<Vec<wire::Member>> {
-        let mut patience = Patience::new(STEP_MAX, &self.cluster);
+        let mut patience = Patience::new(STEP_MAX, &self.cluster.members);
         let mut refusals: BTreeMap<String, u64> = BTreeMap::new();
         loop {
             let rng = Rng::new(self.rng.below(u64::MAX), 1);
@@ -266,7 +266,7 @@ impl Nemesis {
                     *refusals.entry(refusal).or_default() += 1;
                 }
             }
-            if let Some(waited) = patience.exhausted(&self.cluster) {
+            if let Some(waited) = patience.exhausted() {
                 bail!("{change} did not succeed within {waited:.0?}: {}", list(&refusals));
             }
             self.wait(RETRY).await?;

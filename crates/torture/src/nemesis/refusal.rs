@@ -54,9 +54,8 @@ impl Nemesis {
     /// Waits until a member that has lost data serves again.
     /// Returns `false` if it has ended instead, with a reason why it cannot recover.
     pub(super) async fn recovers(&mut self, one: usize) -> anyhow::Result<bool> {
-        let mut patience = Patience::new(STEP_MAX, &self.cluster);
+        let mut patience = Patience::new(STEP_MAX, [&self.cluster.members[one]]);
         loop {
-            let late = patience.exhausted(&self.cluster);
             let member = &mut self.cluster.members[one];
             if let Some(status) = member.exit_status() {
                 check(member, status, &CANNOT_RECOVER)?;
@@ -67,7 +66,7 @@ impl Nemesis {
             if is_ready && has_recovered {
                 return Ok(true);
             }
-            if let Some(waited) = late {
+            if let Some(waited) = patience.exhausted() {
                 let found = if is_ready { "serves without a recovery" } else { "has not recovered" };
                 return Err(member.error(format!("has lost data, and {found} after {waited:.0?}")));
             }

@@ -75,7 +75,7 @@ impl Meter {
                 }
             }
             Job::Snapshot { job: raft::Job::Install { from, chunk, .. }, .. } => {
-                if self.receiving.as_ref().is_some_and(|arrival| arrival.from != *from) {
+                if chunk.cursor.is_empty() {
                     self.end_receiving(false);
                 }
                 let first = Arrival { from: *from, began: now, bytes: 0, reported_at: None };

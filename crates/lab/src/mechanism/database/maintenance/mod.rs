@@ -229,10 +229,11 @@ impl Maintainers {
                     return Err(Violation::new(FULL_LEADER, [node], sentence));
                 }
                 Action::Request(purpose, command) => {
-                    if let Some(room) =
-                        self.room.as_mut().filter(|_| purpose == Purpose::Raise && !has_refused)
-                    {
-                        room.check_full(&member.sample, 0, oracle)?;
+                    if let Some(room) = self.room.as_mut().filter(|_| purpose == Purpose::Raise) {
+                        room.interrupted.remove(&node);
+                        if !has_refused {
+                            room.check_full(&member.sample, 0, oracle)?;
+                        }
                     }
                     self.requests.insert(clients.send(LANE, node, command), (node, Some(purpose)));
                 }
