@@ -24,7 +24,8 @@
 //! - Items are processed in the order in which they were added.
 //! - No item is left while all threads sleep. A combiner checks the queue once more before it
 //!   stops; while there is none, [`Combiner::enqueue`] wakes the thread.
-//! - When a combiner panics, the worker is dropped, and no more items are accepted.
+//! - When a combiner panics, no more items are accepted. The thread in [`Combiner::run`] drops the
+//!   worker, because a caller may hold a lock that this needs.
 //!
 //! # Benefit
 //! A client that puts one key after the other at a single member gets its answer a sixth earlier,
@@ -193,6 +194,7 @@ impl<T> Combiner<T> {
     pub fn run(&self, worker: impl QueueWorker<Item = T> + Send + 'static) -> Option<Worker<T>> {
         let deadline = worker.deadline();
         *self.active() = Some(Active { worker: Box::new(worker), batch: VecDeque::new() });
+        let _dropped_here = DropWorker(self);
         self.stop_combining(deadline);
         while let Some(mut items) = self.wait_for_work() {
             let _guard = CloseOnPanic(self);
@@ -211,7 +213,7 @@ impl<T> Combiner<T> {
             }
             self.stop_combining(worker.deadline());
         }
-        self.active().take().map(|active| active.worker)
+        self.active.lock().ok()?.take().map(|active| active.worker)
     }
 
     /// Accepts no more items. Those in the queue are still processed.
@@ -305,16 +307,24 @@ impl<T> Combiner<T> {
     }
 }
 
-/// Drops the worker and closes the queue if this thread panics. Must be created before `active` is
-/// locked, so that it runs after the lock is released.
+/// Drops a worker that was not returned.
+struct DropWorker<'c, T>(&'c Combiner<T>);
+
+impl<T> Drop for DropWorker<'_, T> {
+    fn drop(&mut self) {
+        drop(self.0.active().take());
+    }
+}
+
+/// Closes the queue if this thread panics. Must be created before `active` is locked, so that it
+/// runs after the lock is released.
 struct CloseOnPanic<'c, T>(&'c Combiner<T>);
 
 impl<T> Drop for CloseOnPanic<'_, T> {
     fn drop(&mut self) {
         if thread::panicking() {
-            drop(self.0.active().take());
             let mut queue = self.0.queue();
-            (queue.closed, queue.idle) = (true, true);
+            (queue.closed, queue.idle, queue.deadline) = (true, true, None);
             queue.items.clear();
             self.0.progress.set_work(false);
             drop(queue);
@@ -468,15 +478,27 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_of_a_caller_closes_the_queue_and_drops_the_worker() {
-        let combiner: Combiner<u32> = Combiner::default();
-        let (worker, seen) = log(|item| assert_ne!(item, 13, "planted"));
+    fn a_panic_of_a_caller_closes_the_queue_and_leaves_the_worker_to_its_thread() {
+        struct TellsItsEnd(Seen);
+        impl Drop for TellsItsEnd {
+            fn drop(&mut self) {
+                self.0.lock().unwrap().push((0, thread::current().id()));
+            }
+        }
+        let (combiner, ends): (Combiner<u32>, Seen) = Default::default();
+        let part = TellsItsEnd(Arc::clone(&ends));
+        let (worker, seen) = log(move |item| {
+            let _owned = &part;
+            assert_ne!(item, 13, "planted");
+        });
         thread::scope(|scope| {
             let own = scope.spawn(|| combiner.run(worker));
             until(|| combiner.queue().idle);
             let caller = scope.spawn(|| combiner.run_or_enqueue([13]));
             assert!(caller.join().is_err());
+            let id = own.thread().id();
             assert!(own.join().unwrap().is_none(), "there is no worker to return");
+            assert_eq!(*ends.lock().unwrap(), [(0, id)]);
         });
         assert_eq!(Arc::strong_count(&seen), 1, "it is dropped");
         assert!(!combiner.enqueue([1]));
