@@ -141,7 +141,10 @@ pub struct Maintenance {
     config: MaintenanceConfig,
     requests: Requests,
     comparisons: Comparisons,
+    /// Whether it has caught up since it was last without a leader.
     has_caught_up: bool,
+    /// Whether it has caught up since its start.
+    has_ever_caught_up: bool,
     had_no_space: bool,
     /// The store when it was found to be full. `None` if that was before the start, after which the
     /// quota may be a larger one.
@@ -173,6 +176,7 @@ impl Maintenance {
             requests: Requests::default(),
             comparisons: Comparisons::new(now, facts, usage),
             has_caught_up: false,
+            has_ever_caught_up: false,
             had_no_space: facts.has_alarm(facts.me, AlarmKind::NoSpace),
             full: None,
             owes_alarm: false,
@@ -213,7 +217,10 @@ impl Maintenance {
             if has_succeeded && purpose == Purpose::Raise { self.config.check_every } else { RETRY_AFTER };
         self.requests.next_at.insert(purpose, Some(now + pause));
         match purpose {
-            Purpose::CatchUp => self.has_caught_up = has_succeeded,
+            Purpose::CatchUp => {
+                self.has_caught_up = has_succeeded;
+                self.has_ever_caught_up |= has_succeeded;
+            }
             Purpose::ReportHashes if has_succeeded => self.comparisons.reported(),
             _ => {}
         }
@@ -221,7 +228,7 @@ impl Maintenance {
 
     /// A request has received [`Verdict::Full`] at this usage.
     pub fn refused(&mut self, usage: Usage) {
-        if self.has_caught_up && !self.had_no_space {
+        if self.has_ever_caught_up && !self.had_no_space {
             (self.full, self.owes_alarm) = (Some(usage), !self.requests.is_under_way(Purpose::Raise));
         }
     }
@@ -247,7 +254,7 @@ impl Maintenance {
         match (std::mem::replace(&mut self.had_no_space, has_no_space), has_no_space) {
             // Room may have been made while this member's own alarm was on its way. So the present
             // usage counts only for an alarm that an operator has raised.
-            (false, true) if self.has_caught_up => self.full = self.full.or(Some(usage)),
+            (false, true) if self.has_ever_caught_up => self.full = self.full.or(Some(usage)),
             (true, false) if !self.is_raising() => self.full = None,
             _ => {}
         }

@@ -203,7 +203,9 @@ impl Maintainers {
         for (node, member) in &mut self.members {
             let Some(replica) = view.replica(*node) else { continue };
             // The sweep needs no step of the node. New facts are left to the step that checks them.
-            member.sample.follow(replica);
+            if member.facts.are_current(replica) {
+                member.sample.follow(replica);
+            }
             let job = member.job.take_if(|_| self.draw.below(2) == 0);
             if let Some(job) = job {
                 member.maintenance.hashed(now, job.run(&replica.view()));
