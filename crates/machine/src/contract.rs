@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::hash::Hash;
+use core::time::Duration;
 
 use crate::{Effects, Mono, NodeId, RequestId, Ticket, Wall};
 
@@ -165,6 +166,18 @@ impl<'a> Context<'a> {
 pub trait Credit {
     /// The number of bytes that the transport still accepts for `peer`.
     fn bytes(&self, peer: NodeId) -> usize;
+
+    /// How long large messages take to reach `peer` at present; zero if that is not known. A
+    /// machine that sends one again any earlier would only slow the link down.
+    fn transit(&self, _peer: NodeId) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Whether the connection on which `peer` sends is known to be open. [`Input::Link`] is about
+    /// the other direction.
+    fn is_connected_from(&self, _peer: NodeId) -> bool {
+        false
+    }
 }
 
 /// No back-pressure.

@@ -2,21 +2,22 @@
 //! [`Machine`](synod_machine::Machine) in a module of its family, and begins with a text that
 //! explains the problem, the rules and the guarantees.
 //!
-//! Without the feature `all`, which is on by default, there is only Raft.
+//! Without the feature `all`, which is on by default, there is only Raft. The feature `detectors`
+//! adds the failure detectors and the synchronization of clocks.
 #![no_std]
 
 extern crate alloc;
 
-#[cfg(feature = "all")]
+#[cfg(feature = "detectors")]
 pub mod clocks;
 #[cfg(feature = "all")]
 pub mod commit;
 mod config_error;
 pub mod consensus;
 pub mod credible;
-#[cfg(feature = "all")]
+#[cfg(feature = "detectors")]
 pub mod failure;
-#[cfg(feature = "all")]
+#[cfg(feature = "detectors")]
 pub mod fields;
 #[cfg(feature = "all")]
 pub mod gossip;
@@ -41,7 +42,7 @@ pub mod routing;
 pub mod rpc;
 #[cfg(feature = "all")]
 pub mod snapshot;
-#[cfg(feature = "all")]
+#[cfg(feature = "detectors")]
 pub mod time_sync;
 #[doc(hidden)]
 pub mod words;
@@ -53,7 +54,7 @@ pub use synod_machine::BrokenInvariant;
 pub type Broken = BrokenInvariant;
 
 /// Turns the sentence of a failed check into the violation of `property`.
-#[cfg(feature = "all")]
+#[cfg(feature = "detectors")]
 fn broken(property: &'static str) -> impl Fn(alloc::string::String) -> BrokenInvariant {
     move |sentence| BrokenInvariant::new(property, sentence)
 }

@@ -77,7 +77,7 @@ pub(super) struct LeaderContact {
     /// The timeout that began at this time has had its random wait.
     drawn_for: Option<Mono>,
     /// The connection to the leader broke.
-    suspected: bool,
+    pub suspected: bool,
 }
 
 impl Raft {
@@ -152,7 +152,8 @@ impl Raft {
             // This also holds after a restart: the node may have granted a lease before it.
             return self.is_leader() || lately;
         }
-        self.is_leader() || (self.leader.is_some() && !self.contact.suspected && (lately || self.quiescent))
+        let is_trusted = || self.leader.is_some() && !self.contact.suspected && (lately || self.quiescent);
+        self.is_leader() || self.trusts_leader(cx).unwrap_or_else(is_trusted)
     }
 
     pub(super) fn on_vote(
@@ -190,6 +191,9 @@ impl Raft {
         }
         let message = Message::Voted { term: self.term, ballot: term, pre, granted };
         self.send(from, message, fx);
+        if pre {
+            self.meet_rival(from, last, granted, fx);
+        }
     }
 
     pub(super) fn on_voted(
@@ -231,12 +235,12 @@ impl Raft {
             (Tally::Won, Role::PreCandidate) => self.become_candidate(cx, false, fx),
             (Tally::Won, _) => self.become_leader(cx, fx),
             // After a lost election, the next attempt begins when the timer fires.
-            (Tally::Lost | Tally::Open, _) => {}
+            (Tally::Lost | Tally::Open, _) => self.notice_split_vote(fx),
         }
     }
 
     /// Begins an election, with a pre-vote first if configured.
-    fn campaign(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+    pub(super) fn campaign(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.config.pre_vote {
             self.become_pre_candidate(cx, fx)
         } else {
@@ -248,8 +252,10 @@ impl Raft {
         let Some(term) = self.next_term(fx) else { return };
         self.state = State::PreCandidate(Votes::from([(self.me, true)]));
         self.leader = None;
+        self.set_due(None);
         self.emit_role(fx);
         match self.config.suspicion.filter(|_| self.contact.suspected) {
+            _ if self.arm_next_pre_vote(cx, fx) => {}
             // Others may notice the broken connection a little later, so repeat the pre-vote soon.
             Some(most) => fx.arm(Timer::Election, most..=most * 2),
             None => self.arm_randomized_election(fx),
@@ -257,6 +263,12 @@ impl Raft {
         let message = Message::Vote { term, last: self.log.last(), pre: true, transfer: false };
         self.send_to_voters(&message, fx);
         self.count_votes(cx, fx);
+    }
+
+    /// Sends a pre-candidate's request to one voter again.
+    pub(super) fn request_pre_vote(&mut self, voter: NodeId, fx: &mut Fx) {
+        let Some(term) = self.next_term(fx) else { return };
+        self.send(voter, Message::Vote { term, last: self.log.last(), pre: true, transfer: false }, fx);
     }
 
     /// Enters the next term and requests votes. `transfer`: the leader requested this election.
@@ -318,6 +330,10 @@ impl Raft {
         self.contact.heard = cx.now;
         self.contact.silent_since = cx.now;
         self.contact.suspected = false;
+        self.note_contact(cx, from);
+        if let Message::Heartbeat { quiesce, .. } = message {
+            self.set_at_rest(*quiesce);
+        }
         if self.leader.is_none() {
             self.become_follower(cx, self.term, Some(from), fx);
         }
@@ -351,8 +367,9 @@ impl Raft {
             // split the votes would time out together again.
             self.contact.silent_since = cx.now;
         }
-        if leader.is_some() {
+        if let Some(leader) = leader {
             self.contact.heard = cx.now;
+            self.note_contact(cx, leader);
         }
         if let State::Leader(deposed) = before {
             self.release_leader_state(*deposed, fx);
@@ -399,22 +416,29 @@ impl Raft {
 
     /// Arms the election timer for the rest of `election_least`.
     pub(super) fn arm_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        self.set_due(None);
+        if self.may_be_voter() && self.arm_suspicion(cx, fx) {
+            return;
+        }
         if self.may_be_voter() || self.is_led_learner() {
-            let rest = self.config.election_least.saturating_sub(self.silent_for(cx.now));
+            let rest = self.election_timeout().start().saturating_sub(self.silent_for(cx.now));
             fx.arm(Timer::Election, rest..=rest);
         } else {
             fx.disarm(Timer::Election);
         }
     }
 
-    fn arm_randomized_election(&self, fx: &mut Fx) {
-        fx.arm(Timer::Election, self.config.election_least..=self.config.election_most);
+    pub(super) fn arm_randomized_election(&mut self, fx: &mut Fx) {
+        self.set_due(None);
+        fx.arm(Timer::Election, self.election_timeout());
     }
 
     pub(super) fn on_election_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.is_leader() || self.quiescent {
             return;
         }
+        let late = self.overdue(cx.now).unwrap_or_default();
+        self.set_due(None);
         if !self.is_promotable() {
             // A node whose state is being replaced tries again later.
             if self.is_installing_last() {
@@ -424,17 +448,20 @@ impl Raft {
             }
             return;
         }
+        if self.on_adaptive_timer(cx, late, fx) {
+            return;
+        }
         if !matches!(self.state, State::Follower) || self.contact.suspected {
             self.campaign(cx, fx);
             return;
         }
-        let silent = self.silent_for(cx.now);
-        if silent < self.config.election_least {
-            let rest = self.config.election_least - silent;
+        let (silent, (least, most)) = (self.silent_for(cx.now), self.election_timeout().into_inner());
+        if silent < least {
+            let rest = least - silent;
             fx.arm(Timer::Election, rest..=rest);
         } else if self.contact.drawn_for != Some(self.contact.silent_since) {
             self.contact.drawn_for = Some(self.contact.silent_since);
-            fx.arm(Timer::Election, Duration::ZERO..=self.config.election_most.saturating_sub(silent));
+            fx.arm(Timer::Election, Duration::ZERO..=most.saturating_sub(silent));
         } else {
             self.campaign(cx, fx);
         }

@@ -43,6 +43,8 @@ pub(super) struct Leader {
     ///
     /// [`Config::retry`]: super::Config::retry
     pub patience: BTreeMap<NodeId, Duration>,
+    /// The last entry of the append with which each follower is being probed.
+    pub probes: BTreeMap<NodeId, Index>,
     pub recovering: BTreeMap<NodeId, RecoveringFollower>,
 }
 
@@ -65,6 +67,7 @@ impl Raft {
             change: None,
             last_at_heartbeat: Index(0),
             patience: BTreeMap::new(),
+            probes: BTreeMap::new(),
             recovering: BTreeMap::new(),
         }));
         self.leader = Some(self.me);
@@ -110,6 +113,8 @@ impl Raft {
     }
 
     pub(super) fn arm_leader_timers(&mut self, fx: &mut Fx) {
+        self.set_due(None);
+        self.set_at_rest(false);
         let Some(leader) = self.as_leader() else { return };
         // A leader without followers sends no heartbeats.
         if leader.progress.is_empty() {
@@ -125,6 +130,8 @@ impl Raft {
     }
 
     pub(super) fn on_heartbeat_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        let late = self.overdue(cx.now).unwrap_or_default();
+        self.set_due(None);
         let last = self.log.last().index;
         let settled = self.is_settled();
         let Some(leader) = self.as_leader_mut() else { return };
@@ -135,7 +142,13 @@ impl Raft {
             return;
         }
         let heartbeat = self.config.heartbeat_at_rest.filter(|_| at_rest).unwrap_or(self.config.heartbeat);
-        fx.arm(Timer::Heartbeat, heartbeat..=heartbeat);
+        self.arm_watched(cx, Timer::Heartbeat, heartbeat, fx);
+        self.set_at_rest(heartbeat > self.config.heartbeat);
+        let period = self.config.election_least;
+        if self.config.check_quorum && late > period / 2 {
+            // The check may be overdue too, and then could not tell that this node has stood still.
+            fx.arm(Timer::CheckQuorum, period..=period);
+        }
         self.start_round(cx, fx);
         // Send the entries for which the transport had no room.
         self.broadcast_appends(cx, fx);
@@ -153,6 +166,7 @@ impl Raft {
         fx: &mut Fx,
     ) {
         let (term, commit, now) = (self.term, self.commit, cx.now);
+        let quiesce = self.adaptive.as_ref().is_some_and(|adaptive| adaptive.is_at_rest);
         let Some(leader) = self.as_leader_mut() else { return };
         leader.round += 1;
         let round = leader.round;
@@ -170,7 +184,7 @@ impl Raft {
             .map(|(peer, progress)| {
                 let commit = commit.min(progress.matched);
                 progress.commit_told = progress.commit_told.max(commit);
-                (*peer, Message::Heartbeat { term, commit, round, quiesce: false })
+                (*peer, Message::Heartbeat { term, commit, round, quiesce })
             })
             .collect();
         for (peer, message) in heartbeats {
@@ -196,7 +210,7 @@ impl Raft {
             self.send_appends(cx, follower, fx);
         } else {
             // The retries ended because the follower was silent for too long. Begin again.
-            self.resend(cx, follower, fx);
+            self.retry(cx, follower, fx);
         }
     }
 
@@ -232,7 +246,8 @@ impl Raft {
             node == me
                 || leader.progress.get(&node).is_some_and(|progress| now.since(progress.heard) < period)
         });
-        if in_touch {
+        // The followers had nothing to answer while this node stood still.
+        if in_touch || self.overdue(now).is_some_and(|late| late > period / 2) {
             fx.arm(Timer::CheckQuorum, period..=period);
         } else {
             fx.note("raft.quorum_lost", 1);
@@ -255,6 +270,10 @@ impl Raft {
         if up {
             self.wake(cx, fx);
             self.resend(cx, peer, fx);
+            if self.adaptive.is_some() {
+                // The follower's patience may be nearly over.
+                self.start_round_among(cx, |follower| follower == peer, fx);
+            }
         }
     }
 

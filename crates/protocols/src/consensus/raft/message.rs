@@ -74,8 +74,8 @@ pub enum Message {
         commit: Index,
         /// Number of the round.
         round: u64,
-        /// The group is idle and the receiver has all entries: no more heartbeats follow until
-        /// something happens.
+        /// The group is idle and the receiver has all entries. With `Config::quiesce` no more
+        /// heartbeats follow until something happens; otherwise the next is one at rest.
         quiesce: bool,
     },
     /// The answer to `Heartbeat`. Its sender had not left `term` when it received the heartbeat.

@@ -27,6 +27,7 @@
 //!   `read.rs`. **Leadership can be transferred** (section 3.10): `transfer.rs`. **An idle group
 //!   can stop its heartbeats**: `quiescence.rs`.
 //! - **A node that has lost data** follows without a vote until it has caught up: `recovery.rs`.
+//! - **A failure detector can set the times** of suspicions and elections: `timing.rs`.
 //! - **A leader of more than five members saves messages**: `read_rounds.rs`, `learner_delay.rs`.
 //!
 //! `log.rs` is the log in memory, `progress.rs` a leader's view of each follower, `wire.rs` the
@@ -76,7 +77,7 @@
 //! - *A node may apply a committed entry before its own disk has it.* The entry is on the disks of
 //!   a majority. A state machine that is ahead of its log is accepted at a restart.
 //! - *A broken connection to the leader shortens the wait* for an election, since it is better
-//!   evidence than silence. With pre-vote a false alarm is harmless.
+//!   evidence than silence. With pre-vote, one node's false alarm is harmless.
 //! - *Each leader begins with an empty entry*, which commits the entries of earlier leaders.
 //!   Section 8 requires it only for reads.
 //! - *A configuration applies as soon as it is in the log*, as in the paper. In etcd it applies
@@ -155,6 +156,7 @@ mod recovery;
 mod replication;
 mod restore;
 mod snapshot;
+mod timing;
 mod transfer;
 mod types;
 pub mod wire;
@@ -175,6 +177,7 @@ pub use progress::{Mode, Progress, Transfer, Window};
 #[doc(hidden)]
 pub use recovery::RecoveryFlaw;
 pub use recovery::RecoveryMessage;
+pub use timing::Timing;
 pub use types::*;
 
 pub use crate::config_error::ConfigError;
@@ -185,6 +188,7 @@ use leader::Leader;
 use read::ForwardedReads;
 use recovery::Recovery;
 use snapshot::SnapshotInstall;
+use timing::Adaptive;
 use transfer::LeadershipTransfer;
 
 /// This file, for programs that print the text above.
@@ -220,6 +224,8 @@ pub struct Raft {
     contradiction: Option<Contradiction>,
     learner_delay: core::time::Duration,
     recovery: Recovery,
+    /// `None` until [`Raft::set_timing`].
+    adaptive: Option<Adaptive>,
 }
 
 /// Writes before `before` may be forgotten once the write `after` is durable.
@@ -275,6 +281,7 @@ impl Raft {
             contradiction: None,
             learner_delay: core::time::Duration::ZERO,
             recovery: Recovery::default(),
+            adaptive: None,
         }
     }
 
@@ -504,6 +511,7 @@ impl Raft {
         }
         let rose = self.log.confirm(ticket);
         if self.hard_state.confirm(ticket, self.term, self.vote) {
+            self.on_vote_durable(cx, fx);
             self.count_own_vote(cx, fx);
         }
         if rose && self.is_leader() {
@@ -519,7 +527,7 @@ impl Raft {
         }
         if self.is_leader() {
             self.on_follower_link(cx, peer, up, fx);
-        } else if self.leader == Some(peer) {
+        } else if !self.on_adaptive_link(cx, peer, up, fx) && self.leader == Some(peer) {
             self.on_leader_link(cx, up, fx);
         }
     }

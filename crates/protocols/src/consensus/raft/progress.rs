@@ -186,6 +186,10 @@ impl Progress {
 }
 
 impl Window {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     fn release(&mut self, upto: Index) {
         while let Some((_, bytes)) = self.appends.front().copied().filter(|(last, _)| *last <= upto) {
             self.bytes -= bytes;

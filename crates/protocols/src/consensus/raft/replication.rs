@@ -7,6 +7,10 @@
 //! **The leader writes and sends in parallel** (thesis, section 10.2.1). It counts itself in a
 //! majority only up to what is on its own disk. A majority of the others can commit without it.
 //!
+//! **An unanswered append may only be slow.** A node with a [`Timing`](super::Timing) does not send
+//! it again, but sends the append that follows it, with or without entries. A follower that lacks
+//! the first one rejects the second, and only then gets the entries again.
+//!
 //! **A write is no larger than an append message**, because a log on disk limits the size of its
 //! records. A crash between the writes of one batch leaves a shorter log, and loses only entries
 //! that were not acknowledged.
@@ -195,12 +199,15 @@ impl Raft {
             let previous = EntryId { term, index };
             let (term, commit) = (self.term, self.commit);
             self.send(peer, Message::Append { term, previous, entries, commit }, fx);
-            let is_complete = last == self.log.last().index;
+            let (is_complete, is_adaptive) = (last == self.log.last().index, self.adaptive.is_some());
             let Some(leader) = self.as_leader_mut() else { return };
             if is_complete {
                 leader.delayed.awaited.remove(&peer);
             }
             let Some(progress) = leader.progress.get_mut(&peer) else { return };
+            if is_adaptive && matches!(progress.mode, Mode::Probe { .. }) {
+                leader.probes.insert(peer, last);
+            }
             progress.sent(last, bytes, cx.now);
             progress.commit_told = progress.commit_told.max(commit.min(last));
             self.arm_retry(peer, fx);
@@ -255,12 +262,17 @@ impl Raft {
     /// Checks whether the follower made progress. The timer is armed once while appends are in
     /// flight, not for each.
     pub(super) fn on_retry_timer(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) {
-        let (now, retry, silence_max) = (cx.now, self.patience(peer), self.config.election_most);
+        let (now, mut retry, silence_max) = (cx.now, self.patience(peer), self.config.election_most);
+        let is_adaptive = self.adaptive.is_some();
         let Some(heard) = self.last_heard(peer) else { return };
         let Some(progress) = self.progress_mut(peer) else { return };
         progress.watched = false;
         if progress.is_idle() {
             return;
+        }
+        if is_adaptive && !progress.mode_is_stream() {
+            // A chunk cannot be asked for, so it gets the time that the link needs.
+            retry = retry.saturating_add(cx.credit.transit(peer).saturating_mul(2));
         }
         let stalled = now.since(progress.moved);
         if stalled < retry {
@@ -268,10 +280,50 @@ impl Raft {
             fx.arm(Timer::Retry(peer), (retry - stalled)..=(retry - stalled));
         } else if now.since(heard) < silence_max.max(retry) {
             fx.note("raft.resend", 1);
-            self.adapt_patience(peer, true, stalled);
-            self.resend(cx, peer, fx);
+            if !self.retry(cx, peer, fx) {
+                self.adapt_patience(peer, true, stalled);
+            }
         }
         // Otherwise the follower is silent. Its next message starts the retries again.
+    }
+
+    /// Does something about messages in flight that were not answered. Returns whether it has sent
+    /// new entries, which a follower with a slow disk can apply before it acknowledges the others.
+    pub(super) fn retry(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) -> bool {
+        let Some((previous, has_room)) = self.last_in_flight(peer).filter(|_| self.adaptive.is_some()) else {
+            self.resend(cx, peer, fx);
+            return false;
+        };
+        let mut entries = Vec::new();
+        if has_room && previous.index < self.log.last().index {
+            entries = self.log.slice(previous.index.next(), self.config.append_bytes_max);
+        }
+        let bytes: usize = entries.iter().map(Entry::bytes).sum();
+        if cx.credit.bytes(peer) < bytes {
+            entries.clear();
+        }
+        let (term, commit, last) = (self.term, self.commit, entries.last().map(|entry| entry.index));
+        self.send(peer, Message::Append { term, previous, entries, commit }, fx);
+        if let Some(progress) = self.progress_mut(peer) {
+            last.into_iter().for_each(|last| progress.sent(last, bytes, cx.now));
+            progress.moved = cx.now;
+        }
+        self.arm_retry(peer, fx);
+        last.is_some()
+    }
+
+    /// The last entry in flight to a follower, and whether more bytes may follow it.
+    fn last_in_flight(&self, peer: NodeId) -> Option<(EntryId, bool)> {
+        let leader = self.as_leader()?;
+        let progress = leader.progress.get(&peer).filter(|progress| !progress.down)?;
+        let (index, has_room) = match &progress.mode {
+            Mode::Replicate(window) => {
+                (progress.next.previous(), window.bytes() < self.config.inflight_bytes_max)
+            }
+            Mode::Probe { .. } => (*leader.probes.get(&peer)?, false),
+            Mode::Snapshot(_) => return None,
+        };
+        Some((EntryId { term: self.log.term(index)?, index }, has_room))
     }
 
     /// Sends the messages in flight again, since they may be lost.
@@ -316,7 +368,7 @@ impl Raft {
             self.arm_retry(from, fx);
         }
         self.send_commit(from, fx);
-        self.advance_transfer(from, fx);
+        self.advance_transfer(cx, from, fx);
     }
 
     pub(super) fn on_rejected(
@@ -331,12 +383,13 @@ impl Raft {
         let meet = self.log.find_conflict_by_term(hint).index.min(previous.previous());
         self.hear(from, cx.now);
         let is_recovering = self.is_follower_recovering(from);
+        let lacks_probe = self.as_leader().is_some_and(|leader| leader.probes.get(&from) == Some(&previous));
         let Some(progress) = self.progress_mut(from) else { return };
         if is_recovering && meet < progress.matched {
             // An acknowledgement from before its loss may have arrived late.
             progress.matched = Index(0);
         }
-        if !progress.refused(previous) {
+        if !(progress.refused(previous) || (lacks_probe && matches!(progress.mode, Mode::Probe { .. }))) {
             return;
         }
         fx.note("raft.rejected", 1);

@@ -4,12 +4,16 @@
 //! which starts an election at once. The successor's requests for votes are marked, so that voters
 //! grant them although the leader is alive.
 //!
+//! A leader with a [`Timing`](super::Timing) sends the request right behind the last entries, which
+//! saves a round trip and a sync in which nobody can write. If they are lost, the election may
+//! fail.
+//!
 //! The request may be delayed, so the successor may start its election at any later time. Therefore
 //! the leader has no lease for the rest of its term, even if the transfer is given up.
 
 use synod_machine::{Context, NodeId, RequestId};
 
-use super::{Fx, Message, Raft, Refusal, Reply, State, Timer};
+use super::{Fx, Message, Mode, Raft, Refusal, Reply, State, Timer};
 
 /// A transfer in progress. It is kept after this node has stepped down, since it succeeds when the
 /// successor leads.
@@ -39,16 +43,21 @@ impl Raft {
         self.wake(cx, fx);
         self.leadership_transfer = Some(LeadershipTransfer { id, target, is_sent: false });
         // After an election timeout others would start elections.
-        let patience = self.config.election_least;
+        let patience = self.config.election_least.saturating_add(self.election_time());
         fx.arm(Timer::Transfer, patience..=patience);
         self.send_appends(cx, target, fx);
-        self.advance_transfer(target, fx);
+        self.advance_transfer(cx, target, fx);
     }
 
     /// Sends `TimeoutNow` to the successor once it has all entries.
-    pub(super) fn advance_transfer(&mut self, from: NodeId, fx: &mut Fx) {
+    pub(super) fn advance_transfer(&mut self, cx: &Context<'_>, from: NodeId, fx: &mut Fx) {
         let last = self.log.last().index;
-        let is_ready = self.progress_mut(from).is_some_and(|progress| progress.matched == last);
+        // Behind a long queue, the request would arrive after the transfer was given up.
+        let trusts_link = self.adaptive.is_some() && cx.credit.transit(from) < self.config.election_least / 2;
+        let is_ready = self.progress_mut(from).is_some_and(|progress| {
+            let is_sent = matches!(progress.mode, Mode::Replicate(_)) && progress.next > last;
+            progress.matched == last || (trusts_link && is_sent)
+        });
         if let Some(transfer) = &mut self.leadership_transfer
             && transfer.target == from
             && !transfer.is_sent

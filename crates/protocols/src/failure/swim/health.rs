@@ -34,12 +34,12 @@ impl LocalHealth {
     }
 
     /// Raises the score by the number of bad signs.
-    pub(super) fn worsen(&mut self, signs: u32) {
+    pub fn worsen(&mut self, signs: u32) {
         self.score = self.score.saturating_add(signs).min(self.most);
     }
 
     /// Lowers the score after a good sign.
-    pub(super) fn improve(&mut self) {
+    pub fn improve(&mut self) {
         self.score = self.score.saturating_sub(1);
     }
 

@@ -23,6 +23,8 @@ struct Run {
     cluster: Cluster,
     draw: Stream,
     has_faults: bool,
+    /// Whether the nodes get the estimates of a failure detector, which are arbitrary.
+    has_detectors: bool,
     /// One in this many messages is lost.
     losses_between: u64,
     commands: u64,
@@ -64,7 +66,15 @@ impl Run {
         config.options = Config { flaws, ..draw_config(&mut draw) };
         config.members.extend(&NODES[..*draw.pick(&[3, 3, 3, 4, 5])]);
         NODES.into_iter().for_each(|node| boot(&mut cluster, node));
-        Run { cluster, draw, has_faults: true, losses_between: 4 + seed % 40, commands: 0, reads_served: 0 }
+        Run {
+            cluster,
+            draw,
+            has_faults: true,
+            has_detectors: false,
+            losses_between: 4 + seed % 40,
+            commands: 0,
+            reads_served: 0,
+        }
     }
 
     /// Makes the events with faults. An error is the first violation.
@@ -125,6 +135,7 @@ impl Run {
                 }
                 self.cluster.step(node, Input::Link { peer: other, up: true });
             }
+            67 if self.has_detectors => self.estimate(node),
             _ => self.pass_time(),
         }
         let history = &mut self.cluster.environment.group.history.log;
@@ -134,6 +145,17 @@ impl Run {
             history.answered(node, id, Slot(index.0)).map_err(|broken| broken.to_string())?;
         }
         self.cluster.violation.take().map_or(Ok(()), Err)
+    }
+
+    fn estimate(&mut self, node: NodeId) {
+        let Some(raft) = &mut self.cluster.node(node).machine else { return };
+        let mut timing = Timing::new(raft.config());
+        let mut time = |least, most| Duration::from_millis(self.draw.between(least, most));
+        // A silence below the heartbeat interval would keep the group from progress.
+        (timing.silence, timing.silence_at_rest) = (time(60, 300), time(80, 300));
+        (timing.reluctance, timing.election) = (time(0, 50), time(0, 400));
+        (timing.round_trip, timing.sync) = (time(0, 30), time(0, 30));
+        raft.set_timing(timing);
     }
 
     fn one_in(&mut self, count: u64) -> bool {
@@ -205,6 +227,20 @@ fn every_invariant_holds_and_the_group_recovers() {
     }
     assert!(!notes.contains_key("raft.nonsense"), "an honest node sent an invalid message");
     assert!(reads_served > 0, "no read was served");
+}
+
+// Guarantee (raft): Safety does not depend on the estimates of a failure detector.
+#[test]
+fn every_invariant_holds_with_arbitrary_estimates() {
+    let mut suspicions = 0;
+    for seed in 0..150 {
+        let mut run = Run { has_detectors: true, ..Run::new(seed, Flaws::default()) };
+        if let Err(violation) = run.suffer().and_then(|()| run.recover()) {
+            panic!("seed {seed}: {violation}\n{:#?}", run.cluster.nodes);
+        }
+        suspicions += run.cluster.notes.get("raft.suspected").unwrap_or(&0);
+    }
+    assert!(suspicions > 0, "no detector suspected a leader");
 }
 
 // Guarantee (raft): A read index covers every entry that was committed before the read began.

@@ -1,0 +1,351 @@
+//! Elections that follow a failure detector instead of fixed timeouts.
+//!
+//! A program that measures heartbeats, round trips and syncs passes its estimates to
+//! [`Raft::set_timing`]. They only move timers, so safety never rests on them. From then on:
+//!
+//! - **A follower suspects its leader** after [`Timing::silence`], or soon after both connections
+//!   to it have closed. If the node has lost a majority of its links, the network is the likelier
+//!   cause, and it waits for `election_least`. A timer that fires late is armed once more, because
+//!   this node itself has stood still.
+//! - **Rivals do not split the votes.** Followers suspect their leader at the same moment, without
+//!   a random wait. So a node that grants a pre-vote stands back, unless it is a pre-candidate with
+//!   a better log or id. It does so once in a term, in case the rival cannot win.
+//! - **The wait for an election begins when the vote is durable**, and lasts [`Timing::election`].
+//! - **A leader announces heartbeats at rest**, by the flag `quiesce`.
+//! - **Entries are not sent twice** unless the follower lacks them: see `replication.rs`.
+//!
+//! Without a pre-vote a false suspicion would depose the leader, and leases need the full timeout.
+//! In both cases the leader is suspected as without a detector.
+
+use core::ops::RangeInclusive;
+use core::time::Duration;
+
+use synod_machine::{Context, Mono, NodeId};
+
+use super::{Config, EntryId, Fx, Raft, State, Timer};
+
+/// The wait for further news after a connection has closed, as a share of the heartbeat interval.
+const GRACE_DIVISOR: u32 = 10;
+
+/// The estimates of a failure detector. Begin with [`Timing::new`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Timing {
+    /// The silence after which the leader is suspected. At most `election_least` of it counts.
+    pub silence: Duration,
+    /// The same while the leader sends heartbeats at rest.
+    pub silence_at_rest: Duration,
+    /// The time for which this node lets others stand first, because it would be a poor leader.
+    pub reluctance: Duration,
+    /// The shortest wait for the result of an election. At least `election_least` counts.
+    pub election: Duration,
+    /// The round trip within which a majority answers.
+    pub round_trip: Duration,
+    /// The time within which a majority has synced a write.
+    pub sync: Duration,
+}
+
+impl Timing {
+    /// The timing of a node that has measured nothing.
+    pub fn new(config: &Config) -> Timing {
+        Timing {
+            silence: config.election_least,
+            silence_at_rest: config.election_least,
+            reluctance: Duration::ZERO,
+            election: config.election_least,
+            round_trip: Duration::ZERO,
+            sync: Duration::ZERO,
+        }
+    }
+}
+
+/// The state of a node that has a [`Timing`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Adaptive {
+    timing: Timing,
+    /// When the timer of a leader's heartbeat, or of a follower's suspicion, should fire.
+    due: Option<Mono>,
+    /// The last heartbeat that this node has sent or received was one at rest.
+    pub is_at_rest: bool,
+    /// A late timer was armed again since the leader's last message.
+    is_excused: bool,
+    /// Since when the link to the leader is down.
+    link_lost: Option<Mono>,
+    /// A majority of the links was down since the leader's last message.
+    doubts_network: bool,
+    /// The last leader, which is not expected to vote.
+    former_leader: Option<NodeId>,
+    /// The term in which this node has stood back for a rival.
+    yielded_in: Option<super::Term>,
+    /// The pre-votes since the last leader or the last new link, and the time of the last one.
+    pre_votes: u32,
+    pre_voted_at: Option<Mono>,
+}
+
+impl Raft {
+    /// Makes the node follow these estimates. Call this before the start, and when they change.
+    pub fn set_timing(&mut self, timing: Timing) {
+        let first = Adaptive {
+            timing,
+            due: None,
+            is_at_rest: false,
+            is_excused: false,
+            link_lost: None,
+            doubts_network: false,
+            former_leader: None,
+            yielded_in: None,
+            pre_votes: 0,
+            pre_voted_at: None,
+        };
+        self.adaptive.get_or_insert(first).timing = timing;
+    }
+
+    /// By how much the timer of a heartbeat or a suspicion is late. The node has stood still for at
+    /// least that time. `None` if there is no such timer, or no [`Timing`].
+    pub fn overdue(&self, now: Mono) -> Option<Duration> {
+        let due = self.adaptive.as_ref()?.due.filter(|_| !self.quiescent)?;
+        Some(now.since(due))
+    }
+
+    /// The time since the last message of a leader, or since this node's start.
+    pub fn leader_silence(&self, now: Mono) -> Duration {
+        now.since(self.contact.heard)
+    }
+
+    pub(super) fn set_due(&mut self, due: Option<Mono>) {
+        if let Some(adaptive) = &mut self.adaptive {
+            adaptive.due = due;
+        }
+    }
+
+    pub(super) fn set_at_rest(&mut self, is_at_rest: bool) {
+        if let Some(adaptive) = &mut self.adaptive {
+            adaptive.is_at_rest = is_at_rest;
+        }
+    }
+
+    /// The range of the wait for an election.
+    pub(super) fn election_timeout(&self) -> RangeInclusive<Duration> {
+        let Config { election_least, election_most, .. } = self.config;
+        match &self.adaptive {
+            Some(Adaptive { timing, .. }) if self.leader.is_none() && timing.election > election_least => {
+                timing.election..=timing.election.saturating_mul(2).max(election_most)
+            }
+            _ => election_least..=election_most,
+        }
+    }
+
+    /// The time that a transfer needs beside the catching up of its target.
+    pub(super) fn election_time(&self) -> Duration {
+        let timing = self.adaptive.as_ref().map(|adaptive| adaptive.timing);
+        timing.map_or(Duration::ZERO, |it| it.round_trip.saturating_add(it.sync).saturating_mul(2))
+    }
+
+    /// The state, if the detector decides when the leader is suspected.
+    fn detection(&self) -> Option<&Adaptive> {
+        self.adaptive.as_ref().filter(|_| self.config.pre_vote && self.config.lease_drift_ppm.is_none())
+    }
+
+    fn grace(&self) -> Duration {
+        (self.config.heartbeat / GRACE_DIVISOR).max(Duration::from_nanos(1))
+    }
+
+    fn silence_max(&self, adaptive: &Adaptive) -> Duration {
+        let Timing { silence, silence_at_rest, .. } = adaptive.timing;
+        let silence = if adaptive.is_at_rest { silence_at_rest } else { silence };
+        if adaptive.doubts_network {
+            self.config.election_least
+        } else {
+            silence.min(self.config.election_least)
+        }
+    }
+
+    /// When this follower suspects its leader, unless something happens. `None` without a leader.
+    fn suspects_at(&self, cx: &Context<'_>) -> Option<Mono> {
+        let (adaptive, leader) = self.detection().zip(self.leader)?;
+        let limit = self.silence_max(adaptive);
+        let by_silence = self.contact.silent_since + limit;
+        let Some(lost) = adaptive.link_lost.filter(|_| !adaptive.doubts_network) else {
+            return Some(by_silence);
+        };
+        // A leader whose own connection is open runs. But it cannot hear this node.
+        let wait = if cx.credit.is_connected_from(leader) { limit } else { self.grace() };
+        Some(by_silence.min(lost + wait))
+    }
+
+    /// Whether the detector trusts the leader. `None` if it has no say.
+    pub(super) fn trusts_leader(&self, cx: &Context<'_>) -> Option<bool> {
+        // Followers notice a failure at nearly the same time.
+        self.suspects_at(cx).filter(|_| !self.quiescent).map(|at| at > cx.now + self.grace())
+    }
+
+    /// The time until this follower stands for election. `None` if the detector has no say.
+    fn time_to_campaign(&self, cx: &Context<'_>) -> Option<Duration> {
+        let (adaptive, suspects_at) = self.detection().zip(self.suspects_at(cx))?;
+        // A leader that is heard, but cannot hear, would cause a pre-vote with each message.
+        let repeats_at = adaptive.pre_voted_at.map_or(Mono::ZERO, |at| at + self.silence_max(adaptive));
+        Some((suspects_at + adaptive.timing.reluctance).max(repeats_at).since(cx.now))
+    }
+
+    /// Arms the timer of a follower with a leader. Returns false if the detector has no say.
+    pub(super) fn arm_suspicion(&mut self, cx: &Context<'_>, fx: &mut Fx) -> bool {
+        let Some(mut wait) = self.time_to_campaign(cx) else { return false };
+        let is_trusted = self.suspects_at(cx).is_some_and(|at| at > cx.now);
+        if is_trusted && self.detection().is_some_and(|adaptive| adaptive.link_lost.is_some()) {
+            // No input reports that the leader's own connection has closed.
+            wait = wait.min(self.grace());
+        }
+        self.arm_watched(cx, Timer::Election, wait, fx);
+        true
+    }
+
+    /// Arms a timer whose lateness shows that this node has stood still.
+    pub(super) fn arm_watched(&mut self, cx: &Context<'_>, timer: Timer, wait: Duration, fx: &mut Fx) {
+        self.set_due(Some(cx.now + wait));
+        fx.arm(timer, wait..=wait);
+    }
+
+    /// Handles the election timer of a voter, which has fired `late`. Returns false if the fixed
+    /// timeouts decide.
+    pub(super) fn on_adaptive_timer(&mut self, cx: &Context<'_>, late: Duration, fx: &mut Fx) -> bool {
+        let Some(adaptive) = &self.adaptive else { return false };
+        if self.leader.is_none() {
+            let rest = self.config.election_least.saturating_sub(self.leader_silence(cx.now));
+            if self.vote.is_some() && self.hard_state.pending.is_some() {
+                self.arm_randomized_election(fx);
+            } else if adaptive.doubts_network && adaptive.former_leader.is_some() && !rest.is_zero() {
+                fx.arm(Timer::Election, rest..=rest);
+            } else {
+                return false;
+            }
+            return true;
+        }
+        let Some(wait) = self.time_to_campaign(cx) else { return false };
+        let Config { heartbeat, heartbeat_at_rest, .. } = self.config;
+        if !wait.is_zero() {
+            self.arm_suspicion(cx, fx);
+        } else if let Some(adaptive) = self.adaptive.as_mut().filter(|it| late > heartbeat && !it.is_excused)
+        {
+            // The leader's messages may wait in a socket, or its machine has stood still too.
+            adaptive.is_excused = true;
+            self.arm_watched(cx, Timer::Election, heartbeat_at_rest.unwrap_or(heartbeat), fx);
+        } else {
+            fx.note("raft.suspected", 1);
+            self.suspect_leader();
+            self.campaign(cx, fx);
+        }
+        true
+    }
+
+    /// Restarts the wait for an election, now that this node's vote can leave.
+    pub(super) fn on_vote_durable(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        if self.adaptive.is_some() && self.leader.is_none() && self.vote.is_some() {
+            self.contact.silent_since = cx.now;
+            if matches!(self.state, State::Candidate(_)) {
+                self.arm_randomized_election(fx);
+            }
+        }
+    }
+
+    /// Notes a message of the leader.
+    pub(super) fn note_contact(&mut self, cx: &Context<'_>, leader: NodeId) {
+        let Some(adaptive) = &mut self.adaptive else { return };
+        let is_down = self.config.suspicion.is_some() && self.down.contains(&leader);
+        if adaptive.former_leader.replace(leader) != Some(leader) {
+            (adaptive.link_lost, adaptive.pre_voted_at) = (None, None);
+        }
+        adaptive.link_lost = is_down.then(|| adaptive.link_lost.unwrap_or(cx.now));
+        if !is_down {
+            (adaptive.doubts_network, adaptive.pre_voted_at) = (false, None);
+        }
+        (adaptive.is_excused, adaptive.pre_votes, adaptive.yielded_in) = (false, 0, None);
+    }
+
+    /// Handles a change of a link at a node that does not lead. Returns false if the detector has
+    /// no say.
+    pub(super) fn on_adaptive_link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Fx) -> bool {
+        if self.detection().is_none() {
+            return false;
+        }
+        let has_majority = self.voters().decided_by(|node| !self.down.contains(&node));
+        let Some(adaptive) = &mut self.adaptive else { return false };
+        adaptive.doubts_network |= !has_majority;
+        if adaptive.former_leader == Some(peer) {
+            adaptive.link_lost = (!up && self.config.suspicion.is_some()).then_some(cx.now);
+        }
+        if up && matches!(self.state, State::PreCandidate(_)) {
+            adaptive.pre_votes = 0;
+            let round = self.round_time();
+            fx.arm(Timer::Election, round / 2..=round);
+        } else if self.leader == Some(peer) {
+            if !up {
+                self.wake(cx, fx);
+            }
+            if !self.quiescent {
+                self.arm_election(cx, fx);
+            }
+        }
+        true
+    }
+
+    /// The time for a round of messages that need no write.
+    fn round_time(&self) -> Duration {
+        let round_trip = self.adaptive.as_ref().map_or(Duration::ZERO, |it| it.timing.round_trip);
+        round_trip.saturating_mul(2).saturating_add(self.config.heartbeat / 2)
+    }
+
+    /// Arms the timer for the next pre-vote, later with each one. Returns false if the detector has
+    /// no say.
+    pub(super) fn arm_next_pre_vote(&mut self, cx: &Context<'_>, fx: &mut Fx) -> bool {
+        let Some(count) = self.detection().map(|adaptive| adaptive.pre_votes) else { return false };
+        let longest = *self.election_timeout().start() / 2;
+        let wait = self.round_time().saturating_mul(1 << count.min(16)).min(longest).max(self.round_time());
+        fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
+        if let Some(adaptive) = &mut self.adaptive {
+            (adaptive.pre_votes, adaptive.pre_voted_at) = (count.saturating_add(1), Some(cx.now));
+        }
+        true
+    }
+
+    /// Lets a rival go first, or asks it again if only this node can win.
+    pub(super) fn meet_rival(&mut self, rival: NodeId, last: EntryId, granted: bool, fx: &mut Fx) {
+        let Some(adaptive) = self.detection() else { return };
+        let stands_back = match &self.state {
+            State::PreCandidate(_) => (last, rival) > (self.log.last(), self.me),
+            State::Follower => self.is_promotable() && (self.leader.is_some() || self.contact.suspected),
+            State::Candidate(_) | State::Leader(_) => false,
+        };
+        if granted && stands_back && adaptive.yielded_in != Some(self.term) {
+            let wait = self.round_time().saturating_add(adaptive.timing.sync.saturating_mul(2));
+            if let Some(adaptive) = &mut self.adaptive {
+                (adaptive.yielded_in, adaptive.due) = (Some(self.term), None);
+            }
+            (self.state, self.leader) = (State::Follower, None);
+            self.suspect_leader();
+            self.emit_role(fx);
+            fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
+        } else if let State::PreCandidate(votes) = &mut self.state
+            && !granted
+            && votes.get(&rival) == Some(&false)
+        {
+            // It has refused because it still trusted the leader.
+            votes.remove(&rival);
+            self.request_pre_vote(rival, fx);
+        }
+    }
+
+    /// Shortens the wait of a candidate that has not won, if no further vote is expected.
+    pub(super) fn notice_split_vote(&mut self, fx: &mut Fx) {
+        let (Some(adaptive), State::Candidate(votes)) = (self.detection(), &self.state) else { return };
+        let configuration = self.log.configuration();
+        let is_awaited = |voter: &NodeId| {
+            !votes.contains_key(voter) && !self.down.contains(voter) && adaptive.former_leader != Some(*voter)
+        };
+        let is_refused = votes.values().any(|granted| !granted);
+        if is_refused && !configuration.voters.union(&configuration.outgoing).any(is_awaited) {
+            // A rival may still win, with a vote that waits for its sync.
+            let wait = self.round_time().saturating_add(adaptive.timing.sync);
+            fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
+        }
+    }
+}
