@@ -19,6 +19,9 @@ pub enum Intervention {
     /// The answers of [`Subject::connects`](crate::Subject::connects) may have changed, so nodes
     /// get notices about their links.
     Reconnect,
+    /// The first two nodes exchange their messages through the third, for as long as a fault blocks
+    /// their own link and none blocks the others.
+    Detour(NodeId, NodeId, NodeId),
 }
 
 /// The log on which a node is restarted. With any log but its own, the messages that are on their

@@ -5,7 +5,8 @@
 //! on one link does not change what another link draws. Each message has exactly one fate; that of
 //! a duplicated message is known when its last copy has arrived or is lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use synod_machine::{Credit, Fate, Loss, NodeId, SendId};
 
@@ -22,6 +23,9 @@ pub(crate) struct Packet {
     bytes: u32,
     connection: u32,
     duplicated: bool,
+    is_urgent: bool,
+    /// The node through which it passes.
+    via: Option<u32>,
 }
 
 /// The effect of a fault on a link while the fault lasts.
@@ -41,6 +45,13 @@ struct Link {
     /// The faults that a message has met.
     met: Vec<u64>,
     last_arrival: SimTime,
+    /// The same for urgent messages, which have a connection of their own.
+    last_urgent_arrival: SimTime,
+    /// When the other messages in flight were sent, and how long the last one took.
+    sent_at: VecDeque<SimTime>,
+    last_transit: Duration,
+    /// The node through which messages pass while this link is blocked.
+    detour: Option<usize>,
     busy_until: SimTime,
     down_until: SimTime,
     queued_bytes: usize,
@@ -85,6 +96,8 @@ pub(crate) struct Network {
     shape: NetworkShape,
     nodes: usize,
     links: Vec<Link>,
+    /// Which nodes are up.
+    pub is_up: Vec<bool>,
     packets: Slab<Packet>,
     copies: BTreeMap<SendId, Copies>,
     /// The messages that faults name by their ids, each with the number of its fault.
@@ -99,6 +112,10 @@ impl Network {
             drops: Vec::new(),
             met: Vec::new(),
             last_arrival: SimTime(0),
+            last_urgent_arrival: SimTime(0),
+            sent_at: VecDeque::new(),
+            last_transit: Duration::ZERO,
+            detour: None,
             busy_until: SimTime(0),
             down_until: SimTime(0),
             queued_bytes: 0,
@@ -110,6 +127,7 @@ impl Network {
             shape,
             nodes,
             links: links.collect(),
+            is_up: vec![false; nodes],
             packets: Slab::new(),
             copies: BTreeMap::new(),
             named_drops: BTreeMap::new(),
@@ -135,29 +153,38 @@ impl Network {
         now: SimTime,
         (from, to): (usize, usize),
         (id, kind, bytes): (SendId, &str, usize),
+        is_urgent: bool,
     ) -> Departure {
-        let shape = &self.shape;
-        let link = &mut self.links[from * self.nodes + to];
+        // A message on a detour takes the link to its helper, and twice the delay.
+        let (shape, via) = (&self.shape, self.detour(from, to, now));
+        let link = &mut self.links[from * self.nodes + via.unwrap_or(to)];
+        // An urgent message has room of its own.
+        let bytes = if is_urgent { 0 } else { bytes };
         let (delay_bits, loss_bits, twice_bits) = (link.draw.bits(), link.draw.bits(), link.draw.bits());
         if let Some(fate) = link.refusal(shape, now, kind, bytes, loss_bits, from == to) {
             return Departure::Ended(fate);
         }
         let mut left = now;
-        if let Some(rate) = shape.bytes_per_second {
+        if let Some(rate) = shape.bytes_per_second.filter(|_| !is_urgent) {
             let nanos = bytes as u64 * 1_000_000_000 / rate.max(1);
             left = link.busy_until.max(now).plus(nanos);
             link.busy_until = left;
         }
         let slow: u64 = link.faults.iter().map(|(_, fault)| fault.factor()).product();
-        let mut arrives = left.plus(slowed(shape.delay.draw_nanos(delay_bits), slow));
+        let hops = 1 + u64::from(via.is_some());
+        let mut arrives = left.plus(slowed(shape.delay.draw_nanos(delay_bits), slow) * hops);
         if shape.fifo {
-            arrives = arrives.max(link.last_arrival);
-            link.last_arrival = arrives;
+            let last = if is_urgent { &mut link.last_urgent_arrival } else { &mut link.last_arrival };
+            arrives = arrives.max(*last);
+            *last = arrives;
         }
         let duplicated = from != to && shape.duplication.hit(twice_bits);
         let connection = link.connection;
-        let packet =
-            || Packet { id, from: from as u32, to: to as u32, bytes: bytes as u32, connection, duplicated };
+        let (from, to, via) = (from as u32, to as u32, via.map(|via| via as u32));
+        let packet = || Packet { id, from, to, bytes: bytes as u32, connection, duplicated, is_urgent, via };
+        if !is_urgent {
+            link.sent_at.extend(std::iter::repeat_n(now, 1 + usize::from(duplicated)));
+        }
         link.queued_bytes += bytes;
         if !duplicated {
             let slot = self.packets.insert(packet());
@@ -178,11 +205,18 @@ impl Network {
 
     /// Takes a packet off its link. It has a fate already if the link failed while it was in
     /// flight.
-    pub(crate) fn arrive(&mut self, slot: u32) -> (Packet, Option<Ending>) {
+    pub(crate) fn arrive(&mut self, slot: u32, now: SimTime) -> (Packet, Option<Ending>) {
         let packet = self.packets.take(slot);
-        let link = &mut self.links[packet.from as usize * self.nodes + packet.to as usize];
+        let is_cut = packet.via.is_some_and(|via| !self.passes(via as usize, packet.to as usize, now));
+        let link =
+            &mut self.links[packet.from as usize * self.nodes + packet.via.unwrap_or(packet.to) as usize];
         link.queued_bytes -= packet.bytes as usize;
+        if !packet.is_urgent {
+            link.last_transit = link.oldest_age(now);
+            link.sent_at.pop_front();
+        }
         let fate = match link.blocked_by() {
+            _ if is_cut => Some((Fate::Dropped(Loss::LinkDown), None)),
             _ if link.connection != packet.connection => Some((Fate::Dropped(Loss::LinkDown), link.reset_by)),
             Some(fault) if packet.from != packet.to => Some((Fate::Blocked(fault), Some(fault))),
             _ => self.named_drops.get(&packet.id).map(|fault| (Fate::Dropped(Loss::ByHand), Some(*fault))),
@@ -238,6 +272,7 @@ impl Network {
             link.drops.retain(|(by, ..)| *by != number);
         }
         self.named_drops.retain(|_, by| *by != number);
+        self.end_detours();
     }
 
     /// Ends all link faults.
@@ -245,6 +280,12 @@ impl Network {
         for link in &mut self.links {
             link.faults.clear();
         }
+        self.end_detours();
+    }
+
+    /// Forgets the detours round links that are not blocked.
+    fn end_detours(&mut self) {
+        self.links.iter_mut().filter(|link| link.blocked_by().is_none()).for_each(|link| link.detour = None);
     }
 
     pub(crate) fn add_drop(&mut self, from: usize, to: usize, number: u64, kind: &str, count: u32) {
@@ -270,7 +311,34 @@ impl Network {
         link.down_until = link.down_until.max(until);
     }
 
+    /// Whether messages can pass, directly or on a detour.
     pub(crate) fn open(&self, from: usize, to: usize, now: SimTime) -> bool {
+        self.is_directly_open(from, to, now) || self.detour(from, to, now).is_some()
+    }
+
+    pub(crate) fn set_detour(&mut self, one: usize, other: usize, via: usize) {
+        for (from, to) in [(one, other), (other, one)] {
+            self.links[from * self.nodes + to].detour = Some(via);
+        }
+    }
+
+    /// Whether some link depends on a third node.
+    pub(crate) fn has_detours(&self) -> bool {
+        self.links.iter().any(|link| link.detour.is_some())
+    }
+
+    fn detour(&self, from: usize, to: usize, now: SimTime) -> Option<usize> {
+        let link = &self.links[from * self.nodes + to];
+        let works = |via: &usize| self.is_directly_open(from, *via, now) && self.passes(*via, to, now);
+        link.detour.filter(|_| link.blocked_by().is_some()).filter(works)
+    }
+
+    /// Whether a helper can pass a message on.
+    fn passes(&self, via: usize, to: usize, now: SimTime) -> bool {
+        self.is_up[via] && self.is_directly_open(via, to, now)
+    }
+
+    fn is_directly_open(&self, from: usize, to: usize, now: SimTime) -> bool {
         let link = &self.links[from * self.nodes + to];
         link.blocked_by().is_none() && now >= link.down_until
     }
@@ -282,13 +350,16 @@ impl Network {
         std::mem::replace(&mut link.reported_up, up) != up
     }
 
-    pub(crate) fn credit(&self, from: usize) -> LinkCredit<'_> {
-        let links = &self.links[from * self.nodes..(from + 1) * self.nodes];
-        LinkCredit { links, max: self.shape.queue_bytes_max }
+    pub(crate) fn credit(&self, from: usize, now: SimTime) -> LinkCredit<'_> {
+        LinkCredit { network: self, from, now }
     }
 }
 
 impl Link {
+    fn oldest_age(&self, now: SimTime) -> Duration {
+        self.sent_at.front().map_or(Duration::ZERO, |sent| now.duration() - sent.duration())
+    }
+
     fn blocked_by(&self) -> Option<u64> {
         self.faults.iter().find(|(_, fault)| *fault == LinkFault::Block).map(|(fault, _)| *fault)
     }
@@ -353,18 +424,38 @@ impl LinkFault {
     }
 }
 
-/// The room that is left on one node's links.
+/// What one node can know about its links.
 pub(crate) struct LinkCredit<'a> {
-    links: &'a [Link],
-    max: Option<usize>,
+    network: &'a Network,
+    from: usize,
+    now: SimTime,
+}
+
+impl LinkCredit<'_> {
+    fn index(&self, peer: NodeId) -> Option<usize> {
+        (peer.0 as usize).checked_sub(1).filter(|index| *index < self.network.nodes)
+    }
+
+    /// The link that messages to a peer take first.
+    fn link(&self, peer: NodeId) -> Option<&Link> {
+        let LinkCredit { network, from, now } = *self;
+        let to = self.index(peer)?;
+        Some(&network.links[from * network.nodes + network.detour(from, to, now).unwrap_or(to)])
+    }
 }
 
 impl Credit for LinkCredit<'_> {
     fn bytes(&self, peer: NodeId) -> usize {
-        match (self.max, (peer.0 as usize).checked_sub(1).and_then(|index| self.links.get(index))) {
-            (Some(max), Some(link)) => max.saturating_sub(link.queued_bytes),
-            (None, Some(_)) => usize::MAX,
-            (_, None) => 0,
-        }
+        let max = self.network.shape.queue_bytes_max;
+        self.link(peer).map_or(0, |link| max.map_or(usize::MAX, |max| max.saturating_sub(link.queued_bytes)))
+    }
+
+    fn transit(&self, peer: NodeId) -> Duration {
+        self.link(peer).map_or(Duration::ZERO, |link| link.oldest_age(self.now).max(link.last_transit))
+    }
+
+    fn is_connected_from(&self, peer: NodeId) -> bool {
+        let network = self.network;
+        self.index(peer).is_some_and(|peer| network.is_up[peer] && network.open(peer, self.from, self.now))
     }
 }

@@ -166,6 +166,11 @@ pub trait Subject: Sized {
         256
     }
 
+    /// Whether a message takes a connection of its own, on which it does not wait behind others.
+    fn is_urgent(&self, message: &<Self::Machine as Machine>::Message) -> bool {
+        false
+    }
+
     /// How many bytes a node's disk writes in a second. That time is added to each sync of the
     /// plan. By default bytes take no time.
     fn disk_bytes_per_second(&self, node: NodeId) -> Option<u64> {

@@ -17,8 +17,9 @@ use crate::introduction;
 use crate::log_throttle::LogThrottle;
 use crate::panics::catch_panic;
 use crate::peer::{Admission, Peer};
-use crate::receive::receive;
+use crate::receive::{Inbound, receive};
 use crate::shared::Shared;
+use crate::side::{Purpose, SIDE_VERSION, Tunnel};
 use crate::socket::{FileListener, Stream};
 use crate::tls_errors::explain_tls;
 
@@ -110,6 +111,19 @@ struct Incoming {
     is_plain: bool,
 }
 
+/// What a connection is, once its handshake has ended.
+enum Accepted {
+    /// It has had its answer.
+    Answered,
+    Lane {
+        stream: Stream,
+        peer: Arc<Peer>,
+        admitted: Admission,
+        is_express: bool,
+    },
+    Tunnel(Stream, Tunnel),
+}
+
 /// Runs until the task is aborted.
 pub(crate) async fn accept_all(
     shared: Arc<Shared>,
@@ -162,11 +176,15 @@ async fn serve(shared: Arc<Shared>, handshakes: Arc<Handshakes>, incoming: Incom
         return;
     }
     match outcome {
-        // A question was answered.
-        Ok(None) => debug!(%remote, "sent the members to a joining node"),
-        Ok(Some((mut stream, peer, admitted))) => {
+        Ok(Accepted::Answered) => debug!(%remote, "answered a question"),
+        Ok(Accepted::Tunnel(stream, tunnel)) => {
+            let ended =
+                tunnel.run(stream, crate::lane::express_timeouts(&shared.config.timeouts).silence).await;
+            debug!(%remote, %ended, "tunnel for a peer ended");
+        }
+        Ok(Accepted::Lane { mut stream, peer, admitted, is_express }) => {
             debug!(peer = format_args!("{:x}", peer.id), %remote, "peer connected");
-            let ended = receive(&shared, &mut stream, &peer, admitted).await;
+            let ended = receive(&shared, &mut stream, Inbound { peer: &peer, admitted, is_express }).await;
             debug!(peer = format_args!("{:x}", peer.id), %remote, %ended, "connection from peer ended");
         }
         Err(error) => {
@@ -184,11 +202,7 @@ async fn serve(shared: Arc<Shared>, handshakes: Arc<Handshakes>, incoming: Incom
     }
 }
 
-async fn shake_hands(
-    shared: &Shared,
-    stream: Stream,
-    is_plain: bool,
-) -> Result<Option<(Stream, Arc<Peer>, Admission)>, HandshakeError> {
+async fn shake_hands(shared: &Shared, stream: Stream, is_plain: bool) -> Result<Accepted, HandshakeError> {
     let mut stream: Stream = match shared.tls().filter(|_| !is_plain) {
         None => stream,
         Some(tls) => {
@@ -196,10 +210,13 @@ async fn shake_hands(
             Box::new(stream)
         }
     };
-    let Some(hello) = read_hello(&mut stream).await? else {
+    let Some((hello, purpose)) = read_hello(&mut stream).await? else {
         introduction::answer(&mut stream, &shared.config.introduction).await?;
-        return Ok(None);
+        return Ok(Accepted::Answered);
     };
+    if let Some(purpose) = purpose {
+        return accept_beside(shared, purpose, hello, stream).await;
+    }
     let version = judge(shared, &hello);
     if let Some(greeter) = version.ok().and_then(|version| shared.greeter_for(version)) {
         answer(shared, &hello, version, &mut stream).await?;
@@ -211,12 +228,52 @@ async fn shake_hands(
     let verdict = version.and_then(|version| admit(shared, &hello, version));
     answer(shared, &hello, verdict.as_ref().map_err(|refusal| *refusal).and(version), &mut stream).await?;
     match verdict {
-        Ok((peer, admitted)) => Ok(Some((stream, peer, admitted))),
-        Err(refusal) => {
-            stream.shutdown().await?;
-            let Hello { from, cluster, to, .. } = hello;
-            Err(HandshakeError::Refused { from, cluster, to, refusal })
+        Ok((peer, admitted)) => Ok(Accepted::Lane { stream, peer, admitted, is_express: false }),
+        Err(refusal) => refuse(hello, refusal, stream).await,
+    }
+}
+
+/// Closes a connection whose refusal has been written.
+async fn refuse(hello: Hello, refusal: Refusal, mut stream: Stream) -> Result<Accepted, HandshakeError> {
+    stream.shutdown().await?;
+    let Hello { from, cluster, to, .. } = hello;
+    Err(HandshakeError::Refused { from, cluster, to, refusal })
+}
+
+/// Answers the hello of a connection [beside a link](crate::side).
+async fn accept_beside(
+    shared: &Shared,
+    purpose: Purpose,
+    hello: Hello,
+    mut stream: Stream,
+) -> Result<Accepted, HandshakeError> {
+    // The hello of a tunnel names its far end.
+    let to = if purpose == Purpose::Tunnel { shared.config.member } else { hello.to };
+    let has_version =
+        |version| if version >= SIDE_VERSION { Ok(version) } else { Err(Refusal::UnsupportedVersion) };
+    let mut verdict = judge(shared, &Hello { to, ..hello }).and_then(has_version);
+    let (mut lane, mut tunnel) = (None, None);
+    match purpose {
+        Purpose::Express if verdict.is_ok() => {
+            let peer = shared.peer(hello.from).ok_or(Refusal::UnknownMember);
+            match peer.and_then(|peer| Ok((peer.admit_express(hello.instance, hello.attempt)?, peer))) {
+                Ok(admitted) => lane = Some(admitted),
+                Err(refusal) => verdict = Err(refusal),
+            }
         }
+        Purpose::Tunnel if verdict.is_ok() => match Tunnel::open(shared, &hello).await {
+            Ok(None) => return Ok(Accepted::Answered),
+            Ok(opened) => tunnel = opened,
+            Err(refusal) => verdict = Err(refusal),
+        },
+        _ => {}
+    }
+    answer(shared, &hello, verdict, &mut stream).await?;
+    match (verdict, lane, tunnel) {
+        (Err(refusal), ..) => refuse(hello, refusal, stream).await,
+        (_, Some((admitted, peer)), _) => Ok(Accepted::Lane { stream, peer, admitted, is_express: true }),
+        (.., Some(tunnel)) => Ok(Accepted::Tunnel(stream, tunnel)),
+        _ => Ok(Accepted::Answered),
     }
 }
 
@@ -240,18 +297,19 @@ async fn answer(
 
 /// Returns `None` if a joining node sends a question instead. Fails as soon as the magic bytes are
 /// wrong: a stranger that speaks another protocol may never send a whole hello.
-async fn read_hello(stream: &mut Stream) -> Result<Option<Hello>, HandshakeError> {
+async fn read_hello(stream: &mut Stream) -> Result<Option<(Hello, Option<Purpose>)>, HandshakeError> {
     let mut bytes = [0; HELLO_BYTES];
     let (magic, rest) = bytes.split_first_chunk_mut::<8>().expect("a hello is longer than its magic");
     stream.read_exact(magic).await?;
     if *magic == introduction::MAGIC_QUESTION {
         return Ok(None);
     }
-    if *magic != MAGIC_HELLO {
+    let (magic, purpose) = (*magic, Purpose::of(*magic));
+    if magic != MAGIC_HELLO && purpose.is_none() {
         return Err(HelloError::Magic.into());
     }
     stream.read_exact(rest).await?;
-    Ok(Some(Hello::decode(&bytes)?))
+    Ok(Some((Hello::decode_as(magic, &bytes)?, purpose)))
 }
 
 /// The version to speak, unless the hello alone is a reason for a refusal.

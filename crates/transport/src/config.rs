@@ -194,7 +194,8 @@ pub struct Timeouts {
     /// How often a dialer pings: a few times within `silence`, so that a late pong does not close
     /// the link. Shorter intervals cost more, since each ping and each pong wakes a task.
     pub ping_interval: Duration,
-    /// The connection is closed if nothing arrives for this long.
+    /// The connection is closed if nothing arrives for this long. An express lane takes six times
+    /// this and the interval of pings.
     pub silence: Duration,
     /// The connection is closed if a frame stays incomplete for this long.
     pub frame_stall: Duration,

@@ -1,34 +1,32 @@
-//! Keeps the outgoing link to one peer: dials, does the handshake, writes frames, and dials again
-//! when the connection fails.
+//! Keeps the outgoing link to one peer: dials, does the handshake, and dials again when a
+//! connection fails.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use crate::backoff::Backoff;
-use crate::batch::Batch;
 use crate::direct_write::SharedSocket;
-use crate::frame::{Decoder, Kind, PING_BYTES};
 use crate::greeting::{self, read_greeting, write_message};
 use crate::hello::{ANSWER_BYTES, Answer, Hello, HelloError, Refusal, Versions};
+use crate::lane::express_timeouts;
 use crate::log_throttle::LogThrottle;
-use crate::peer::Peer;
-use crate::receive::{ReceiveEnd, read_some};
+use crate::peer::{DirectSocket, Peer};
+use crate::receive::ReceiveEnd;
+use crate::send::Sender;
 use crate::shared::Shared;
+use crate::side::{self, Purpose, SIDE_VERSION};
 use crate::socket::Stream;
 use crate::tls::{Tls, TlsError, server_name};
 use crate::tls_errors::explain_tls;
 use crate::{Address, FrameId, Timeouts};
 
-/// Payload that is written at once.
-const BATCH_BYTES_MAX: usize = 512 * 1024;
 /// The same error of a peer is logged at most this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -65,6 +63,10 @@ pub(crate) enum LinkError {
     Moved,
     #[error("connection given up: the peer has restarted")]
     Restarted,
+    #[error("connection given up: the peer answers only through another member")]
+    Detoured,
+    #[error("detour given up: the peer can be reached directly again")]
+    Reachable(usize),
 }
 
 /// Runs until the task is aborted.
@@ -72,9 +74,34 @@ pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
     let Timeouts { backoff_min, backoff_max, .. } = shared.config.timeouts;
     let mut backoff = Backoff::new(backoff_min, backoff_max);
     let mut log = LogThrottle::new(LOG_INTERVAL);
-    for turn in 0.. {
+    let mut route = Route { turn: 0, helper: None };
+    for attempt in 0.. {
         let begun = Instant::now();
-        let error = dial(&shared, &peer, turn).await;
+        let mut detour = peer.detour.subscribe();
+        let via = detour.borrow_and_update().map(|via| shared.peer(via));
+        let error = match via {
+            None => tokio::select! {
+                error = dial(&shared, &peer, route) => error,
+                _ = detour.changed() => LinkError::Detoured,
+            },
+            Some(None) => LinkError::Removed,
+            // A helper opens its tunnel to the first address.
+            Some(Some(ref helper)) => tokio::select! {
+                error = dial(&shared, &peer, Route { turn: 0, helper: Some((helper, attempt)) }) => error,
+                turn = until_reachable(&shared, &peer) => LinkError::Reachable(turn),
+            },
+        };
+        route.turn = match error {
+            LinkError::Reachable(turn) => turn,
+            _ => route.turn + usize::from(via.is_none()),
+        };
+        if via.is_some() {
+            peer.detour.send_replace(None);
+        }
+        if matches!(error, LinkError::Detoured | LinkError::Reachable(_)) {
+            debug!(peer = format_args!("{:x}", peer.id), %error, "dialing the peer again");
+            continue;
+        }
         if begun.elapsed() > backoff_max {
             backoff.reset();
         }
@@ -97,57 +124,130 @@ pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
     }
 }
 
+/// A member that opens a tunnel, and the turn that chooses its address.
+type Helper<'a> = Option<(&'a Peer, usize)>;
+
+/// How one attempt connects.
+#[derive(Clone, Copy)]
+struct Route<'a> {
+    /// Chooses the peer's address.
+    turn: usize,
+    helper: Helper<'a>,
+}
+
+fn address_of(peer: &Peer, turn: usize) -> Option<Address> {
+    let addresses = peer.addresses.borrow();
+    turn.checked_rem(addresses.len()).map(|index| addresses[index].clone())
+}
+
 /// Connects once, and runs the link until it ends.
-async fn dial(shared: &Shared, peer: &Peer, turn: usize) -> LinkError {
+async fn dial(shared: &Shared, peer: &Peer, route: Route<'_>) -> LinkError {
     let mut addresses = peer.addresses.subscribe();
-    let address = {
-        let addresses = addresses.borrow_and_update();
-        turn.checked_rem(addresses.len()).map(|index| addresses[index].clone())
-    };
     let connecting = async {
-        let Some(address) = address else {
+        let Some(address) = address_of(peer, route.turn) else {
             peer.set_error("no address is known".to_owned());
             std::future::pending().await
         };
-        connect(shared, peer, &address).await.map(|(link, answer)| (address, link, answer))
+        connect(shared, peer, &address, route.helper).await.map(|link| (address, link))
     };
     let connected = tokio::select! {
         connected = connecting => connected,
         _ = addresses.changed() => Err(LinkError::Moved),
     };
-    let (address, link, answer) = match connected {
+    let (address, link) = match connected {
         Ok(connected) => connected,
         Err(error) => return error,
     };
-    // Start scripts wait for these words of etcd.
-    let kind = if address.path().is_some() { "Unix" } else { "TCP" };
     let id = format!("{:x}", peer.id);
-    info!(peer = %id, %address, "established {kind} streaming connection with remote peer");
+    if let Some((helper, _)) = route.helper {
+        let via = format!("{:x}", helper.id);
+        warn!(peer = %id, %address, %via, "the peer is reached only through another member: check the network");
+    } else {
+        // Start scripts wait for these words of etcd.
+        let kind = if address.path().is_some() { "Unix" } else { "TCP" };
+        info!(peer = %id, %address, "established {kind} streaming connection with remote peer");
+    }
     // The link outlasts a change of addresses: operators announce them first, and restart the peer
     // afterwards.
-    run_link(shared, peer, link, answer).await
+    run_link(shared, peer, link).await
 }
 
-async fn connect(shared: &Shared, peer: &Peer, address: &Address) -> Result<(Connected, Answer), LinkError> {
+/// The connections of a link, after their handshakes.
+struct Link {
+    main: Connected,
+    express: Option<Connected>,
+    answer: Answer,
+}
+
+async fn connect(
+    shared: &Shared,
+    peer: &Peer,
+    address: &Address,
+    helper: Helper<'_>,
+) -> Result<Link, LinkError> {
     peer.counters.dials.add(1);
-    let Timeouts { connect, handshake, .. } = shared.config.timeouts;
-    let socket = open(address, connect).await?;
-    timeout(handshake, async {
-        let mut connected = secure(shared.tls_to(address).as_deref(), socket, address).await?;
-        let answer = shake_hands(shared, peer, &mut connected.stream).await?;
-        Ok((connected, answer))
+    let (limit, tls) = (shared.config.timeouts.handshake, shared.tls_to(address));
+    let (socket, hello) = (reach(shared, peer, address, helper).await?, hello_to(shared, peer));
+    let (main, answer) = within(limit, async {
+        let mut main = secure(tls.as_deref(), socket, address).await?;
+        shake_hands(shared, peer, &hello, &mut main.stream).await.map(|answer| (main, answer))
+    })
+    .await?;
+    if !answer.verdict.is_ok_and(|version| version >= SIDE_VERSION) {
+        return Ok(Link { main, express: None, answer });
+    }
+    let socket = reach(shared, peer, address, helper).await?;
+    within(limit, async {
+        let mut express = secure(tls.as_deref(), socket, address).await?;
+        side::request(peer, Purpose::Express, &hello, &mut express.stream).await?;
+        Ok(Link { main, express: Some(express), answer })
     })
     .await
-    .map_err(|_| LinkError::HandshakeTimeout(handshake))?
+}
+
+async fn within<T>(
+    limit: Duration,
+    handshake: impl Future<Output = Result<T, LinkError>>,
+) -> Result<T, LinkError> {
+    timeout(limit, handshake).await.map_err(|_| LinkError::HandshakeTimeout(limit))?
+}
+
+/// Opens a connection to a peer's address, or a tunnel to it.
+async fn reach(
+    shared: &Shared,
+    peer: &Peer,
+    address: &Address,
+    helper: Helper<'_>,
+) -> Result<Socket, LinkError> {
+    let Timeouts { connect, handshake, .. } = shared.config.timeouts;
+    let Some((helper, turn)) = helper else { return open(address, connect).await };
+    let address = address_of(helper, turn).ok_or(LinkError::Moved)?;
+    within(connect + handshake, async {
+        let mut stream = connect_stream(shared.tls_to(&address).as_deref(), &address, connect).await?;
+        side::request(helper, Purpose::Tunnel, &hello_to(shared, peer), &mut stream).await?;
+        Ok(Socket::Tunnel(stream))
+    })
+    .await
 }
 
 /// A connection before TLS.
-enum Socket {
+pub(crate) enum Socket {
     Tcp(TcpStream),
     File(UnixStream),
+    Tunnel(Stream),
 }
 
-async fn open(address: &Address, limit: Duration) -> Result<Socket, LinkError> {
+impl Socket {
+    pub(crate) fn into_stream(self) -> Stream {
+        match self {
+            Socket::Tcp(tcp) => Box::new(tcp),
+            Socket::File(file) => Box::new(file),
+            Socket::Tunnel(stream) => stream,
+        }
+    }
+}
+
+pub(crate) async fn open(address: &Address, limit: Duration) -> Result<Socket, LinkError> {
     let opening = async {
         if let Some(path) = address.path() {
             return UnixStream::connect(path).await.map(Socket::File);
@@ -172,7 +272,7 @@ pub(crate) async fn connect_stream(
 /// A connection, with its socket for direct writes if it is TCP without TLS.
 struct Connected {
     stream: Stream,
-    socket: Option<Arc<TcpStream>>,
+    socket: DirectSocket,
 }
 
 async fn secure(tls: Option<&Tls>, socket: Socket, address: &Address) -> Result<Connected, LinkError> {
@@ -184,8 +284,7 @@ async fn secure(tls: Option<&Tls>, socket: Socket, address: &Address) -> Result<
                 socket: Some(socket),
             });
         }
-        Socket::Tcp(tcp) => Box::new(tcp),
-        Socket::File(file) => Box::new(file),
+        socket => socket.into_stream(),
     };
     if let Some(tls) = tls {
         let name = server_name(&address.certified_host())?;
@@ -194,8 +293,8 @@ async fn secure(tls: Option<&Tls>, socket: Socket, address: &Address) -> Result<
     Ok(Connected { stream, socket: None })
 }
 
-async fn shake_hands(shared: &Shared, peer: &Peer, stream: &mut Stream) -> Result<Answer, LinkError> {
-    let hello = Hello {
+fn hello_to(shared: &Shared, peer: &Peer) -> Hello {
+    Hello {
         versions: shared.versions(),
         cluster: shared.config.cluster,
         from: shared.config.member,
@@ -203,24 +302,36 @@ async fn shake_hands(shared: &Shared, peer: &Peer, stream: &mut Stream) -> Resul
         home: shared.config.home,
         instance: shared.config.instance,
         attempt: shared.next_attempt(),
+    }
+}
+
+async fn shake_hands(
+    shared: &Shared,
+    peer: &Peer,
+    hello: &Hello,
+    stream: &mut Stream,
+) -> Result<Answer, LinkError> {
+    let report = |error: &LinkError| {
+        if let LinkError::Refused(refusal) = error {
+            peer.refused(*refusal, &*shared.deliver);
+        }
     };
     stream.write_all(&hello.encode()).await.map_err(LinkError::Handshake)?;
     stream.flush().await.map_err(LinkError::Handshake)?;
-    let mut answer = read_answer(shared, peer, &hello, stream).await?;
+    let mut answer = read_answer(peer, hello, stream).await.inspect_err(report)?;
     let greeter = answer.verdict.ok().and_then(|version| shared.greeter_for(version));
     if let Some(greeter) = greeter {
         write_message(stream, &greeter.greet(peer.id)).await.map_err(LinkError::Handshake)?;
         let theirs = read_greeting(stream).await.map_err(LinkError::Handshake)?;
         greeting::judge(greeter, peer.id, theirs).await.map_err(LinkError::Greeting)?;
-        answer = read_answer(shared, peer, &hello, stream).await?;
+        answer = read_answer(peer, hello, stream).await.inspect_err(report)?;
     }
     peer.is_greeted.store(greeter.is_some(), Ordering::Relaxed);
     Ok(answer)
 }
 
 /// Reads an answer that accepts the hello.
-async fn read_answer(
-    shared: &Shared,
+pub(crate) async fn read_answer(
     peer: &Peer,
     hello: &Hello,
     stream: &mut Stream,
@@ -234,7 +345,6 @@ async fn read_answer(
     match answer.verdict {
         Err(refusal) => {
             peer.counters.refusals_received.add(1);
-            peer.refused(refusal, &*shared.deliver);
             Err(LinkError::Refused(refusal))
         }
         Ok(version)
@@ -248,9 +358,8 @@ async fn read_answer(
 }
 
 /// The link is up while this runs.
-async fn run_link(shared: &Shared, peer: &Peer, link: Connected, answer: Answer) -> LinkError {
-    let (reader, writer) = tokio::io::split(link.stream);
-    let begun = Instant::now();
+async fn run_link(shared: &Shared, peer: &Peer, link: Link) -> LinkError {
+    let Link { main, express, answer } = link;
     let mut admitted = peer.admitted.subscribe();
     let restarted = async {
         // A restarted peer dials us while we still have a connection to its old process, whose end
@@ -262,13 +371,21 @@ async fn run_link(shared: &Shared, peer: &Peer, link: Connected, answer: Answer)
         }
     };
     let first_frame = FrameId::first(answer.hello_instance, answer.hello_attempt);
-    let Some(_up) = peer.link_up(link.socket, first_frame, &*shared.deliver) else {
+    let (express_stream, express_socket) = express.map(|express| (express.stream, express.socket)).unzip();
+    let timeouts = &shared.config.timeouts;
+    // The system wakes a writer only when much of its buffer is free, which takes long on a thin
+    // link. A peer with an express lane sends pongs for as long as it reads, so these decide.
+    let write_stall = if express_stream.is_some() { Duration::MAX } else { timeouts.write_stall };
+    let Some(_up) = peer.link_up((main.socket, express_socket), first_frame, &*shared.deliver) else {
         return LinkError::Removed;
     };
+    let sender =
+        Sender { lane: &peer.main, counters: &peer.counters, timeouts, write_stall, begun: Instant::now() };
+    let express_sender = Sender { lane: &peer.express, timeouts: &express_timeouts(timeouts), ..sender };
     let end = tokio::select! {
         biased;
-        error = read_pongs(reader, peer, begun, &shared.config.timeouts) => LinkError::Lost(error),
-        error = write_frames(writer, peer, begun, &shared.config.timeouts) => LinkError::Write(error),
+        Some(error) = async { Some(express_sender.run(express_stream?).await) } => error,
+        error = sender.run(main.stream) => error,
         () = restarted => LinkError::Restarted,
     };
     let stalled = match &end {
@@ -281,79 +398,21 @@ async fn run_link(shared: &Shared, peer: &Peer, link: Connected, answer: Answer)
     end
 }
 
-/// Writes queued frames in batches, and pings.
-async fn write_frames<W>(mut stream: W, peer: &Peer, begun: Instant, timeouts: &Timeouts) -> io::Error
-where
-    W: AsyncWrite + Unpin,
-{
-    // The batch is kept for its buffer.
-    let mut spare = Batch::default();
-    let mut taken = Vec::new();
-    let ping = sleep_until(begun);
-    tokio::pin!(ping);
+/// Resolves when a peer that is reached by a detour answers directly again, with the turn of that
+/// address.
+async fn until_reachable(shared: &Shared, peer: &Peer) -> usize {
+    let Timeouts { connect, handshake, backoff_max, .. } = shared.config.timeouts;
+    let mut turn = 0;
     loop {
-        if !peer.queue.begin(BATCH_BYTES_MAX, &mut taken) {
-            // A caller is writing, and wakes this task if there is more to do.
-            peer.queue.woken().await;
-            continue;
-        }
-        let mut batch = match peer.direct.take_rest() {
-            rest if rest.is_empty() => std::mem::take(&mut spare),
-            rest => rest,
+        sleep(backoff_max).await;
+        turn += 1;
+        let Some(address) = address_of(peer, turn) else { continue };
+        let check = async {
+            let mut stream = connect_stream(shared.tls_to(&address).as_deref(), &address, connect).await?;
+            side::request(peer, Purpose::Check, &hello_to(shared, peer), &mut stream).await
         };
-        taken.drain(..).for_each(|payload| batch.push(Kind::Data, payload.parts()));
-        let now = Instant::now();
-        if ping.deadline() <= now {
-            batch.push(Kind::Ping, &[Bytes::copy_from_slice(&encode_age(now - begun))]);
-            ping.as_mut().reset(now + timeouts.ping_interval);
-        }
-        if !batch.is_empty() {
-            match batch.write(&mut stream, timeouts.write_stall).await {
-                Ok(writes) => peer.counters.writes.add(writes),
-                Err(error) => return error,
-            }
-        }
-        spare = batch;
-        if !peer.queue.finish(&peer.counters) {
-            tokio::select! {
-                () = peer.queue.woken() => {}
-                () = &mut ping => {}
-            }
+        if let Ok(Ok(())) = timeout(connect + handshake, check).await {
+            return turn;
         }
     }
-}
-
-/// Reads the acceptor's pongs. The link ends when there are none for long, or when the stream ends.
-async fn read_pongs<R>(mut stream: R, peer: &Peer, begun: Instant, timeouts: &Timeouts) -> ReceiveEnd
-where
-    R: AsyncRead + Unpin,
-{
-    let mut decoder = Decoder::new(0);
-    loop {
-        match read_some(&mut stream, &mut decoder, timeouts).await {
-            Ok(0) => return ReceiveEnd::Closed,
-            Ok(_) => {}
-            Err(ended) => return ended,
-        }
-        loop {
-            match decoder.next() {
-                Ok(Some(frame)) => handle_pong(&frame.payload, peer, begun),
-                Ok(None) => break,
-                Err(error) => return error.into(),
-            }
-        }
-    }
-}
-
-fn handle_pong(payload: &[u8], peer: &Peer, begun: Instant) {
-    let sent = payload.try_into().map(|age| Duration::from_nanos(u64::from_le_bytes(age)));
-    // A false pong may name a time in the future, and is ignored.
-    if let Ok(Some(round_trip)) = sent.map(|sent| begun.elapsed().checked_sub(sent)) {
-        peer.set_round_trip(round_trip);
-    }
-}
-
-/// The time of a ping since the link came up. Overflows after 584 years.
-fn encode_age(age: Duration) -> [u8; PING_BYTES] {
-    (age.as_nanos() as u64).to_le_bytes()
 }

@@ -66,7 +66,7 @@ impl DirectWriter {
         };
         let now = Instant::now();
         let streaming = last_flush.replace(now).is_some_and(|last| now - last < STREAM_GAP);
-        if streaming || !batch.is_empty() {
+        if streaming || !batch.is_empty() || queue.large_since().is_some() {
             return queue.wake();
         }
         // Another writer checks the queue again before it stops.

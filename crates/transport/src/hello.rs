@@ -127,8 +127,12 @@ pub enum HelloError {
 impl Hello {
     /// Encodes the message.
     pub fn encode(&self) -> [u8; HELLO_BYTES] {
+        self.encode_as(MAGIC_HELLO)
+    }
+
+    pub(crate) fn encode_as(&self, magic: [u8; 8]) -> [u8; HELLO_BYTES] {
         let Hello { versions, cluster, from, to, home, instance, attempt } = *self;
-        seal(MAGIC_HELLO, &[versions.min, versions.max], &[cluster, from, to, home, instance, attempt])
+        seal(magic, &[versions.min, versions.max], &[cluster, from, to, home, instance, attempt])
     }
 
     /// Decodes the message.
@@ -136,7 +140,11 @@ impl Hello {
     /// # Errors
     /// [`HelloError`].
     pub fn decode(bytes: &[u8; HELLO_BYTES]) -> Result<Hello, HelloError> {
-        let (versions, mut fields) = unseal(bytes, MAGIC_HELLO)?;
+        Hello::decode_as(MAGIC_HELLO, bytes)
+    }
+
+    pub(crate) fn decode_as(magic: [u8; 8], bytes: &[u8; HELLO_BYTES]) -> Result<Hello, HelloError> {
+        let (versions, mut fields) = unseal(bytes, magic)?;
         let [cluster, from, to, home, instance, attempt] = std::array::from_fn(|_| fields.get_u64_le());
         Ok(Hello { versions, cluster, from, to, home, instance, attempt })
     }

@@ -19,12 +19,16 @@
 //! [`Delivery::Up`], and [`Delivery::Down`] as soon as the connection closes: often the process has
 //! died, and this reveals it without a timeout. Pings find a peer that has fallen silent.
 //!
+//! Between transports with greeters, a link has a second connection for urgent frames
+//! ([`Transport::queue_urgent`]), and can pass through a third node ([`Transport::detour`]). It is
+//! up while both of its connections are.
+//!
 //! # Guarantees
 //!
 //! - Frames of one connection arrive whole, checked, in the order of [`Transport::send`], and at
 //!   most once. An accepted frame can still be lost with its connection; the layer above has to
 //!   send it again.
-//! - At any time at most one incoming connection of a peer delivers. Once a newer one has
+//! - At any time at most one incoming link of a peer delivers. Once a newer one has
 //!   delivered, the older one never does again. Deliveries about one peer never run concurrently.
 //!   `Up` and `Down` of a peer alternate, and `Up` is first.
 //! - `send` never waits for the network. The queue to a peer is bounded in bytes and in frames
@@ -41,14 +45,13 @@
 //!
 //! A stranger costs one pending handshake. There are at most [`Limits::handshakes_max`], each for
 //! at most [`Timeouts::handshake`]. A flood evicts the oldest, so a real peer, which needs one
-//! round trip, is still admitted. An admitted peer costs one connection, one incomplete frame
-//! (allocated as it arrives, not by the length in its header) and its inbound limit. Without TLS
-//! nothing proves a member's id.
+//! round trip, is still admitted. An admitted peer costs two connections, each with one incomplete
+//! frame (allocated as it arrives, not by the length in its header) and its inbound limit. Without
+//! TLS nothing proves a member's id.
 //!
 //! # Left out
 //!
-//! Compression; priorities between frames (snapshots are sent in chunks); several connections per
-//! direction; the system's root certificates.
+//! Compression; detours over more than one node; the system's root certificates.
 
 mod accept;
 mod address;
@@ -68,6 +71,7 @@ mod greeting;
 mod hello;
 mod introduction;
 mod keys;
+mod lane;
 mod link;
 mod log_throttle;
 mod panics;
@@ -78,7 +82,9 @@ mod receive;
 mod reloadable;
 mod restrictions;
 mod resumption;
+mod send;
 mod shared;
+mod side;
 mod socket;
 mod stand_in;
 mod tls;

@@ -18,6 +18,11 @@ impl FrameId {
         FrameId { connection: instance.wrapping_add(attempt), number: 0 }
     }
 
+    /// The same frame of that connection's express lane.
+    pub(crate) fn express(self) -> FrameId {
+        FrameId { connection: !self.connection, ..self }
+    }
+
     /// Returns this id, and moves on to the next.
     pub(crate) fn advance(&mut self) -> FrameId {
         let id = *self;
@@ -38,4 +43,6 @@ pub struct LinkState {
     pub since_pong: Option<Duration>,
     /// Why the link is down, or was the last time.
     pub last_error: Option<String>,
+    /// The member through which the link passes, if it is not a direct one.
+    pub via: Option<u64>,
 }

@@ -6,18 +6,16 @@
 //! delivers nothing once a newer one is admitted, and nothing is delivered once the peer is
 //! removed.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 
 use crate::counters::{PeerCounters, PeerCounts};
-use crate::direct_write::DirectWriter;
-use crate::queue::Queue;
-use crate::window::Window;
+use crate::lane::Lane;
 use crate::{Address, Delivery, FrameId, Limits, LinkState, PeerAddresses, Refusal};
 
 /// Where deliveries go.
@@ -26,9 +24,13 @@ pub(crate) type Deliver = dyn Fn(Delivery) + Send + Sync;
 pub(crate) struct Peer {
     pub(crate) id: u64,
     pub(crate) addresses: watch::Sender<Vec<Address>>,
-    pub(crate) queue: Queue,
-    pub(crate) direct: DirectWriter,
-    pub(crate) window: Arc<Window>,
+    pub(crate) main: Lane,
+    /// It stays closed on a link to an older program.
+    pub(crate) express: Lane,
+    /// The member through which to dial.
+    pub(crate) detour: watch::Sender<Option<u64>>,
+    /// The open incoming connections of its main lane.
+    pub(crate) incoming: AtomicUsize,
     pub(crate) counters: PeerCounters,
     /// Ends the wait before the next dial: the peer has connected, so it is alive.
     pub(crate) dial_now: Notify,
@@ -37,7 +39,7 @@ pub(crate) struct Peer {
     /// The last outgoing connection began with greetings.
     pub(crate) is_greeted: AtomicBool,
     status: Mutex<LinkStatus>,
-    diagnostics: Mutex<Diagnostics>,
+    last_error: Mutex<Option<String>>,
 }
 
 /// An incoming connection that was admitted.
@@ -50,42 +52,46 @@ pub(crate) struct Admission {
     attempt: u64,
 }
 
+impl Admission {
+    /// The id of the connection's first frame.
+    pub(crate) fn first_frame(self) -> FrameId {
+        FrameId::first(self.instance, self.attempt)
+    }
+}
+
 #[derive(Debug, Default)]
 struct LinkStatus {
     removed: bool,
     up: bool,
-    /// The id of the next frame of the admitted connection.
-    next_frame: FrameId,
+    /// The generation of the last admission that has got an express lane.
+    express: u64,
 }
 
-#[derive(Debug, Default)]
-struct Diagnostics {
-    round_trip: Option<Duration>,
-    last_pong: Option<Instant>,
-    last_error: Option<String>,
-}
+/// The socket of a lane for direct writes, if it has one.
+pub(crate) type DirectSocket = Option<Arc<TcpStream>>;
 
 impl Peer {
     pub(crate) fn new(peer: PeerAddresses, limits: &Limits) -> Arc<Peer> {
         Arc::new(Peer {
             id: peer.id,
             addresses: watch::Sender::new(peer.addresses),
-            queue: Queue::new(limits.peer_queue_bytes_max, limits.peer_queue_frames_max),
-            direct: DirectWriter::default(),
-            window: Window::new(limits.peer_inbound_bytes_max),
+            main: Lane::main(limits),
+            express: Lane::express(limits),
+            detour: watch::Sender::default(),
+            incoming: AtomicUsize::new(0),
             counters: PeerCounters::default(),
             dial_now: Notify::new(),
             admitted: watch::Sender::default(),
             is_greeted: AtomicBool::new(false),
             status: Mutex::default(),
-            diagnostics: Mutex::default(),
+            last_error: Mutex::default(),
         })
     }
 
     /// Opens the link for sending and reports it; `None` if the peer was removed meanwhile.
     pub(crate) fn link_up<'a>(
         &'a self,
-        socket: Option<Arc<TcpStream>>,
+        (main, express): (DirectSocket, Option<DirectSocket>),
         first_frame: FrameId,
         deliver: &'a Deliver,
     ) -> Option<LinkUp<'a>> {
@@ -97,8 +103,8 @@ impl Peer {
         status.up = true;
         self.counters.ups.add(1);
         // The link opens before the report, so that its receiver can send.
-        self.direct.open(socket);
-        self.queue.open(first_frame);
+        self.main.open(main, first_frame);
+        express.into_iter().for_each(|socket| self.express.open(socket, first_frame.express()));
         deliver(Delivery::Up { peer: self.id });
         Some(LinkUp { peer: self, deliver })
     }
@@ -116,12 +122,14 @@ impl Peer {
 
     /// Writes what is queued.
     pub(crate) fn flush(&self) {
-        self.direct.flush(&self.queue, &self.counters);
+        // An answer to a read is of use only after the commit notice before it.
+        self.main.flush(&self.counters);
+        self.express.flush(&self.counters);
     }
 
     /// Admits an incoming connection in place of the current one.
     pub(crate) fn admit(&self, instance: u64, attempt: u64) -> Result<Admission, Refusal> {
-        let mut status = self.status();
+        let status = self.status();
         if status.removed {
             return Err(Refusal::UnknownMember);
         }
@@ -131,7 +139,6 @@ impl Peer {
         }
         let admitted = Admission { generation: current.generation + 1, instance, attempt };
         self.admitted.send_replace(admitted);
-        status.next_frame = FrameId::first(instance, attempt);
         self.counters.accepts.add(1);
         if !status.up {
             self.dial_now.notify_one();
@@ -139,14 +146,33 @@ impl Peer {
         Ok(admitted)
     }
 
+    /// Admits the one express lane of the current connection.
+    pub(crate) fn admit_express(&self, instance: u64, attempt: u64) -> Result<Admission, Refusal> {
+        let mut status = self.status();
+        let current = *self.admitted.borrow();
+        if (current.instance, current.attempt) != (instance, attempt) || status.express >= current.generation
+        {
+            return Err(Refusal::Overtaken);
+        }
+        status.express = current.generation;
+        Ok(current)
+    }
+
+    /// Whether the newest incoming connection is of this run of the peer's process.
+    pub(crate) fn is_admitted(&self, instance: u64) -> bool {
+        let current = self.admitted.borrow();
+        current.generation > 0 && current.instance == instance
+    }
+
     /// Delivers the frames of one read; returns `false` if the connection may no longer deliver.
     pub(crate) fn deliver_frames(
         &self,
         admitted: Admission,
+        (lane, next_frame): (&Lane, &mut FrameId),
         frames: &mut Vec<Bytes>,
         deliver: &Deliver,
     ) -> bool {
-        let mut status = self.status();
+        let status = self.status();
         if status.removed || *self.admitted.borrow() != admitted {
             return false;
         }
@@ -154,7 +180,7 @@ impl Peer {
         self.counters.frames_received.add(frames.len());
         self.counters.bytes_received.add(frames.iter().map(Bytes::len).sum());
         for bytes in frames.drain(..) {
-            let permit = self.window.admit(bytes.len(), status.next_frame.advance());
+            let permit = lane.window.admit(bytes.len(), next_frame.advance());
             deliver(Delivery::Frame { from: self.id, bytes, permit });
         }
         true
@@ -164,42 +190,41 @@ impl Peer {
     pub(crate) fn remove(&self) {
         let mut status = self.status();
         status.removed = true;
-        self.direct.close();
-        self.queue.close();
+        self.main.close();
+        self.express.close();
         // Ends the reader of the current connection.
         self.admitted.send_modify(|admitted| admitted.generation += 1);
     }
 
-    pub(crate) fn set_round_trip(&self, round_trip: Duration) {
-        let mut diagnostics = self.diagnostics();
-        (diagnostics.round_trip, diagnostics.last_pong) = (Some(round_trip), Some(Instant::now()));
+    /// The round trip of the last ping that no bulk has delayed, and the time since its pong.
+    fn last_pong(&self) -> Option<(Duration, Duration)> {
+        self.express.last_pong().filter(|_| self.express.queue.is_open()).or_else(|| self.main.last_pong())
     }
 
     pub(crate) fn set_error(&self, error: String) {
-        self.diagnostics().last_error = Some(error);
+        *self.last_error() = Some(error);
     }
 
     pub(crate) fn counts(&self) -> PeerCounts {
         let up = self.status().up;
-        let diagnostics = self.diagnostics();
         PeerCounts {
             up,
-            queued_bytes: self.queue.held_bytes() as u64,
-            round_trip: diagnostics.round_trip,
-            last_error: diagnostics.last_error.clone(),
+            queued_bytes: (self.main.queue.held_bytes() + self.express.queue.held_bytes()) as u64,
+            round_trip: self.last_pong().map(|(took, _)| took),
+            last_error: self.last_error().clone(),
             ..self.counters.read()
         }
     }
 
     /// Does without the lock of the status, which a delivery that hangs would hold.
     pub(crate) fn link_state(&self) -> LinkState {
-        let up = self.queue.is_open();
-        let diagnostics = self.diagnostics();
+        let up = self.main.queue.is_open();
         LinkState {
             up,
-            round_trip: diagnostics.round_trip,
-            since_pong: diagnostics.last_pong.map(|at| at.elapsed()),
-            last_error: diagnostics.last_error.clone(),
+            round_trip: self.last_pong().map(|(took, _)| took),
+            since_pong: [&self.main, &self.express].iter().filter_map(|lane| Some(lane.last_pong()?.1)).min(),
+            via: self.detour.borrow().filter(|_| up),
+            last_error: self.last_error().clone(),
         }
     }
 
@@ -209,8 +234,8 @@ impl Peer {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn diagnostics(&self) -> MutexGuard<'_, Diagnostics> {
-        self.diagnostics.lock().unwrap_or_else(PoisonError::into_inner)
+    fn last_error(&self) -> MutexGuard<'_, Option<String>> {
+        self.last_error.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -225,9 +250,7 @@ impl Drop for LinkUp<'_> {
     fn drop(&mut self) {
         let mut status = self.peer.status();
         status.up = false;
-        // This comes first: no caller may be writing when the queue drops its frames.
-        self.peer.direct.close();
-        self.peer.counters.frames_dropped_lost.add(self.peer.queue.close());
+        self.peer.counters.frames_dropped_lost.add(self.peer.main.close() + self.peer.express.close());
         if !status.removed {
             (self.deliver)(Delivery::Down { peer: self.peer.id });
         }
@@ -248,8 +271,10 @@ mod tests {
             }
         };
         let peer = Peer::new(PeerAddresses { id: 2, addresses: vec![] }, &Limits::default());
-        let send =
-            |admitted, text| peer.deliver_frames(admitted, &mut vec![Bytes::from_static(text)], &deliver);
+        let send = |admitted, text| {
+            let lane = (&peer.main, &mut FrameId::default());
+            peer.deliver_frames(admitted, lane, &mut vec![Bytes::from_static(text)], &deliver)
+        };
         let old = peer.admit(7, 1).unwrap();
         assert!(send(old, b"old"));
         assert_eq!(peer.admit(7, 1), Err(Refusal::Overtaken));
@@ -257,10 +282,12 @@ mod tests {
         // This happens before its reader notices the newer connection.
         assert!(!send(old, b"late"));
         assert!(send(new, b"new"));
+        let expresses = [1, 2, 2].map(|attempt| peer.admit_express(7, attempt));
+        assert_eq!(expresses, [Err(Refusal::Overtaken), Ok(new), Err(Refusal::Overtaken)]);
         peer.remove();
         assert!(!send(new, b"after"));
         assert_eq!(peer.admit(7, 3), Err(Refusal::UnknownMember));
-        assert!(peer.link_up(None, FrameId::default(), &deliver).is_none());
+        assert!(peer.link_up((None, None), FrameId::default(), &deliver).is_none());
         assert_eq!(*delivered.lock().unwrap(), ["old", "new"]);
     }
 }

@@ -8,9 +8,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::FrameId;
 use crate::counters::PeerCounters;
+
+/// The time that a frame of this size takes to its peer is measured.
+const LARGE_BYTES: usize = 64 * 1024;
 
 /// Why a frame was dropped. The sender's protocol has to send it again if it matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -92,6 +96,8 @@ struct State {
     frames: VecDeque<Payload>,
     /// The payload of `frames`.
     waiting_bytes: usize,
+    /// When each large one of `frames` was added.
+    large_since: VecDeque<Instant>,
     /// Frames that were taken and are not written yet.
     writing_frames: usize,
     writing_bytes: usize,
@@ -128,7 +134,19 @@ impl Queue {
         }
         state.frames.push_back(payload);
         state.waiting_bytes += payload_bytes;
+        if payload_bytes >= LARGE_BYTES {
+            state.large_since.push_back(Instant::now());
+        }
         Ok(state.next.advance())
+    }
+
+    pub(crate) fn has_waiting(&self) -> bool {
+        !self.lock().frames.is_empty()
+    }
+
+    /// Since when the oldest large frame has been waiting.
+    pub(crate) fn large_since(&self) -> Option<Instant> {
+        self.lock().large_since.front().copied()
     }
 
     /// Wakes the link's task.
@@ -157,6 +175,9 @@ impl Queue {
         {
             taken_bytes += payload.len();
             state.writing_frames += 1;
+            if payload.len() >= LARGE_BYTES {
+                state.large_since.pop_front();
+            }
             out.push(payload);
         }
         state.waiting_bytes -= taken_bytes;
@@ -242,6 +263,17 @@ mod tests {
         assert!(queue.finish(&counters), "there is more");
         assert_eq!((counters.frames_sent.get(), counters.bytes_sent.get()), (1, 60));
         assert!(queue.push(payload(60)).is_ok());
+    }
+
+    #[test]
+    fn a_queue_that_is_never_empty_tells_the_wait_of_its_present_frames() {
+        let queue = Queue::new(usize::MAX, 2);
+        queue.open(FrameId::default());
+        queue.push(payload(LARGE_BYTES)).unwrap();
+        let between = Instant::now();
+        queue.push(payload(LARGE_BYTES)).unwrap();
+        assert!(queue.begin(1, &mut Vec::new()));
+        assert!(queue.large_since().unwrap() >= between);
     }
 
     #[test]

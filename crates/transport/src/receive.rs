@@ -1,18 +1,50 @@
 //! Receives on an admitted connection: delivers frames and answers pings.
 
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::Timeouts;
 use crate::batch::Batch;
-use crate::frame::{Decoder, FrameError, Kind};
+use crate::frame::{Decoder, FrameError, Kind, PING_BYTES};
+use crate::lane::{PROGRESS_DIVISOR, express_timeouts};
 use crate::peer::{Admission, Peer};
 use crate::shared::Shared;
 use crate::socket::Stream;
+
+/// The pong that no ping has asked for. Its time lies in the future, so it measures nothing.
+const STILL_READING: Bytes = Bytes::from_static(&[0xff; PING_BYTES]);
+
+/// Whole frames of fewer bytes are not worth a report of progress.
+const PROGRESS_BYTES: usize = 8 << 10;
+
+/// An incoming connection that was admitted.
+#[derive(Clone, Copy)]
+pub(crate) struct Inbound<'a> {
+    pub(crate) peer: &'a Peer,
+    pub(crate) admitted: Admission,
+    pub(crate) is_express: bool,
+}
+
+/// Counts an open connection, however its task ends.
+struct Counted<'a>(&'a AtomicUsize);
+
+impl<'a> Counted<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, Ordering::Relaxed);
+        Counted(count)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 /// Why receiving has ended.
 #[derive(Debug, thiserror::Error)]
@@ -34,18 +66,15 @@ pub(crate) enum ReceiveEnd {
 }
 
 /// Receives until the connection ends or a newer one replaces it.
-pub(crate) async fn receive(
-    shared: &Shared,
-    stream: &mut Stream,
-    peer: &Peer,
-    admitted: Admission,
-) -> ReceiveEnd {
+pub(crate) async fn receive(shared: &Shared, stream: &mut Stream, inbound: Inbound<'_>) -> ReceiveEnd {
+    let Inbound { peer, admitted, is_express } = inbound;
+    let _open = (!is_express).then(|| Counted::new(&peer.incoming));
     let mut current = peer.admitted.subscribe();
     let replaced = current.wait_for(|current| *current != admitted);
     let ended = tokio::select! {
         biased;
         _ = replaced => ReceiveEnd::Replaced,
-        ended = read_frames(shared, stream, peer, admitted) => ended,
+        ended = read_frames(shared, stream, inbound) => ended,
     };
     match ended {
         ReceiveEnd::Frame(_) => peer.counters.bad_frames.add(1),
@@ -55,29 +84,43 @@ pub(crate) async fn receive(
     ended
 }
 
-async fn read_frames(shared: &Shared, stream: &mut Stream, peer: &Peer, admitted: Admission) -> ReceiveEnd {
-    let timeouts = &shared.config.timeouts;
+async fn read_frames(shared: &Shared, stream: &mut Stream, inbound: Inbound<'_>) -> ReceiveEnd {
+    let Inbound { peer, admitted, is_express } = inbound;
+    let (lane, mut next_frame) = match is_express {
+        true => (&peer.express, admitted.first_frame().express()),
+        false => (&peer.main, admitted.first_frame()),
+    };
+    let (mut ponged, mut unreported_bytes) = (Instant::now(), 0);
+    let timeouts =
+        &if is_express { express_timeouts(&shared.config.timeouts) } else { shared.config.timeouts };
     let mut decoder = Decoder::new(shared.config.limits.frame_bytes_max);
     let mut frames = Vec::new();
     let mut pongs = Batch::default();
     loop {
-        peer.window.open().await;
+        lane.window.open().await;
         match read_some(stream, &mut decoder, timeouts).await {
             Ok(0) if decoder.inside_frame() => return ReceiveEnd::ClosedInsideFrame,
             Ok(0) => return ReceiveEnd::Closed,
-            Ok(_) => {}
+            Ok(bytes) => unreported_bytes += bytes,
             Err(ended) => return ended,
         }
         // The frames before a bad one are delivered.
         let decoded = decode_frames(&mut decoder, &mut frames);
-        if !frames.is_empty() && !peer.deliver_frames(admitted, &mut frames, &*shared.deliver) {
+        if !frames.is_empty()
+            && !peer.deliver_frames(admitted, (lane, &mut next_frame), &mut frames, &*shared.deliver)
+        {
             return ReceiveEnd::Replaced;
         }
+        let is_busy = decoder.inside_frame() || unreported_bytes >= PROGRESS_BYTES;
+        let pong_after = timeouts.silence / if is_busy { PROGRESS_DIVISOR } else { 2 };
         match decoded {
+            // On a thin link, the next ping may be behind seconds of frames.
+            Ok(None) if ponged.elapsed() >= pong_after => pongs.push(Kind::Pong, &[STILL_READING]),
             Ok(None) => continue,
             Ok(Some(ping)) => pongs.push(Kind::Pong, &[ping]),
             Err(error) => return error.into(),
         }
+        (ponged, unreported_bytes) = (Instant::now(), 0);
         if let Err(error) = pongs.write(stream, timeouts.write_stall).await {
             return error.into();
         }

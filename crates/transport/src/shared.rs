@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::counters::AcceptCounters;
@@ -14,6 +14,7 @@ use crate::greeting::{GREETING_VERSION, Greeter};
 use crate::panics::catch_panic;
 use crate::peer::{Deliver, Peer};
 use crate::reloadable::Reloadable;
+use crate::side::{SIDE_VERSION, TUNNELS_MAX};
 use crate::tls::Tls;
 use crate::{Address, Config, Delivery, Versions};
 
@@ -28,6 +29,8 @@ pub(crate) struct Shared {
     pub(crate) removed: RwLock<BTreeSet<u64>>,
     /// Where peers are reached without TLS.
     pub(crate) plain_peers: RwLock<BTreeSet<Address>>,
+    /// A permit for each tunnel through this node.
+    pub(crate) tunnels: Arc<Semaphore>,
     attempts: AtomicU64,
     /// `None` once the transport has ended.
     tasks: Mutex<Option<JoinSet<()>>>,
@@ -70,6 +73,7 @@ impl Shared {
             peers: RwLock::default(),
             removed: RwLock::default(),
             plain_peers: RwLock::new(plain_peers),
+            tunnels: Arc::new(Semaphore::new(TUNNELS_MAX)),
             attempts: AtomicU64::new(0),
             tasks: Mutex::new(Some(JoinSet::new())),
             failure: watch::Sender::new(None),
@@ -80,7 +84,7 @@ impl Shared {
     /// The versions of the handshake that this transport speaks.
     pub(crate) fn versions(&self) -> Versions {
         match self.greeter {
-            Some(_) => Versions { max: GREETING_VERSION, ..Versions::SPOKEN },
+            Some(_) => Versions { max: SIDE_VERSION, ..Versions::SPOKEN },
             None => Versions::SPOKEN,
         }
     }

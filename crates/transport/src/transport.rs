@@ -6,6 +6,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
@@ -189,6 +190,54 @@ impl Transport {
         self.enqueue(peer, payload.into()).map(|(_, id)| id)
     }
 
+    /// As [`Transport::queue_with_id`], for a small frame that should not wait behind large ones.
+    /// It may overtake any frame that was queued before it. It is an ordinary frame on a link to an
+    /// older program, when many such frames wait, and when the ordinary frames have made no
+    /// progress for a tenth of [`Timeouts::silence`](crate::Timeouts::silence).
+    ///
+    /// # Errors
+    /// The errors of [`Transport::send`].
+    pub fn queue_urgent(&self, peer: u64, payload: impl Into<Payload>) -> Result<FrameId, NotSent> {
+        let payload = payload.into();
+        let express =
+            self.shared.peer(peer).filter(|_| payload.len() <= self.shared.config.limits.frame_bytes_max);
+        let round_trip = |peer: &Peer| peer.express.last_pong().map(|(took, _)| took).unwrap_or_default();
+        let express =
+            express.filter(|peer| !peer.main.is_stuck(&self.shared.config.timeouts, || round_trip(peer)));
+        let queued = express.and_then(|peer| peer.express.queue.push(payload.clone()).ok());
+        queued.map_or_else(|| self.queue_with_id(peer, payload), Ok)
+    }
+
+    /// Pings all peers behind the ordinary frames, so that a link that delivers nothing is noticed
+    /// sooner. Call this when an answer is overdue.
+    pub fn ping_soon(&self) {
+        for peer in self.links().into_keys().filter_map(|id| self.shared.peer(id)) {
+            peer.main.ping_soon();
+        }
+    }
+
+    /// How long large frames take from the queue to a peer at present, with the way back.
+    pub fn transit(&self, peer: u64) -> Duration {
+        self.shared.peer(peer).map(|peer| peer.main.transit()).unwrap_or_default()
+    }
+
+    /// Whether the connection on which a peer sends is open.
+    pub fn is_connected_from(&self, peer: u64) -> bool {
+        self.shared.peer(peer).is_some_and(|peer| peer.incoming.load(Ordering::Relaxed) > 0)
+    }
+
+    /// Dials a peer through the member `via`, in place of the present link. All three need a
+    /// greeter. The detour ends when it fails, or when the peer can be reached directly again,
+    /// which is tried every [`Timeouts::backoff_max`](crate::Timeouts::backoff_max). Until then a
+    /// further call has no effect.
+    pub fn detour(&self, peer: u64, via: u64) {
+        if let Some(peer) = self.shared.peer(peer).filter(|peer| peer.id != via)
+            && peer.detour.send_if_modified(|detour| detour.is_none() && detour.replace(via).is_none())
+        {
+            peer.dial_now.notify_one();
+        }
+    }
+
     /// Writes what is queued for a peer: on this thread if the link is idle.
     pub fn flush(&self, peer: u64) {
         if let Some(peer) = self.shared.peer(peer) {
@@ -198,7 +247,7 @@ impl Transport {
 
     /// Free room in the queue to a peer; none if the link is down or the peer unknown.
     pub fn credit(&self, peer: u64) -> Credit {
-        self.shared.peer(peer).map(|peer| peer.queue.credit()).unwrap_or_default()
+        self.shared.peer(peer).map(|peer| peer.main.queue.credit()).unwrap_or_default()
     }
 
     /// Whether the last link to a peer began with greetings.
@@ -301,7 +350,7 @@ impl Transport {
         let queued = if payload.len() > self.shared.config.limits.frame_bytes_max {
             Err(NotSent::TooLarge)
         } else {
-            peer.queue.push(payload)
+            peer.main.queue.push(payload)
         };
         match queued {
             Ok(id) => return Ok((peer, id)),

@@ -225,6 +225,8 @@ impl Core {
 
     /// Queues the link notices for a node that has started.
     pub(super) fn connect(&mut self, index: usize) {
+        self.network.is_up[index] = true;
+        self.review_detours();
         for peer in 0..self.nodes.len() {
             if peer != index {
                 self.network.report(index, peer, false);
@@ -265,7 +267,16 @@ impl Core {
         for peer in (0..self.nodes.len()).filter(|peer| *peer != index) {
             self.schedule_link_notice(peer, index);
         }
+        self.network.is_up[index] = false;
+        self.review_detours();
         std::mem::take(&mut self.nodes[index].backlog)
+    }
+
+    /// Queues notices after a change that may have ended a detour, or restored one.
+    pub(super) fn review_detours(&mut self) {
+        if self.network.has_detours() {
+            self.schedule_all_link_notices();
+        }
     }
 
     /// The deadline for a reading of a node's clock. It queues an event, unless the one that is

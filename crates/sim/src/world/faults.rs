@@ -217,6 +217,7 @@ impl Core {
             }
             _ => unreachable!("expected a fault of the network, found {what}"),
         }
+        self.review_detours();
         if let Some(ends) = ends {
             self.events.push(ends, Event::FaultEnd(number));
         }

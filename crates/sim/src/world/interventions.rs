@@ -28,6 +28,12 @@ impl<S: Subject> World<S> {
                 }
                 Some(Intervention::Release(node)) => self.release_commands(self.core.known(node))?,
                 Some(Intervention::Reconnect) => self.core.schedule_all_link_notices(),
+                Some(Intervention::Detour(one, other, via)) => {
+                    let [one, other, via] = [one, other, via].map(|node| self.core.known(node));
+                    self.core.network.set_detour(one, other, via);
+                    self.core.schedule_link_notice(one, other);
+                    self.core.schedule_link_notice(other, one);
+                }
             }
         }
     }

@@ -39,7 +39,7 @@ impl<S: Subject> World<S> {
         input.hash(&mut self.core.fingerprint);
         let given = InputKind::of(&input);
         let kept = self.core.tracer.active().then(|| input.clone());
-        let credit = self.core.network.credit(index);
+        let credit = self.core.network.credit(index, self.core.now);
         let (now, wall) = (node.clock.mono(self.core.now), node.clock.wall(self.core.now));
         let cx = Context { me, now, wall, credit: &credit };
         let Process { machine, runner, choices, .. } = process;
@@ -138,8 +138,8 @@ impl<S: Subject> World<S> {
             return;
         }
         let bytes = self.subject.message_bytes(&message);
-        let kind = self.subject.message_kind(&message);
-        match self.core.network.send(self.core.now, (index, target), (id, kind, bytes)) {
+        let (kind, is_urgent) = (self.subject.message_kind(&message), self.subject.is_urgent(&message));
+        match self.core.network.send(self.core.now, (index, target), (id, kind, bytes), is_urgent) {
             Departure::InFlight { packets: [first, copy] } => {
                 let copy = copy.map(|copy| (copy, message.clone()));
                 for ((slot, arrives), message) in
@@ -158,7 +158,7 @@ impl<S: Subject> World<S> {
     }
 
     pub(super) fn arrive(&mut self, slot: u32) -> Result<(), Violation> {
-        let (packet, mut fate) = self.core.network.arrive(slot);
+        let (packet, mut fate) = self.core.network.arrive(slot, self.core.now);
         let message = self.messages[slot as usize].take().expect("a packet has a message");
         let (from, to, index) =
             (NodeId(u64::from(packet.from) + 1), NodeId(u64::from(packet.to) + 1), packet.to as usize);

@@ -3,6 +3,7 @@
 mod certificates;
 mod common;
 mod greetings;
+mod lanes;
 mod links;
 mod panics;
 mod strangers;
