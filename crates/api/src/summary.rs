@@ -4,7 +4,7 @@
 //! health of a cluster is needed most when there is none. A summary shows no keys, leases, users or
 //! peer URLs.
 //!
-//! A server without the extension skips the request's field, and its response lacks both fields.
+//! A server without the extension skips the request's field, and its response lacks these fields.
 
 use crate::etcdserverpb::StatusResponse;
 use crate::observers::ListResponse;
@@ -33,6 +33,33 @@ pub struct SummaryResponse {
     /// Its list of members and observers, without their peer URLs.
     #[prost(message, optional, tag = "1001")]
     pub list: Option<ListResponse>,
+    /// Its links to the other members.
+    #[prost(message, repeated, tag = "1002")]
+    pub links: Vec<Link>,
+}
+
+/// What a member's failure detector has measured of one peer. Unknown figures are absent.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+#[non_exhaustive]
+pub struct Link {
+    /// The id of the peer.
+    #[prost(uint64, tag = "1")]
+    pub peer: u64,
+    /// The time from a ping to its answer.
+    #[prost(double, optional, tag = "2")]
+    pub round_trip_seconds: Option<f64>,
+    /// The level of suspicion, if the peer is the member's leader.
+    #[prost(double, optional, tag = "3")]
+    pub phi: Option<f64>,
+    /// How long a sync of the peer's log takes.
+    #[prost(double, optional, tag = "4")]
+    pub sync_seconds: Option<f64>,
+    /// How far the peer's clock is ahead.
+    #[prost(double, optional, tag = "5")]
+    pub clock_offset_seconds: Option<f64>,
+    /// The member through which the link passes; 0 for a direct link.
+    #[prost(uint64, tag = "6")]
+    pub via: u64,
 }
 
 crate::client::client!(

@@ -7,6 +7,7 @@ use synod_protocols::words::text;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
 use crate::auth::AuthChange;
+use crate::detector::Probe;
 use crate::replica::describe;
 use crate::routing::{ROUTER, ToNode, ToReplica};
 use crate::shard_map::ShardChange;
@@ -108,6 +109,14 @@ impl Debug for Message {
             Message::LeaseRefused { .. } => f.write_str("lease refused"),
             Message::Member(MemberMessage::Reads { level, .. }) => write!(f, "level {}", level.0),
             Message::Member(MemberMessage::Recovery(message)) => write!(f, "{message:?}"),
+            Message::Member(MemberMessage::Probe(probe)) => match probe {
+                Probe::Ping { .. } => f.write_str("probe"),
+                Probe::Ack { .. } => f.write_str("probe answered"),
+                Probe::PingRequest(target) => write!(f, "probe {target} for me"),
+                Probe::IndirectPing(origin) => write!(f, "probe for {origin}"),
+                Probe::IndirectAck(origin) => write!(f, "probe for {origin} answered"),
+                Probe::Reached(target) => write!(f, "probe of {target} answered"),
+            },
         }
     }
 }

@@ -13,6 +13,7 @@
 //!   is renewed in time needs neither.
 //! - A renewal takes effect only after a read index has confirmed that the node still leads. So a
 //!   deposed leader does not renew a lease that its successor may revoke.
+//! - Time in which the leader has stood still does not count, since it could renew nothing.
 //! - An expired lease is revoked by an ordinary entry of the log. The leader proposes it only in
 //!   the term in which the lease expired, so a stale leader's decision never reaches the log of a
 //!   later one.
@@ -152,6 +153,17 @@ impl Lessor {
         let leases: Vec<(LeaseId, Duration)> = self.granted.iter().map(remaining).collect();
         for (id, remaining) in leases {
             self.set(id, remaining, now);
+        }
+    }
+
+    /// Moves the deadlines by a time in which this leader has stood still, up to the full time of
+    /// each lease. Leases that had expired before, or are being revoked, stay expired.
+    pub(crate) fn postpone(&mut self, by: Duration, now: Mono) {
+        let Deadlines { times, order } = &self.deadlines;
+        let running = times.iter().filter(|(id, ends)| **ends + by > now && order.contains(&(**ends, **id)));
+        let remaining = |(id, ends): (&LeaseId, &Mono)| (*id, (*ends + by).since(now).min(self.granted[id]));
+        for (id, remaining) in running.map(remaining).collect::<Vec<_>>() {
+            self.deadlines.set(id, now + remaining);
         }
     }
 

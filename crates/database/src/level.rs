@@ -56,8 +56,10 @@ impl Level {
     pub const OBSERVERS: Level = Level(7);
     /// A keyspace that is divided into shards.
     pub const SHARDS: Level = Level(8);
+    /// Probes between the members' failure detectors. No entry and no store has this level.
+    pub const PROBES: Level = Level(9);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::SHARDS;
+    pub const NEWEST: Level = Level::PROBES;
 }
 
 impl Default for Level {

@@ -48,6 +48,10 @@
 //! The keys can be divided among the members, while the log stays one (see [`shard_map`]). Then a
 //! replica applies its part of each change, and calls other replicas for the keys that it lacks.
 //!
+//! # Failures
+//! The node measures heartbeats, links and disks. From these it decides when to suspect its leader,
+//! when to hand over, and when to go round a bad link (see [`detector`]).
+//!
 //! # Maintenance
 //! A driver steps a small machine beside the node, which decides about alarms, comparisons and the
 //! votes of founders, and asks it whether a change has room (see [`maintenance`]).
@@ -62,6 +66,7 @@ mod cluster;
 pub mod codec;
 mod debug;
 pub mod decided;
+pub mod detector;
 mod flaws;
 mod group;
 pub mod guard;

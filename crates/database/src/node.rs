@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Ticket, View};
 use synod_protocols::consensus::raft::{Index, Raft, RecoveryFlaw};
 
+use crate::detector::{DetectorFlaw, Notice};
 use crate::group::{Fx, Group, GroupBoot, GroupConfig, LogUsage};
 use crate::level::PeerLevels;
 use crate::routing::ROUTER;
@@ -97,6 +98,23 @@ impl Node {
         self.groups.values_mut().for_each(|group| group.set_observer_delay(delay));
     }
 
+    /// Tells the node whether its driver has found a fault that the node cannot see, such as a
+    /// stalled store. An unfit leader hands over, and an unfit member is not chosen to lead.
+    pub fn set_unfit(&mut self, is_unfit: bool) {
+        self.groups.values_mut().for_each(|group| group.detector_mut().set_unfit(is_unfit));
+    }
+
+    /// The oldest notice of the failure detector that the driver has not taken yet.
+    pub fn take_notice(&mut self) -> Option<Notice> {
+        self.groups.values_mut().find_map(|group| group.detector_mut().take_notice())
+    }
+
+    /// Switches on a known bug.
+    #[doc(hidden)]
+    pub fn set_detector_flaw(&mut self, flaw: Option<DetectorFlaw>) {
+        self.groups.values_mut().for_each(|group| group.detector_mut().flaw = flaw);
+    }
+
     /// Switches on a known bug, for tests: a batch of any size becomes one write.
     #[doc(hidden)]
     pub fn leave_writes_uncut(&mut self) {
@@ -157,6 +175,9 @@ impl Node {
     }
 
     fn act(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
+        for group in self.groups.values_mut() {
+            group.begin_step(cx, &mut Fx { effects: fx, log: &mut self.log, peers: &self.peers });
+        }
         match input {
             Input::Start { .. } => panic!("a node starts once: expected another input, found Start"),
             Input::Receive { from, message: Message::Member(message) } => {
@@ -220,6 +241,7 @@ impl Node {
             "expected a durable ticket after {after:?} and up to {last:?}, found {ticket:?}"
         );
         self.durable = ticket;
+        self.groups.values_mut().for_each(|group| group.detector_mut().synced(cx.now));
         self.log.unsynced_bytes.finish(ticket);
         self.boot_durable |= ticket >= self.boot_ticket;
         let groups: Vec<GroupId> = self.log.unsynced.keys().copied().collect();
@@ -248,6 +270,9 @@ impl Node {
             MemberMessage::Recovery(message) => self.with_group(GroupId::default(), fx, |group, fx| {
                 group.receive_recovery_message(cx, from, message, fx)
             }),
+            MemberMessage::Probe(probe) => {
+                self.with_group(GroupId::default(), fx, |group, fx| group.receive_probe(cx, from, probe, fx))
+            }
         }
     }
 
@@ -320,6 +345,8 @@ impl Machine for Node {
             }
         }
         self.truncate_log(fx);
+        let is_unsynced = self.log.last > self.durable;
+        self.groups.values_mut().for_each(|group| group.detector_mut().end_step(cx.now, is_unsynced));
     }
 
     fn inspect(&self, view: &mut View) {

@@ -212,6 +212,12 @@ pub(crate) fn carrier(messages: Bytes) -> Message {
     Message::Forward { group: ROUTER, envelopes: vec![messages] }
 }
 
+/// Whether these encoded messages are reports or calls about single keys. The pieces of a large
+/// response never are: they have to arrive in order.
+pub(crate) fn is_urgent(messages: &Bytes) -> bool {
+    messages.len() <= QUICK_BYTES_MAX && are_quick(messages.clone())
+}
+
 /// The job with which a driver has the replica answer a query that its own view cannot. The driver
 /// has waited for the consistency, and `id` is above the ids of commands.
 pub fn read_job(id: RequestId, query: Query, consistency: Consistency) -> Job {

@@ -11,6 +11,8 @@ use synod_storage::mvcc::{
 };
 
 use crate::auth::{AuthChange, AuthError, Caller, Login};
+use crate::detector::Probe;
+use crate::routing::ROUTER;
 use crate::watch::{WatchControl, WatchOutput};
 use crate::{Level, MemberChange, MembershipChange, MembershipRefusal};
 
@@ -88,6 +90,8 @@ pub enum MemberMessage {
     },
     /// The recovery of a member that has lost data; see [`guard`](crate::guard).
     Recovery(raft::RecoveryMessage),
+    /// A probe of its [`detector`](crate::detector).
+    Probe(Probe),
 }
 
 impl Message {
@@ -100,6 +104,28 @@ impl Message {
             | Message::LeaseAnswer { group, .. }
             | Message::LeaseRefused { group, .. } => *group,
             Message::Member(_) => GroupId::default(),
+        }
+    }
+
+    /// Whether a driver should let it pass entries, snapshots and other bulk. Heartbeats, votes and
+    /// reads are urgent. The answers to appends are not, so a busy link carries one stream.
+    /// Nor is the request to take over, which must not pass the last entries.
+    pub fn is_urgent(&self) -> bool {
+        use raft::Message::{Append, Appended, Committed, Rejected, Snapshot, TimeoutNow};
+        match self {
+            Message::Raft { message, .. } => !matches!(
+                message,
+                Append { .. }
+                    | Appended { .. }
+                    | Rejected { .. }
+                    | Committed { .. }
+                    | Snapshot { .. }
+                    | TimeoutNow { .. }
+            ),
+            Message::Forward { group, envelopes } => {
+                *group == ROUTER && envelopes.iter().all(crate::routing::is_urgent)
+            }
+            _ => true,
         }
     }
 }

@@ -30,6 +30,7 @@ impl Codec for MemberMessage {
         match *self {
             MemberMessage::Reads { level, asks } => (0u32, (level, asks)).encode(out),
             MemberMessage::Recovery(message) => (1u32, message).encode(out),
+            MemberMessage::Probe(probe) => (2u32, probe).encode(out),
         }
     }
 
@@ -37,6 +38,7 @@ impl Codec for MemberMessage {
         match u32::decode(bytes)? {
             0 => Codec::decode(bytes).map(|(level, asks)| MemberMessage::Reads { level, asks }),
             1 => Codec::decode(bytes).map(MemberMessage::Recovery),
+            2 => Codec::decode(bytes).map(MemberMessage::Probe),
             _ => None,
         }
     }

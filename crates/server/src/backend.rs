@@ -215,6 +215,11 @@ pub trait Backend: Send + Sync + 'static {
     /// Updates the metrics that are only measured on demand.
     fn measure(&self, metrics: &Metrics) {}
 
+    /// The measurements of the links to the other members.
+    fn links(&self) -> Vec<crate::proto::summary::Link> {
+        Vec::new()
+    }
+
     /// The member's state as a JSON object, for the pages. It does not wait for a stalled part.
     fn inspect(&self) -> impl Future<Output = Result<String, BackendError>> + Send {
         async { Err(BackendError::Unsupported("a description of the member")) }

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 
 /// A watchdog that has not reported for this long is dead itself.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,6 +19,8 @@ const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Health {
     last: Mutex<Report>,
     is_restoring_shards: AtomicBool,
+    /// Whether the member sends its clients away. Each call reads the flag; connections wait.
+    shedding: (AtomicBool, watch::Sender<bool>),
     /// The threads for client connections that were started beside the member's own runtime.
     io_threads: Mutex<Vec<Handle>>,
 }
@@ -41,7 +44,12 @@ impl Default for Health {
     /// There are no complaints at first.
     fn default() -> Self {
         let last = Mutex::new(Report { at: Instant::now(), complaints: Vec::new() });
-        Health { last, is_restoring_shards: AtomicBool::new(false), io_threads: Mutex::default() }
+        Health {
+            last,
+            is_restoring_shards: AtomicBool::new(false),
+            shedding: Default::default(),
+            io_threads: Mutex::default(),
+        }
     }
 }
 
@@ -69,6 +77,35 @@ impl Health {
 
     pub(crate) fn set_restoring_shards(&self, is_restoring: bool) {
         self.is_restoring_shards.store(is_restoring, Ordering::Release);
+    }
+
+    /// See [`Group::sheds_clients`](synod_database::Group::sheds_clients).
+    pub(crate) fn is_shedding(&self) -> bool {
+        self.shedding.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_shedding(&self, is_shedding: bool) {
+        self.shedding.0.store(is_shedding, Ordering::Relaxed);
+        self.shedding.1.send_replace(is_shedding);
+    }
+
+    /// Resolves when the member begins or ceases to send its clients away.
+    pub(crate) fn shedding_changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut shedding = self.shedding.1.subscribe();
+        async move {
+            if shedding.changed().await.is_err() {
+                std::future::pending().await
+            }
+        }
+    }
+
+    /// The reason that clients are given while the member sends them away.
+    pub(crate) fn shedding_reason(&self) -> String {
+        let complaint = self.complaints().first().map(|complaint| format!(" ({complaint})"));
+        format!(
+            "this member is stalled{}, and sends its clients to the others",
+            complaint.unwrap_or_default()
+        )
     }
 
     /// The further threads for client connections, which the watchdog checks too.

@@ -24,4 +24,5 @@ pub mod http;
 pub mod metrics;
 pub mod proto;
 pub mod serve;
+mod ticks;
 pub mod tls;

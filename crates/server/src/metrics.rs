@@ -255,6 +255,22 @@ metrics! {
     disconnected_peers: Family<[(&'static str, String); 2], Counter> = "etcd_network_disconnected_peers";
     /// Whether the link to another member is up.
     active_peers: Family<[(&'static str, String); 2], Gauge> = "etcd_network_active_peers";
+    /// Seconds from a ping of the failure detector to its answer.
+    link_round_trip_seconds: Family<[(&'static str, String); 1], FloatGauge> = "synod_link_round_trip_seconds";
+    /// The level of suspicion of this member's leader. It is suspected from 8 on.
+    link_phi: Family<[(&'static str, String); 1], FloatGauge> = "synod_link_phi";
+    /// Seconds that a sync of another member's log takes, as it has reported.
+    link_sync_seconds: Family<[(&'static str, String); 1], FloatGauge> = "synod_link_sync_seconds";
+    /// Seconds by which the clock of another member is ahead.
+    link_clock_offset_seconds: Family<[(&'static str, String); 1], FloatGauge> = "synod_link_clock_offset_seconds";
+    /// Whether another member is reached through a third one.
+    link_detour: Family<[(&'static str, String); 1], FloatGauge> = "synod_link_detour";
+    /// Whether this member is stalled and sends its clients away.
+    is_shedding: Gauge = "synod_server_is_shedding_clients";
+    /// Elections in which this member has stood.
+    elections: Counter = "synod_server_elections";
+    /// Hand-overs that this member has begun, because it was stalled or slower than another.
+    handovers: Counter = "synod_server_handovers";
     /// Seconds that a ping to another member took: the last one at each scrape.
     peer_round_trip_seconds: Family<[(&'static str, String); 1], Histogram, fn() -> Histogram> = "etcd_network_peer_round_trip_time_seconds", Family::new_with_constructor(round_trips as fn() -> Histogram);
     /// Bytes received from other members.
@@ -307,6 +323,8 @@ impl Metrics {
     pub fn note(&self, name: &str, value: u64) {
         match name {
             "raft.compacted" => self.log_released.inc_by(value),
+            "raft.election" => self.elections.inc_by(value),
+            "hand-over" => self.handovers.inc_by(value),
             "lease expired" => self.leases_expired.inc_by(value),
             "lease renewed" => self.leases_renewed.inc_by(value),
             _ => return,

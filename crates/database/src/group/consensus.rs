@@ -17,6 +17,7 @@ impl Group {
         if matches!(input, Input::Fire(raft::Timer::Heartbeat)) {
             self.review_votes(cx, fx);
         }
+        self.detect(cx, &input, fx);
         self.raft_inputs.push_back(input);
         self.run_raft(cx, fx);
     }
@@ -81,7 +82,10 @@ impl Group {
             }
             raft::Event::Role { role, term, leader } => {
                 assert!(term >= self.term, "expected at least {}, found {term}", self.term);
-                let leader = leader.filter(|leader| *leader == self.me || !self.is_recovering());
+                self.detector.follow_role(cx.now, &self.raft, (role, self.leader));
+                // It may be the same leader: Raft has refused reads while it suspected that one.
+                let has_leader = leader.is_some();
+                let leader = self.leader_for_clients(cx, (role, term, leader));
                 let led = self.role == Role::Leader;
                 let changed = (leader, term) != (self.leader, self.term);
                 (self.role, self.term, self.leader) = (role, term, leader);
@@ -97,7 +101,7 @@ impl Group {
                     self.arm_lease_timer(cx, fx);
                 }
                 fx.emit(Event::Role { group, role, term, leader });
-                if changed && leader.is_some() {
+                if has_leader && leader.is_some() {
                     self.send_proposals(cx, None, fx);
                     self.request_read_index(fx);
                     self.ask_leader_again(cx, fx);

@@ -9,6 +9,7 @@
 //! - [`reads`] and [`leases`]: reads and requests about leases wait for a read index;
 //! - [`routing`], [`validation`], [`removals`] and [`truncation`]: the work for a divided keyspace;
 //! - [`recovery`]: a member that has lost data serves nobody until it has caught up;
+//! - [`detection`]: the failure detector sees the inputs of Raft, and sets its times;
 //! - [`timers`]: one for time-outs, one for sending again, one for leases.
 //!
 //! The number of pending requests is limited ([`GroupConfig`]); further ones are refused at once.
@@ -17,6 +18,7 @@
 
 mod checks;
 mod consensus;
+mod detection;
 mod flow_control;
 mod leases;
 mod members;
@@ -38,6 +40,7 @@ use synod_machine::{Context, Input, Machine, Mono, NodeId, RequestId, View};
 use synod_protocols::consensus::raft::{self, Index, Raft, Role, Term};
 use synod_storage::mvcc::LeaseId;
 
+use crate::detector::Detector;
 use crate::lessor::Lessor;
 use crate::limits::CHANGE_BYTES_MAX;
 use crate::pending_proposals::PendingProposals;
@@ -116,6 +119,9 @@ pub struct Group {
     me: NodeId,
     config: GroupConfig,
     raft: Raft,
+    detector: Detector,
+    /// The term and the last entry of the furthest append that came while the node was backlogged.
+    dropped: (Term, Index),
     /// The number of this boot.
     boot: u64,
     started: Mono,
@@ -198,7 +204,9 @@ enum RaftRequest {
 impl Group {
     /// A group in the state of its replica.
     pub fn new(group: GroupId, me: NodeId, config: GroupConfig, boot: GroupBoot) -> Self {
-        let raft = Raft::new(me, config.raft.clone(), boot.applied.clone());
+        let mut raft = Raft::new(me, config.raft.clone(), boot.applied.clone());
+        let detector = Detector::new(me, &config.raft);
+        raft.set_timing(detector.timing());
         let mut lessor = Lessor::default().with_checkpoints(config.lease_checkpoint_every);
         lessor.replace(boot.leases, Mono::ZERO);
         Group {
@@ -206,6 +214,8 @@ impl Group {
             me,
             config,
             raft,
+            detector,
+            dropped: (Term(0), Index(0)),
             boot: 0,
             started: Mono::ZERO,
             recovery: Recovery::None,
@@ -275,6 +285,7 @@ impl Group {
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
         let boot = if self.is_recovering() { 0 } else { boot };
         (self.boot, self.started) = (boot, cx.now);
+        self.detector.start(fx.entropy());
         // This passes the boot number to the replica. It comes before any entry, because a snapshot
         // may be installed first and answer clients of this boot.
         fx.work(Job::Apply { group: self.group, boot, entries: Vec::new() });
@@ -352,10 +363,17 @@ impl Group {
         let group = self.group;
         match message {
             // The leader takes it for lost, and sends it again later.
-            Message::Raft { message: raft::Message::Append { .. }, .. } if self.is_backlogged(fx) => {
+            Message::Raft { message: raft::Message::Append { term, previous, entries, .. }, .. }
+                if self.is_backlogged(fx) =>
+            {
+                let last = entries.last().map_or(previous.index, |entry| entry.index);
+                self.dropped = self.dropped.max((term, last));
                 fx.note("append to a node that is backlogged", 1)
             }
-            Message::Raft { message, .. } => self.raft_inputs.push_back(Input::Receive { from, message }),
+            // It would lose the election without the entries that it has dropped.
+            Message::Raft { message: raft::Message::TimeoutNow { term }, .. }
+                if self.dropped > (term, self.raft.log().last().index) => {}
+            Message::Raft { message, .. } => return self.step_raft(cx, Input::Receive { from, message }, fx),
             Message::Forward { group: ROUTER, .. } if self.is_recovering() => {}
             Message::Forward { group: ROUTER, envelopes } => self.receive_routed(from, envelopes, fx),
             // Otherwise the message is dropped. Its sender sends it again when it knows the leader.
@@ -441,7 +459,8 @@ impl Group {
                 self.resend_timer = false;
                 self.wake_raft();
                 self.shed_proposals(cx, fx);
-                self.send_proposals(cx, Some(self.resend_proposals_after()), fx);
+                let age = self.resend_proposals_after() + self.forwarding_time(cx);
+                self.send_proposals(cx, Some(age), fx);
                 self.request_read_index(fx);
                 self.ask_leader_again(cx, fx);
                 self.configure(cx, fx);

@@ -3,6 +3,7 @@
 mod auth;
 mod bytes;
 mod common;
+mod detector;
 mod full_disk;
 mod lessor;
 mod maintenance;

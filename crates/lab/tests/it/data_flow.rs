@@ -76,9 +76,10 @@ fn value(range: &RangeResponse) -> String {
     found.map_or("empty".into(), |kv| format!("{}={}", kv.key.escape_ascii(), kv.value.escape_ascii()))
 }
 
-/// Whether a message is a member's regular report about its shards, which the figure leaves out.
+/// Whether a message is a member's regular report about itself, which the figure leaves out.
 fn is_report(message: &Message) -> bool {
-    matches!(message, Message::Forward { group: ROUTER, .. }) && Node::is_routine_message(message)
+    matches!(message, Message::Forward { group: ROUTER, .. } | Message::Member(_))
+        && Node::is_routine_message(message)
 }
 
 /// The kind of a message, and the rest of its text.
@@ -131,6 +132,7 @@ impl Player {
             ["settle", "except", kind] => self.settle(kind),
             ["wait", length] => self.pass(time(length), Self::report),
             ["run", length] => self.pass(time(length), |player| player.settle("")),
+            ["suspicion"] => return NODES.into_iter().filter_map(|node| self.suspicion(node)).collect(),
             ["timeout"] => self.time_out(),
             ["status"] => return NODES.map(|node| self.status(node)).into(),
             _ => panic!("no such command: {command}"),
@@ -151,8 +153,10 @@ impl Player {
     /// Divides the keys as an operator would, and waits until each shard is where it shall be.
     fn divide(&mut self) {
         let leader = NODES[0];
-        for peer in &NODES[1..] {
-            self.0.step(leader, Input::Link { peer: *peer, up: true });
+        for (node, peer) in NODES.into_iter().flat_map(|node| NODES.map(|peer| (node, peer))) {
+            if node != peer {
+                self.0.step(node, Input::Link { peer, up: true });
+            }
         }
         self.settle("");
         let mut plan = self.replica(leader).shard_map().unchanged();
@@ -223,21 +227,33 @@ impl Player {
 
     /// Lets time pass until a node asks for votes. Repetitions to a dead leader are lost meanwhile.
     fn time_out(&mut self) {
-        let since = self.0.now;
         while self.0.network.is_empty() {
             let (_, node, timer) = self.0.next_timer().expect("each node has an election timer");
             self.0.fire(node, timer);
             self.report();
             self.deliver(|kind| kind == "forward");
         }
-        let (node, waited) = (self.0.network[0].from, (self.0.now - since).as_millis());
+        let node = self.0.network[0].from;
+        let Some(group) = self.group(node) else { return };
+        let waited = group.raft().leader_silence(self.0.now).as_millis();
         // The last line is the change of role that this timeout has caused.
         let lines = &mut self.0.environment.lines;
         lines.insert(lines.len() - 1, format!("    {node} has heard no leader for {waited} ms"));
     }
 
+    fn group(&self, node: NodeId) -> Option<&Group> {
+        self.0.machine(node)?.group(GROUP)
+    }
+
+    /// A follower's level of suspicion.
+    fn suspicion(&self, node: NodeId) -> Option<String> {
+        let (leader, phi) =
+            self.group(node)?.links(self.0.now).find_map(|(peer, link)| Some((peer, link.phi?)))?;
+        Some(format!("{node} has φ = {:.1} for {leader}", phi.value()))
+    }
+
     fn status(&self, node: NodeId) -> String {
-        let Some(group) = self.0.machine(node).and_then(|machine| machine.group(GROUP)) else {
+        let Some(group) = self.group(node) else {
             return format!("{node} down");
         };
         let (_, Ok(Answer::Range(range))) = self.replica(node).answer(&get("x")) else {

@@ -98,7 +98,10 @@ fn the_changes_in_a_trace_add_up_to_the_log_of_a_leader() {
         }
         let [term, commit, log] = ["term", "commit", "log"].map(|name| state[name].as_str().unwrap());
         assert!(commit.parse::<u64>().unwrap() > 1 && log.ends_with(&format!("@{term}")), "{state:?}");
-        for send in with(&trace, "in").flat_map(sends).filter(|send| send["kind"] != "level") {
+        for send in with(&trace, "in")
+            .flat_map(sends)
+            .filter(|send| send["kind"] != "level" && send["kind"] != "probe")
+        {
             assert_eq!(send["routine"] == true, send["kind"] == "heartbeat" || send["kind"] == "alive");
         }
         assert!(

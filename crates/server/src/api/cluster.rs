@@ -58,6 +58,7 @@ impl<B: Backend> ClusterService<B> {
         let mut summary = SummaryResponse::default();
         summary.status = Some(MaintenanceService(Arc::clone(&self.0)).status(pb::StatusRequest {}).await?);
         summary.list = Some(list);
+        summary.links = self.0.backend.links();
         Ok(summary)
     }
 

@@ -1,9 +1,11 @@
 //! The gRPC health service. As in etcd 3.5, the server reports that it serves until it stops, even
-//! without a leader; `/health` and `/readyz` say more.
+//! without a leader; `/health` and `/readyz` say more. A member that sends its clients away does
+//! not serve.
 
 use tonic::Status;
 
 use super::edge::Signals;
+use crate::health::Health;
 use crate::proto::health::health_check_response::ServingStatus;
 use crate::proto::health::{HealthCheckRequest, HealthCheckResponse};
 
@@ -22,7 +24,7 @@ impl HealthService {
         Ok(response(self.status()))
     }
 
-    /// The first response to a client that watches the status. The only change that can follow is
+    /// The first response to a client that watches the status. The last one is
     /// [`HealthService::stopped`].
     pub fn watch(&self, request: &HealthCheckRequest) -> HealthCheckResponse {
         response(if request.service.is_empty() { self.status() } else { ServingStatus::ServiceUnknown })
@@ -31,6 +33,12 @@ impl HealthService {
     /// The response to such a client when the server stops.
     pub fn stopped() -> HealthCheckResponse {
         response(ServingStatus::NotServing)
+    }
+
+    /// The same response, unless the member sends its clients away.
+    pub(crate) fn unless_shedding(usual: HealthCheckResponse, health: &Health) -> HealthCheckResponse {
+        let is_shedding = usual.status() == ServingStatus::Serving && health.is_shedding();
+        if is_shedding { response(ServingStatus::NotServing) } else { usual }
     }
 
     fn status(&self) -> ServingStatus {

@@ -164,7 +164,7 @@ pub async fn note_progress(backend: MemberBackend) {
     let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
     loop {
-        tokio::time::sleep(NOTE_PROGRESS_EVERY).await;
+        crate::ticks::next(NOTE_PROGRESS_EVERY).await;
         let (status, situation) = (shared.raft_status(), shared.situation());
         let (present, standing, sightings) = {
             let mut record = shared.lives.record();

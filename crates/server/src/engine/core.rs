@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use synod_database::raft::EntryId;
@@ -16,6 +16,8 @@ use synod_transport::{Permit, Transport, random, random_fraction};
 use super::apply;
 use super::clients::ClientResponse;
 use super::combiner::{Combiner, QueueWorker};
+use super::config::MemberConfig;
+use super::detection;
 use super::disk;
 use super::inputs::{ClientCommand, CoreInput, DiskWork};
 use super::inspect::{LogView, Mark, OwnCommits};
@@ -31,6 +33,7 @@ const BATCH_COMMANDS_MAX: usize = 1_024;
 pub struct Core {
     node: Node,
     me: NodeId,
+    config: Arc<MemberConfig>,
     shared: Arc<Shared>,
     network: Network,
     runner: Runner<Node, Mono>,
@@ -57,11 +60,18 @@ pub struct Core {
 
 impl Core {
     /// `next` is the ticket of the first write.
-    pub fn new(node: Node, shared: Arc<Shared>, transport: Arc<Transport>, next: Ticket) -> Core {
+    pub fn new(
+        node: Node,
+        config: Arc<MemberConfig>,
+        shared: Arc<Shared>,
+        transport: Arc<Transport>,
+        next: Ticket,
+    ) -> Core {
         Core {
             me: node.id(),
             node,
             network: Network { transport, recorder: Arc::clone(&shared.recorder) },
+            config,
             shared,
             runner: Runner::new(Ticket(next.0.saturating_sub(1))),
 
@@ -111,6 +121,11 @@ impl Core {
                     self.shared.inspection.log.answer(LogView::of(group, self.now()));
                 }
             }
+            CoreInput::Successor(answer) => {
+                let successor = |group: &Group| group.successor(self.now());
+                let _ = answer.send(self.group().and_then(successor));
+            }
+            CoreInput::Unfit(is_unfit) => self.node.set_unfit(is_unfit),
             CoreInput::RecordState => self.record(None, Vec::new()),
         }
     }
@@ -230,7 +245,15 @@ impl Core {
             // The client reads the published view itself, which is fresh enough by now.
             Action::Work(Job::Read { id, .. }) => self.responses.push((id, ClientResponse::ReadAllowed)),
             Action::Work(job) => self.jobs.push(job),
-            Action::Note(name, value) => self.shared.metrics.note(name, value),
+            Action::Note("raft.quorum_lost", _) => {
+                tracing::warn!("stepping down, because no majority has answered for an election timeout")
+            }
+            Action::Note(name, value) => {
+                if name == "raft.resend" {
+                    self.network.transport.ping_soon();
+                }
+                self.shared.metrics.note(name, value)
+            }
         }
     }
 
@@ -300,7 +323,8 @@ impl Core {
         }
     }
 
-    fn publish(&self) {
+    fn publish(&mut self) {
+        detection::follow(&mut self.node, self.stepped, &self.config, &self.shared, &self.network.transport);
         if let Some(group) = self.group() {
             let index = group.raft().commit();
             let last_committed = EntryId { term: group.raft().log().term(index).unwrap_or_default(), index };
@@ -368,7 +392,7 @@ impl QueueWorker for Core {
 
 fn wall() -> Wall {
     let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    Wall { since_epoch, error: std::time::Duration::MAX }
+    Wall { since_epoch, error: Duration::MAX }
 }
 
 struct TransportCredit<'t>(&'t Transport);
@@ -376,6 +400,14 @@ struct TransportCredit<'t>(&'t Transport);
 impl Credit for TransportCredit<'_> {
     fn bytes(&self, peer: NodeId) -> usize {
         self.0.credit(peer.0).bytes
+    }
+
+    fn transit(&self, peer: NodeId) -> Duration {
+        self.0.transit(peer.0)
+    }
+
+    fn is_connected_from(&self, peer: NodeId) -> bool {
+        self.0.is_connected_from(peer.0)
     }
 }
 

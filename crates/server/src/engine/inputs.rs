@@ -4,6 +4,7 @@ use bytes::Bytes;
 use synod_database::{Command, Done, Job, Message};
 use synod_machine::{NodeId, Ticket};
 use synod_transport::Permit;
+use tokio::sync::oneshot;
 
 use super::clients::Waiter;
 
@@ -30,6 +31,10 @@ pub enum CoreInput {
     Work(Job),
     /// A question about the log, which causes no step.
     Inspect,
+    /// A question for the member that should lead next, which causes no step.
+    Successor(oneshot::Sender<Option<NodeId>>),
+    /// See [`Node::set_unfit`](synod_database::Node::set_unfit).
+    Unfit(bool),
     /// A recording has begun, and needs the present state.
     RecordState,
 }

@@ -42,7 +42,7 @@ use crate::metrics::Metrics;
 /// start applies the log again.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Heartbeats of a leader at rest within an election timeout. They are few because each wakes every
-/// member, and a broken connection reveals most crashes anyway.
+/// member.
 const HEARTBEATS_AT_REST: u32 = 4;
 /// How long entries wait for company on their way to an observer for which nobody waits.
 const OBSERVER_DELAY: Duration = Duration::from_millis(10);
@@ -204,7 +204,9 @@ impl Member {
     ) -> Result<(), StartError> {
         // A ticket is the number of its record in the log.
         let next_ticket = Ticket(log.next_number().0);
-        let mut core = Core::new(node, Arc::clone(&self.shared), Arc::clone(&self.transport), next_ticket);
+        let config = Arc::clone(&self.config);
+        let mut core =
+            Core::new(node, config, Arc::clone(&self.shared), Arc::clone(&self.transport), next_ticket);
         self.spawn_thread("synod-core", move |shared| {
             core.start(saved);
             drop(shared.core.run(core));
@@ -433,7 +435,7 @@ async fn confirm_state(backend: MemberBackend) {
             let _ = backend.wait_for(Consistency::Linearizable).await;
         }
         tokio::select! {
-            () = tokio::time::sleep(freshness::TICK) => {}
+            () = crate::ticks::next(freshness::TICK) => {}
             _ = leaders.changed() => {}
         }
     }

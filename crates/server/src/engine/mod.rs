@@ -48,6 +48,7 @@ mod config;
 mod core;
 mod data_dir;
 mod defragment;
+mod detection;
 mod disk;
 mod etcd_files;
 mod force;

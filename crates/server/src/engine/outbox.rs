@@ -10,8 +10,8 @@
 //!   urgent while entries are sent one after another, since each append says the same. Then a
 //!   notice waits for the next append, for at most [`DELAY_MAX`]. A peer that forwarded proposals
 //!   of its clients gets it at once.
-//! - Frames to one peer keep their order: a delayed notice leaves before any other frame, or is
-//!   replaced by an append or a newer notice.
+//! - A delayed notice leaves before any other frame, or is replaced by an append or a newer notice.
+//! - Heartbeats, votes and reads take the link's express lane, and never wait behind entries.
 //!
 //! # Guarantees
 //! The peers see nothing that a slower network could not have caused. Watchers at a follower learn
@@ -43,6 +43,11 @@ pub trait FrameSender {
     /// Queues the frame of a message; `false` when it was dropped.
     fn queue(&self, id: SendId, to: NodeId, frame: Bytes) -> bool;
 
+    /// The same for a frame that may overtake others.
+    fn queue_urgent(&self, id: SendId, to: NodeId, frame: Bytes) -> bool {
+        self.queue(id, to, frame)
+    }
+
     /// Reports that a message will not leave, because a later one says the same.
     fn replaced(&self, _id: SendId) {}
 
@@ -62,6 +67,11 @@ impl FrameSender for Network {
             return self.recorder.depart(id, || self.transport.queue_with_id(to.0, frame));
         }
         self.transport.queue(to.0, frame).is_ok()
+    }
+
+    fn queue_urgent(&self, id: SendId, to: NodeId, frame: Bytes) -> bool {
+        let queue = || self.transport.queue_urgent(to.0, frame);
+        if self.recorder.is_on() { self.recorder.depart(id, queue) } else { queue().is_ok() }
     }
 
     fn replaced(&self, id: SendId) {
@@ -142,7 +152,11 @@ impl Outbox {
             }
             _ => peer.queue_delayed(sender, to, |_| true),
         }
-        peer.is_queued |= sender.queue(id, to, frame);
+        peer.is_queued |= if message.is_urgent() {
+            sender.queue_urgent(id, to, frame)
+        } else {
+            sender.queue(id, to, frame)
+        };
     }
 
     /// Encodes a message. Followers that get the same append share its frame.

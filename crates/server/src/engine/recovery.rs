@@ -64,12 +64,6 @@ impl Recovery {
         self.standings().insert(peer, (standing, Instant::now()));
     }
 
-    /// Whether a peer has last said that it has lost data.
-    pub fn has_lost_data(&self, peer: NodeId) -> bool {
-        let has_lost = |standing: &Standing| standing.condition != Condition::Sound;
-        self.standings().get(&peer).is_some_and(|(standing, _)| standing.as_ref().is_some_and(has_lost))
-    }
-
     fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Option<Standing>, Instant)>> {
         self.standings.lock().unwrap_or_else(PoisonError::into_inner)
     }

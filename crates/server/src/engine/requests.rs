@@ -531,6 +531,11 @@ impl Backend for MemberBackend {
         if let Some(transport) = self.transport.upgrade() {
             metrics.observe_peers(self.config.member_id, &transport.counts());
         }
+        metrics.observe_links(&self.links());
+    }
+
+    fn links(&self) -> Vec<crate::proto::summary::Link> {
+        self.transport.upgrade().map(|it| super::detection::links(&self.shared, &it)).unwrap_or_default()
     }
 
     async fn inspect(&self) -> Result<String, BackendError> {

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use synod_database::maintenance::Usage;
@@ -21,6 +21,7 @@ use super::backlogs::Backlogs;
 use super::batcher::Batcher;
 use super::clients::Clients;
 use super::combiner::Combiner;
+use super::detection::Measurements;
 use super::freshness::Freshness;
 use super::hashes::AnsweredHashes;
 use super::inputs::{CoreInput, DiskWork};
@@ -85,6 +86,7 @@ pub struct Shared {
     /// that of a wider range, whose other keys may be gone after a move.
     count_cache: RwLock<(Option<Arc<SpanSet>>, Arc<CountCache>)>,
     raft_status: RwLock<RaftStatus>,
+    measurements: Mutex<Measurements>,
     /// The leader, for tasks that wait for changes.
     pub leader: watch::Sender<Option<u64>>,
     own_ids: AtomicU64,
@@ -169,6 +171,7 @@ impl Shared {
             view: RwLock::default(),
             count_cache: RwLock::default(),
             raft_status: RwLock::default(),
+            measurements: Mutex::default(),
             leader: watch::Sender::default(),
             own_ids: AtomicU64::new(0),
             own_lease_keys_until: Mutex::new(None),
@@ -205,6 +208,11 @@ impl Shared {
                 });
             }
         }
+    }
+
+    /// What the failure detector has measured.
+    pub fn measurements(&self) -> MutexGuard<'_, Measurements> {
+        self.measurements.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether batches are large enough for a thread each.

@@ -9,7 +9,8 @@
 //!   thread checks them regularly. A part that has work is stalled if its counter has not changed
 //!   since the last check. So the parts read no clock, and the watchdog takes none of their locks.
 //! - A part that is stalled for longer than its timeout is reported in the log, by probes,
-//!   `synod status` and metrics, and the member offers its leadership to another.
+//!   `synod status` and metrics. The node is told too, so that it can hand over its leadership and
+//!   send its clients away.
 //! - The parts are in an order in which each may wait for those before it. So the first stalled
 //!   part is the cause. A disk may recover. If the cause is not a disk, it is a bug, and the member
 //!   stops after a while.
@@ -24,6 +25,7 @@ use std::time::{Duration, Instant};
 use synod_storage::Progress;
 use tokio::runtime::Handle;
 
+use super::inputs::CoreInput;
 use super::requests::MemberBackend;
 use crate::health::Complaint;
 
@@ -39,8 +41,10 @@ const LONG_TIMEOUT_FACTOR: u32 = 5;
 const FATAL_AFTER: Duration = Duration::from_secs(60);
 /// The same for applying, where a batch of the largest deletions takes a good part of this.
 const FATAL_APPLY_AFTER: Duration = Duration::from_secs(600);
-/// The first wait before leadership is offered again. Each wait is twice the last.
-const OFFER_RETRY: Duration = Duration::from_secs(4);
+/// The threads that serve sockets are checked less often, because each check wakes them.
+const IO_CHECK_EVERY: u32 = 3;
+const LOG_PART: &str = "log";
+const CORE_PART: &str = "core";
 
 struct Part {
     /// Its label in metrics.
@@ -139,32 +143,8 @@ impl Parts {
 pub struct Watchdog {
     backend: MemberBackend,
     parts: Parts,
-    offer: OfferTimer,
-}
-
-/// When to offer leadership to another member.
-struct OfferTimer {
-    /// Until the next offer.
-    wait: Duration,
-    /// The wait after that.
-    next_wait: Duration,
-}
-
-impl OfferTimer {
-    const FIRST: OfferTimer = OfferTimer { wait: Duration::ZERO, next_wait: OFFER_RETRY };
-
-    /// `is_wanted` while this member leads and should not.
-    fn is_due(&mut self, is_wanted: bool, elapsed: Duration) -> bool {
-        self.wait = self.wait.saturating_sub(elapsed);
-        if !is_wanted {
-            self.next_wait = OFFER_RETRY;
-        }
-        let is_due = is_wanted && self.wait.is_zero();
-        if is_due {
-            *self = OfferTimer { wait: self.next_wait, next_wait: self.next_wait * 2 };
-        }
-        is_due
-    }
+    /// What the node was told last.
+    is_unfit: bool,
 }
 
 impl Watchdog {
@@ -178,11 +158,12 @@ impl Watchdog {
         let views = backend.shared.views.clone();
         let (metrics, mut first) = (Arc::clone(&backend.shared.metrics), responses_of(runtime));
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
+        let responses = now_and_then(move || first().or(others()));
         let parts = Parts(vec![
             Part::new("segments", "the disk has not prepared the log's next segment", long, move || {
                 segments.steps()
             }),
-            Part::new("log", "a write to the log has not completed", timeout, move || {
+            Part::new(LOG_PART, "a write to the log has not completed", timeout, move || {
                 disk.disk.progress().steps()
             }),
             Part::new("store", "the store has not flushed its changes to disk", long, move || store.steps())
@@ -194,14 +175,12 @@ impl Watchdog {
                 apply.apply.progress().steps()
             })
             .fatal_after(FATAL_APPLY_AFTER),
-            Part::new("core", "consensus has stood still", timeout, move || core.core.progress().steps())
+            Part::new(CORE_PART, "consensus has stood still", timeout, move || core.core.progress().steps())
                 .fatal_after(FATAL_AFTER),
-            Part::new("io", "a thread that serves sockets has not answered", long, move || {
-                first().or(others())
-            })
-            .fatal_after(FATAL_AFTER),
+            Part::new("io", "a thread that serves sockets has not answered", long, responses)
+                .fatal_after(FATAL_AFTER),
         ]);
-        Watchdog { backend, parts, offer: OfferTimer::FIRST }
+        Watchdog { backend, parts, is_unfit: false }
     }
 
     /// Runs until the sender is dropped.
@@ -228,8 +207,11 @@ impl Watchdog {
         if let Some(reason) = self.parts.failure() {
             shared.fail(reason);
         }
-        if self.offer.is_due(self.backend.leads() && !complaints.is_empty(), elapsed) {
-            self.backend.offer_leadership();
+        // The node measures its log itself. A stalled core would get the news when it has
+        // recovered.
+        let is_unfit = complaints.iter().any(|complaint| ![LOG_PART, CORE_PART].contains(&complaint.part));
+        if std::mem::replace(&mut self.is_unfit, is_unfit) != is_unfit {
+            shared.core.enqueue([CoreInput::Unfit(is_unfit)]);
         }
         // This comes last: a program that embeds the member may write its log to the stalled disk.
         log_changes(&before, &complaints);
@@ -247,7 +229,18 @@ fn log_changes(before: &[Complaint], now: &[Complaint]) {
     }
 }
 
-/// Spawns a task at each check, and counts those that ran. The runtime has work while one has not.
+/// Asks only at every [`IO_CHECK_EVERY`]th check, and repeats the answer in between.
+fn now_and_then(mut steps: impl FnMut() -> Option<u64> + Send) -> impl FnMut() -> Option<u64> + Send {
+    let (mut checks, mut last) = ((0..IO_CHECK_EVERY).cycle(), None);
+    move || {
+        if checks.next() == Some(0) {
+            last = steps();
+        }
+        last
+    }
+}
+
+/// Spawns a task at each call, and counts those that ran. The runtime has work while one has not.
 fn responses_of(runtime: Handle) -> impl FnMut() -> Option<u64> + Send {
     let responses = Arc::new(AtomicU64::new(0));
     let mut spawned = 0;
@@ -361,16 +354,6 @@ mod tests {
         parts.check(SECOND);
         let reason = parts.failure().expect("the disk has recovered, and the core has not");
         assert!(reason.starts_with("nothing has been done for 108 s, and no disk is the cause"), "{reason}");
-    }
-
-    #[test]
-    fn leadership_is_offered_at_once_and_then_less_and_less_often() {
-        let mut offer = OfferTimer::FIRST;
-        assert!(!offer.is_due(false, SECOND));
-        let offered: Vec<u32> = (0..30).filter(|_| offer.is_due(true, SECOND)).collect();
-        assert_eq!(offered, [0, 4, 12, 28]);
-        offer.is_due(false, 100 * SECOND);
-        assert!(offer.is_due(true, SECOND), "a new reason begins anew");
     }
 
     #[test]

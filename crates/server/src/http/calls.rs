@@ -10,6 +10,7 @@ mod unary;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt as _;
@@ -32,8 +33,11 @@ use super::methods;
 use super::plain::Responder;
 use crate::api::large_range::RangeMessage;
 use crate::api::watch::{Encoded, Session};
-use crate::api::{HealthService, errors, requires_leader};
+use crate::api::{Edge, HealthService, errors, requires_leader};
 use crate::backend::{Backend, Credentials, SnapshotFormat};
+
+/// The time for the calls that are under way when the member begins to send its clients away.
+const SHED_GRACE: Duration = Duration::from_millis(500);
 
 /// The calls of a connection, without its socket.
 pub(super) struct Calls<B: Backend> {
@@ -56,6 +60,10 @@ pub(super) struct Calls<B: Backend> {
     pub partial_bytes: usize,
     /// The credentials of calls that bring none of their own.
     pub credentials: Credentials,
+    /// Whether the client has called a method that needs a sound member.
+    needs_service: bool,
+    /// Whether the client was asked to connect elsewhere.
+    pub is_sent_away: bool,
 }
 
 pub(super) struct Call<B: Backend> {
@@ -102,7 +110,10 @@ pub(super) enum CallState<B: Backend> {
         /// A renewal is under way: they are answered one by one.
         is_busy: bool,
     },
-    HealthWatch,
+    HealthWatch {
+        /// Whether the service that it names exists.
+        is_known: bool,
+    },
 }
 
 /// A streaming call that starts once its user is known.
@@ -125,7 +136,7 @@ impl<B: Backend> Call<B> {
                 | CallState::Recording
                 | CallState::InLine { .. }
                 | CallState::Observing { .. }
-                | CallState::HealthWatch
+                | CallState::HealthWatch { .. }
         )
     }
 
@@ -146,7 +157,12 @@ impl<B: Backend> Calls<B> {
         let pending = FuturesUnordered::new();
         pending.push(Pending::other(signals.stopped().map(|()| Completed::Shutdown)));
         pending.push(Pending::leaderless(signals.leaderless.clone()));
+        pending.push(Pending::other(
+            dispatch.edge.metrics.health.shedding_changed().map(|()| Completed::Shedding),
+        ));
         Calls {
+            needs_service: false,
+            is_sent_away: false,
             open: BTreeMap::new(),
             plain: BTreeMap::new(),
             pending,
@@ -213,7 +229,7 @@ impl<B: Backend> Calls<B> {
             Completed::Piece(stream, piece, pieces) => self.send_piece(http, stream, piece, pieces),
             Completed::Shutdown => {
                 for (stream, call) in &self.open {
-                    if let CallState::HealthWatch = call.state {
+                    if let CallState::HealthWatch { .. } = call.state {
                         send_message(http, *stream, &HealthService::stopped());
                     }
                 }
@@ -225,8 +241,41 @@ impl<B: Backend> Calls<B> {
                 }
                 self.pending.push(Pending::leaderless(leaderless));
             }
+            Completed::Shedding => self.follow_shedding(http),
+            Completed::Shed => self.end_all(http, &errors::TIMEOUT.status(), |_| true),
             Completed::ProgressTimer => self.notify_progress(),
         }
+    }
+
+    /// Tells the watchers of health, and sends a client away that needs service. Tools that only
+    /// look at the member stay.
+    fn follow_shedding(&mut self, http: &mut Connection) {
+        let Edge { metrics, signals, .. } = &*self.dispatch.edge;
+        self.pending.push(Pending::other(metrics.health.shedding_changed().map(|()| Completed::Shedding)));
+        let usual = HealthService(signals.clone()).watch(&Default::default());
+        let response = HealthService::unless_shedding(usual, &metrics.health);
+        for (stream, call) in &self.open {
+            if let CallState::HealthWatch { is_known: true } = call.state {
+                send_message(http, *stream, &response);
+            }
+        }
+        if self.needs_service && metrics.health.is_shedding() {
+            self.shed(http);
+        }
+    }
+
+    /// Ends the streams of a client, and makes it connect elsewhere.
+    fn shed(&mut self, http: &mut Connection) {
+        let status = self.stalled();
+        if !std::mem::replace(&mut self.is_sent_away, true) {
+            http.go_away();
+            self.pending.push(Pending::other(tokio::time::sleep(SHED_GRACE).map(|()| Completed::Shed)));
+        }
+        self.end_all(http, &status, Call::ends_at_shutdown);
+    }
+
+    fn stalled(&self) -> Status {
+        Status::unavailable(format!("synod: {}", self.dispatch.edge.metrics.health.shedding_reason()))
     }
 
     fn start(&mut self, http: &mut Connection, stream: StreamId, request: Request) {
@@ -246,6 +295,13 @@ impl<B: Backend> Calls<B> {
             Err(status) => return send_status(http, stream, &status),
         };
         let mut rpc = self.dispatch.counters.start(method);
+        if !methods::is_diagnostic(method) {
+            self.needs_service = true;
+            if self.dispatch.edge.metrics.health.is_shedding() {
+                end(http, stream, rpc, &self.stalled());
+                return self.shed(http);
+            }
+        }
         let encoding = match self.admit(&mut rpc, &request) {
             Ok(encoding) => encoding,
             Err(status) => return end(http, stream, rpc, &status),

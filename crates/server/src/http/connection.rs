@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustls::{InvalidMessage, ServerConfig};
 use socket2::{SockRef, TcpKeepalive};
 use synod_transport::{Reloadable, common_name, explain_tls};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -53,7 +54,7 @@ impl<B: Backend> ClientConnection<B> {
     /// port is open causes none.
     async fn serve(&mut self, socket: Accepted) -> Result<(), String> {
         let dispatch = Arc::clone(&self.dispatch);
-        let limits = &dispatch.edge.limits;
+        let (limits, health) = (&dispatch.edge.limits, &dispatch.edge.metrics.health);
         if let Accepted::Tcp(stream) = &socket {
             tune(stream);
             if self.door.accepts_plain && !begins_with_tls(stream, limits.head_timeout).await {
@@ -67,6 +68,9 @@ impl<B: Backend> ClientConnection<B> {
         let sniffed = timeout(limits.head_timeout, sniff(stream)).await.map_err(|_| "no request came")?;
         let gateway = Gateway { dispatch: Arc::clone(&dispatch), door: self.door.clone() };
         match sniffed.map_err(|error| error.to_string())? {
+            Some((Protocol::Http2, stream)) if self.turns_away() => {
+                let _ = timeout(limits.head_timeout, turn_away(stream, &health.shedding_reason())).await;
+            }
             Some((Protocol::Http2, stream)) => return serve_http2(gateway, stream, credentials).await,
             Some((Protocol::Http1, stream)) => {
                 if let Err(error) = http1::serve(gateway, stream).await {
@@ -76,6 +80,11 @@ impl<B: Backend> ClientConnection<B> {
             None => {}
         }
         Ok(())
+    }
+
+    /// Whether a new HTTP/2 connection is refused.
+    fn turns_away(&self) -> bool {
+        self.door.serves_grpc() && !self.door.is_in_process && self.dispatch.edge.metrics.health.is_shedding()
     }
 
     /// Does the TLS handshake, if there is one. Returns `None` if the client closes the connection
@@ -91,7 +100,12 @@ impl<B: Backend> ClientConnection<B> {
             Accepted::File(stream) => Box::new(stream),
         };
         let Some(tls) = &self.tls else { return Ok(Some((stream, Credentials::default()))) };
-        let stream = TlsAcceptor::from(tls.current()).accept(stream).await?;
+        let mut config = tls.current();
+        if self.turns_away() {
+            // Probes and collectors of metrics offer both protocols, and gRPC clients only HTTP/2.
+            Arc::make_mut(&mut config).alpn_protocols.sort_by_key(|protocol| protocol == b"h2");
+        }
+        let stream = TlsAcceptor::from(config).accept(stream).await?;
         let chain = stream.get_ref().1.peer_certificates().filter(|_| self.certificate_users);
         let common_name = chain.and_then(|chain| common_name(chain.first()?)).map(Arc::from);
         Ok(Some((Box::new(stream), Credentials { token: None, common_name })))
@@ -117,6 +131,20 @@ async fn serve_http2<B: Backend>(
         Ok(()) => {}
     }
     Ok(())
+}
+
+/// Closes an HTTP/2 connection before it is ready. A client that got the server's settings would
+/// take this member for a sound one, and send it a share of its requests.
+async fn turn_away(stream: Replay<Stream>, reason: &str) -> io::Result<()> {
+    const GOAWAY: u8 = 7;
+    // The last stream and the error code are 0.
+    let payload = [&[0; 8], reason.as_bytes()].concat();
+    let [_, length @ ..] = (payload.len() as u32).to_be_bytes();
+    let (mut stream, _) = stream.into_parts();
+    stream.write_all(&[&length[..], &[GOAWAY, 0, 0, 0, 0, 0], &payload].concat()).await?;
+    stream.shutdown().await?;
+    // A socket that is closed with unread input resets the connection, and the reason may be lost.
+    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
 }
 
 /// Small responses must not wait for more to send, and a watch must not outlive its client.

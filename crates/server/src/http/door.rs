@@ -50,6 +50,8 @@ pub struct Door {
     pub accepts_plain: bool,
     /// Whether IP addresses and names without a dot count as whitelisted. No web site has those.
     pub accepts_local_names: bool,
+    /// Whether the clients are parts of this process, which have no other member to go to.
+    pub is_in_process: bool,
     /// One permit for each open call of the gateway, if their number is limited.
     pub gateway_calls: Option<Arc<Semaphore>>,
 }

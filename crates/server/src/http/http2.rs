@@ -167,6 +167,7 @@ impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
             }
             calls.handle_completed(&mut wire.http, completed);
         }
+        self.is_stopping |= calls.is_sent_away;
         happened |= calls.poll_deadlines(&mut wire.http, cx);
         drop(hold);
         calls.encoded.clear();

@@ -88,7 +88,8 @@ impl Listener {
     }
 
     fn new(socket: ListeningSocket, tls: Option<Arc<Reloadable<ServerConfig>>>) -> Listener {
-        Listener { socket, door: Door { is_tls: tls.is_some(), ..Door::default() }, tls }
+        let is_in_process = matches!(socket, ListeningSocket::InProcess(_));
+        Listener { socket, door: Door { is_tls: tls.is_some(), is_in_process, ..Door::default() }, tls }
     }
 
     /// Serves some requests only, and restricts those without gRPC.

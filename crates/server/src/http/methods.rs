@@ -223,6 +223,20 @@ pub async fn answer_for_status<B: Backend>(
     }
 }
 
+/// Whether a method only shows the member's state, so that a stalled member answers it too.
+pub fn is_diagnostic(method: Method) -> bool {
+    matches!(
+        method,
+        Method::Status
+            | Method::MemberList
+            | Method::Alarm
+            | Method::HealthCheck
+            | Method::HealthWatch
+            | Method::InspectMember
+            | Method::InspectRecord
+    )
+}
+
 /// Whether a learner passes a call on to its service.
 pub fn is_served_by_learners(method: Method) -> bool {
     matches!(
@@ -280,5 +294,8 @@ fn status<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
 }
 
 fn check_health<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
-    Box::pin(async move { encode(HealthService(edge.signals.clone()).check(decode(message)?).await) })
+    Box::pin(async move {
+        let response = HealthService(edge.signals.clone()).check(decode(message)?).await;
+        encode(response.map(|response| HealthService::unless_shedding(response, &edge.metrics.health)))
+    })
 }

@@ -206,7 +206,7 @@ impl<B: Backend> Acceptor<B> {
 async fn watch_leader<B: Backend>(backend: &B, election_timeout: Duration, leaderless: &watch::Sender<bool>) {
     let mut leaderless_timeouts = 0;
     loop {
-        tokio::time::sleep(election_timeout).await;
+        crate::ticks::next(election_timeout).await;
         let leader = backend.position().leader;
         leaderless_timeouts = if leader.is_some() { 0 } else { leaderless_timeouts + 1 };
         let is_lost = leaderless_timeouts >= LEADERLESS_TIMEOUTS_MAX;

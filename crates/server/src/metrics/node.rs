@@ -3,6 +3,7 @@
 use super::{Metrics, process, signed};
 use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
 use crate::backend::{Identity, Position, Status};
+use crate::proto::summary::Link;
 
 impl Metrics {
     /// Updates the metrics that mirror the node's state.
@@ -24,6 +25,28 @@ impl Metrics {
             self.store_bytes_in_use.set(signed(status.store_bytes_in_use));
             self.quota_bytes.set(signed(status.quota_bytes));
         }
+        self.is_shedding.set(i64::from(self.health.is_shedding()));
         process::observe(self);
+    }
+
+    /// Updates the metrics of the links. A figure that is not known has no series.
+    pub(crate) fn observe_links(&self, links: &[Link]) {
+        let families = [
+            &self.link_round_trip_seconds,
+            &self.link_phi,
+            &self.link_sync_seconds,
+            &self.link_clock_offset_seconds,
+            &self.link_detour,
+        ];
+        families.iter().for_each(|family| family.clear());
+        for &Link { peer, round_trip_seconds, phi, sync_seconds, clock_offset_seconds, via, .. } in links {
+            let values =
+                [round_trip_seconds, phi, sync_seconds, clock_offset_seconds, Some(f64::from(via != 0))];
+            for (family, value) in
+                families.iter().zip(values).filter_map(|(family, value)| Some((family, value?)))
+            {
+                family.get_or_create(&[("To", format!("{peer:x}"))]).set(value);
+            }
+        }
     }
 }

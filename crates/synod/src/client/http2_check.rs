@@ -4,7 +4,7 @@
 //! and ports of other services accept them too. A server's first frame is SETTINGS (RFC 9113,
 //! section 3.4), and it is sent without a request. So a connection is ready when that frame has
 //! arrived. Until then the server has read nothing, and the request can still go to another
-//! endpoint.
+//! endpoint. A member that is stalled sends GOAWAY instead, with the reason.
 
 use std::io;
 use std::pin::Pin;
@@ -18,6 +18,9 @@ use tokio::sync::oneshot;
 const HEAD_BYTES: usize = 9;
 /// Offset of the frame type in the header, and the type of SETTINGS.
 const SETTINGS: (usize, u8) = (3, 4);
+const GOAWAY: u8 = 7;
+/// Where the reason begins in a GOAWAY frame, and the most bytes that are kept of one.
+const REASON_BYTES: std::ops::Range<usize> = HEAD_BYTES + 8..512;
 
 /// A stream whose first bytes are checked as they are read.
 pub struct Http2Check<S> {
@@ -36,7 +39,7 @@ impl<S> Http2Check<S> {
     fn check(&mut self, read: Result<&[u8], &io::Error>) {
         let verdict = match read {
             Ok(bytes) => {
-                self.received.extend(bytes.iter().take(HEAD_BYTES - self.received.len()));
+                self.received.extend(bytes.iter().take(REASON_BYTES.end - self.received.len()));
                 if !bytes.is_empty() && self.received.len() < HEAD_BYTES {
                     return;
                 }
@@ -73,7 +76,11 @@ fn judge(received: &[u8]) -> Result<(), String> {
         [21, 3, ..] => {
             "it speaks TLS: write https:// before the endpoint, or name its authority with --cacert"
         }
-        _ if received.len() == HEAD_BYTES && received[SETTINGS.0] == SETTINGS.1 => return Ok(()),
+        _ if received.len() >= HEAD_BYTES && received[SETTINGS.0] == SETTINGS.1 => return Ok(()),
+        _ if received.len() > REASON_BYTES.start && received[SETTINGS.0] == GOAWAY => {
+            let reason = String::from_utf8_lossy(&received[REASON_BYTES.start..]);
+            return Err(format!("it refuses the connection: {}", reason.escape_debug()));
+        }
         _ => "it does not speak gRPC: is this a URL for clients?",
     }
     .to_owned())

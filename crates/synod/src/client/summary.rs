@@ -5,7 +5,7 @@ use synod_server::proto::etcdserverpb::{
     MemberListRequest, MemberListResponse, StatusRequest, StatusResponse,
 };
 use synod_server::proto::observers::{ListRequest, ListResponse};
-use synod_server::proto::summary::{SummaryClient, SummaryRequest, SummaryResponse};
+use synod_server::proto::summary::{Link, SummaryClient, SummaryRequest, SummaryResponse};
 use tonic::{Response, Status};
 
 use super::{Channel, Client, Repeat, cluster, maintenance, observers};
@@ -17,20 +17,22 @@ pub struct Summary {
     pub status: StatusResponse,
     /// Its own list, which needs no majority. A learner of etcd or of an earlier version refuses.
     pub list: Result<ListResponse, Status>,
+    /// Empty for etcd and earlier versions.
+    pub links: Vec<Link>,
 }
 
 impl Summary {
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let response = SummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
-        if let SummaryResponse { status: Some(status), list: Some(list), .. } = response.into_inner() {
-            return Ok(Response::new(Summary { status, list: Ok(list) }));
+        if let SummaryResponse { status: Some(status), list: Some(list), links, .. } = response.into_inner() {
+            return Ok(Response::new(Summary { status, list: Ok(list), links }));
         }
         // etcd and earlier versions have no summary.
         let (mut maintenance, mut observers) = (maintenance(channel.clone()), observers(channel));
         let request = ListRequest { linearizable: false, observers: true };
         let (status, list) =
             tokio::join!(maintenance.status(StatusRequest {}), observers.member_list(request));
-        Ok(status?.map(|status| Summary { status, list: list.map(Response::into_inner) }))
+        Ok(status?.map(|status| Summary { status, list: list.map(Response::into_inner), links: Vec::new() }))
     }
 
     /// Asks for the list alone.

@@ -250,7 +250,8 @@ const CLUSTER: &[Flag] = &[
     value(
         "election-timeout",
         "1000",
-        "Milliseconds that a member waits for the leader before it starts an election.",
+        "The longest time, in milliseconds, that a member waits for the leader before it starts an \
+         election. Slow disks and links need no higher value.",
     ),
     value(
         "replace-voter-after",

@@ -9,7 +9,7 @@ import { drawChart, rateOf } from "./chart.js";
 import { showExperiment, startExperiment } from "./experiment.js";
 import { headline, update, watch } from "./live.js";
 import { ONLY_ROOT, nothing, sign, silentFor, slowRequests } from "./parts.js";
-import { eventList, linkTable, memberTable } from "./tables.js";
+import { LINK_FIGURES, eventList, linkTable, memberTable } from "./tables.js";
 
 /** @typedef {import("./parts.js").Cluster} Cluster */
 
@@ -30,7 +30,13 @@ function show(cluster) {
   update($("#record"), h("i", { class: "dot" }), cluster.recording ? "Watch the recording" : `Record ${RECORDING_SECONDS} s`);
   if (isDevelopment) showExperiment(cluster);
   update($("#members"), memberTable(members, root));
-  update($("#links"), linkTable(members, root));
+  const choice = /** @type {HTMLSelectElement} */ ($("#link-figure"));
+  const showLinks = () => {
+    update($("#link-caption"), LINK_FIGURES[choice.value]);
+    update($("#links"), linkTable(members, root, choice.value));
+  };
+  choice.onchange = showLinks;
+  showLinks();
   update($("#slow"), cluster.slow ? slowRequests(cluster.slow) : nothing(root ? "No member reports its requests." : ONLY_ROOT));
   update($("#events"), eventList(cluster.events));
   showChart();

@@ -5,7 +5,8 @@ import { count, duration, number } from "../lib/words.js";
 
 /**
  * @typedef {{ id: string, name: string, up: boolean, round_trip_ms: number | null,
- *   error: string | null }} Link
+ *   phi?: number | null, sync_ms?: number | null, clock_offset_ms?: number | null,
+ *   via?: string | null, error: string | null }} Link
  * @typedef {{ term: number, commit: number, applied: number, behind: number, bytes: number,
  *   errors: string[] }} Status
  * @typedef {{ ms: number, exact: boolean, last: { ago_ms: number, role: string, term: number,

@@ -50,8 +50,22 @@ export function memberTable(members, isRoot) {
   ];
 }
 
-/** The round trips between all members. @param {Member[]} members @param {boolean} isRoot */
-export function linkTable(members, isRoot) {
+/**
+ * The figures that the table of links can show, with their captions.
+ * @type {Record<string, string>}
+ */
+export const LINK_FIGURES = {
+  round_trip_ms: "in ms, from row to column",
+  phi: "the row's suspicion of its leader; 8 starts an election",
+  sync_ms: "in ms, of the column's disk",
+  clock_offset_ms: "in ms, by which the column's clock is ahead",
+};
+
+/**
+ * One figure of the links between all members.
+ * @param {Member[]} members @param {boolean} isRoot @param {string} shown a key of LINK_FIGURES
+ */
+export function linkTable(members, isRoot, shown) {
   if (members.length < 2) return nothing("A single member has no links.");
   if (!isRoot) return nothing(ONLY_ROOT);
   const cell = (/** @type {Member} */ from, /** @type {Member} */ to) => {
@@ -59,11 +73,17 @@ export function linkTable(members, isRoot) {
     const link = from.links?.find(({ id }) => id === to.id);
     if (!link) return h("td", { class: "unknown", title: `${from.name} does not report its links` }, "?");
     if (!link.up) return h("td", { class: "lost", title: link.error }, "lost");
-    const ms = link.round_trip_ms;
-    if (ms === null) return h("td", { class: "up", title: "The round trip is not measured yet" }, "up");
-    // The shade grows with the logarithm, from 0.1 ms to 100 ms.
-    const shade = 6 + 8 * Math.min(3, Math.max(0, Math.log10(ms * 10)));
-    return h("td", { class: "up", style: { "--shade": `${Math.round(shade)}%` } }, ms.toFixed(ms < 10 ? 2 : ms < 100 ? 1 : 0));
+    const value = link[/** @type {"round_trip_ms" | "phi" | "sync_ms" | "clock_offset_ms"} */ (shown)] ?? null;
+    const via = link.via && h("small", {}, `via ${link.via}`);
+    if (value === null) {
+      const title = shown === "phi" ? `${to.name} is not the leader of ${from.name}` : "This is not measured yet";
+      return h("td", { class: "up", title }, "up", via);
+    }
+    // The shade grows with the logarithm, from 0.1 to 100.
+    const size = Math.abs(value);
+    const shade = 6 + 8 * Math.min(3, Math.max(0, Math.log10(size * 10)));
+    return h("td", { class: via ? "lost" : "up", style: { "--shade": `${Math.round(shade)}%` } },
+      value.toFixed(size < 10 ? 2 : size < 100 ? 1 : 0), via);
   };
   return h("table", { class: "links" },
     h("thead", {}, h("tr", {}, h("td"), members.map(({ name }) => h("th", { scope: "col", title: name }, name)))),

@@ -125,7 +125,10 @@ impl<K: Kv> Replica<K> {
         let Sharding { calls, config, now, .. } = &mut *self.sharding;
         let Some(call) = calls.open.get_mut(&number) else { return };
         let Some(&member) = call.members.front() else { return };
-        let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS } else { 1 };
+        // Copies and watches have no client that would give up before.
+        let may_wait = matches!(call.request, Request::Copy { .. } | Request::Events(_));
+        let patience = if may_wait { calls.page_sizes.patience(member) } else { 1 };
+        let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
         call.deadline = *now + config.call_timeout * timeouts;
         let bytes =
             if member == self.config.me { config.page_bytes } else { calls.page_sizes.of(member, config) };

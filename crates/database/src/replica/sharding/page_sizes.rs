@@ -1,9 +1,11 @@
 //! The size of the pages that this member requests from each other member.
 //!
 //! A page has to arrive before its call times out. Otherwise it is requested again and again, which
-//! fills the link and never ends. It also delays the reports and heartbeats behind it. So the size
-//! follows the link, like TCP's congestion window: it begins small, doubles after a full page that
-//! came quickly, and shrinks after a late one.
+//! fills the link and never ends. So the size follows the link, like TCP's congestion window: it
+//! begins small, doubles after a full page that came quickly, and shrinks after a late one.
+//!
+//! A page has at least one value, however large. So when even the smallest page times out, the wait
+//! for the next one doubles.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +18,8 @@ use super::ShardingConfig;
 const FIRST_BYTES: usize = 64 << 10;
 /// The least size, in bytes, unless the configured pages are smaller.
 const LEAST_BYTES: usize = 16 << 10;
+/// The wait for a page doubles up to this many times.
+const DOUBLINGS_MAX: u32 = 4;
 
 /// A request for a page.
 #[derive(Clone, Copy, Default)]
@@ -27,12 +31,20 @@ pub(super) struct Asked {
 
 /// The next size starts from that of the request, so concurrent pages change it only once.
 #[derive(Default)]
-pub(super) struct PageSizes(BTreeMap<NodeId, usize>);
+pub(super) struct PageSizes {
+    bytes: BTreeMap<NodeId, usize>,
+    doublings: BTreeMap<NodeId, u32>,
+}
 
 impl PageSizes {
     /// The bytes to request from a member.
     pub fn of(&self, member: NodeId, config: &ShardingConfig) -> usize {
-        self.0.get(&member).map_or(FIRST_BYTES, |bytes| LEAST_BYTES.max(*bytes)).min(config.page_bytes)
+        self.bytes.get(&member).map_or(FIRST_BYTES, |bytes| LEAST_BYTES.max(*bytes)).min(config.page_bytes)
+    }
+
+    /// The multiple of the usual wait that a member gets for a page.
+    pub fn patience(&self, member: NodeId) -> u32 {
+        1 << self.doublings.get(&member).copied().unwrap_or(0)
     }
 
     /// Takes note of a response. Only a full page shows that the link has room for more.
@@ -41,17 +53,24 @@ impl PageSizes {
         if took > config.call_timeout {
             self.shrink(asked.member, asked.bytes / 2);
         } else if is_full && took <= config.call_timeout / 2 {
-            self.0.insert(asked.member, self.of(asked.member, config).max(asked.bytes.saturating_mul(2)));
+            self.doublings
+                .entry(asked.member)
+                .and_modify(|doublings| *doublings = doublings.saturating_sub(1));
+            self.bytes.insert(asked.member, self.of(asked.member, config).max(asked.bytes.saturating_mul(2)));
         }
     }
 
     /// Takes note of a request that has timed out.
     pub fn note_timeout(&mut self, asked: Asked) {
         self.shrink(asked.member, asked.bytes / 4);
+        if asked.bytes <= LEAST_BYTES {
+            let doublings = self.doublings.entry(asked.member).or_default();
+            *doublings = DOUBLINGS_MAX.min(*doublings + 1);
+        }
     }
 
     fn shrink(&mut self, member: NodeId, bytes: usize) {
-        self.0.entry(member).and_modify(|size| *size = bytes.min(*size)).or_insert(bytes);
+        self.bytes.entry(member).and_modify(|size| *size = bytes.min(*size)).or_insert(bytes);
     }
 }
 
@@ -76,5 +95,15 @@ mod tests {
         assert_eq!(after(8, true, Some(600)), 512);
         assert_eq!([0; 4].map(|_| after(8, true, None)), [128, 32, 16, 16]);
         assert_eq!(after(1, true, Some(0)), 32);
+    }
+
+    #[test]
+    fn the_wait_doubles_only_when_the_page_cannot_shrink() {
+        let (mut sizes, config, member) = (PageSizes::default(), ShardingConfig::default(), NodeId(2));
+        let time_out = |_| {
+            sizes.note_timeout(Asked { member, at: Duration::ZERO, bytes: sizes.of(member, &config) });
+            sizes.patience(member)
+        };
+        assert_eq!([(); 6].map(time_out), [1, 2, 4, 8, 16, 16]);
     }
 }

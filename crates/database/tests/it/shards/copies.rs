@@ -188,7 +188,8 @@ fn a_copy_keeps_to_its_rate_and_shows_its_progress() {
 fn a_copy_survives_crashes_at_both_sides() {
     let mut world = World::copying(4);
     for member in [5, 1, 2, 3] {
-        world.fill("a", 6);
+        // This many entries make member 5 persist, although they are not of its shards yet.
+        world.fill("a", 50);
         world.crash(member);
         world.run(300);
         world.start(member);

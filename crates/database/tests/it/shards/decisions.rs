@@ -59,7 +59,8 @@ fn outdated_decisions(late_millis: u64) -> u64 {
 // keys. If its decision is late, it still finishes although these keys change all the time.
 #[test]
 fn a_decision_about_a_busy_key_does_not_starve() {
-    assert_eq!((outdated_decisions(0), outdated_decisions(280)), (0, 1));
+    // A reservation ends with the first heartbeat after its 250 ms.
+    assert_eq!((outdated_decisions(0), outdated_decisions(355)), (0, 1));
 }
 
 #[test]

@@ -54,6 +54,11 @@
 //! workers take time for each byte, and some stay slow. Whenever no fault is active, every member
 //! must answer within a bound that follows from these speeds.
 //!
+//! # Illness
+//! In some worlds of three or five nodes, the disks, the links or one process are slow and stay so.
+//! They have the server's default times. The sound members must answer within a bound, with no more
+//! elections than the ailment calls for, and an ill leader must be relieved.
+//!
 //! # Quotas and comparisons
 //! Some worlds have quotas that hold a few dozen versions, and a third compare their replicas. Each
 //! member decides about these with the code of the server:
@@ -77,6 +82,7 @@ mod clients;
 mod disk;
 mod driver;
 mod guarded_reads;
+mod illness;
 mod incidents;
 mod leases;
 mod logins;
@@ -109,6 +115,7 @@ use synod_sim::{Delay, Plan, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
 use crate::entry::{About, Mechanism, Settings};
+use illness::Illness;
 use planted::Planted;
 use scenario::Scenario;
 use shards::Layout;
@@ -174,6 +181,7 @@ impl DatabaseEntry {
         let mut database = Database::new(plan, config);
         database.driver.flaw = bug.and_then(Planted::driver_flaw);
         database.maintainers.flaw = bug.and_then(Planted::maintenance_flaw);
+        database.detector_flaw = bug.and_then(Planted::detector_flaw);
         database.sharding.flaw = bug.and_then(Planted::shard_flaw);
         database
     }
@@ -226,7 +234,9 @@ impl Mechanism for DatabaseEntry {
             // Without notices, members never learn that the others can read changes of users.
             plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
         }
-        if let Some(scale) = Sizes::draw_scale(plan).filter(|_| is_free && !plan.heal.is_zero()) {
+        if is_free && Illness::FAULTS.iter().all(|kind| settings.keeps(kind)) && Illness::is_drawn(plan) {
+            Illness::impose(plan, None);
+        } else if let Some(scale) = Sizes::draw_scale(plan).filter(|_| is_free && !plan.heal.is_zero()) {
             Sizes::impose(plan, scale);
         }
         // Segments of the product's log start with a header of two blocks.

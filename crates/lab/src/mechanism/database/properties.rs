@@ -27,6 +27,9 @@ pub const SOUND_REPLICAS: &str = "a sound replica is never called corrupt";
 pub const LOG_INTEGRITY: &str = "log integrity";
 pub const WIRE: &str = "messages survive the wire";
 pub const LIMITS: &str = "writes and messages fit their limits";
+pub const STABLE_LEADER: &str = "slow is not dead";
+pub const RELIEF: &str = "an ill member is relieved";
+pub const SENT_ONCE: &str = "a link that delivers carries no copies";
 pub const LIVENESS: &str = "liveness";
 
 pub const PROPERTIES: &[Property] = properties![
@@ -93,6 +96,13 @@ pub const PROPERTIES: &[Property] = properties![
     /// A write fits a record of the log, a message fits a frame, and the messages of a step fit a
     /// send queue.
     new(LIMITS, "the limits of the log and the transport"),
+    /// Slow disks, thin links and one bad link cause no election, and an ill leader at most two.
+    new(STABLE_LEADER, "the failure detector"),
+    /// A leader that is starved or far away hands over within 7 s. A member whose disk hangs sends
+    /// its clients away, and no other member does.
+    new(RELIEF, "the failure detector"),
+    /// A large entry that needs seconds on a thin link is sent to each follower once.
+    new(SENT_ONCE, "the failure detector"),
     /// When the faults are over, everything works again within a minute, and every shard has all
     /// its copies. With sizes, a connected majority answers within a bound from its speeds.
     new(LIVENESS, "Raft, section 5.4.3"),

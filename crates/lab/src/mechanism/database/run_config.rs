@@ -10,6 +10,7 @@ use std::time::Duration;
 use synod_database::{Flaws, GroupConfig, raft};
 use synod_sim::{Plan, Stream};
 
+use super::illness::Illness;
 use super::scenario;
 use super::shards::Layout;
 use super::sizes::Sizes;
@@ -145,7 +146,9 @@ impl RunConfig {
         if let Some(sizes) = Sizes::of(plan) {
             sizes.configure(&mut config);
         }
-        if plan.safety >= LONG {
+        if Illness::of(plan).is_some() {
+            Illness::configure(&mut config);
+        } else if plan.safety >= LONG {
             config.load.extend_to(plan.safety);
         }
         config

@@ -75,8 +75,8 @@ impl Sizes {
     /// Makes a plan one with sizes. Its links behave like TCP, and its faults may end early.
     pub fn impose(plan: &mut Plan, scale: usize) {
         let mut draw = Stream::named(plan.seed, "sizes");
-        // Heartbeats wait behind entries and pages, which must leave well within an election
-        // timeout.
+        // Small changes wait behind entries and pages, which must leave well within the time of a
+        // request.
         let ahead = match Layout::of(plan) {
             Some(_) => SEND_QUEUE_BYTES_MAX / scale / 2,
             None => raft::Config::default().inflight_bytes_max / scale + request_bytes(plan, scale),

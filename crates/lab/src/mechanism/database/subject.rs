@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod_database::detector::DetectorFlaw;
 use synod_database::raft::{self, invariants};
 use synod_database::routing::ROUTER;
 use synod_database::{
@@ -23,6 +24,7 @@ use super::clients::{ClientPool, NextTimer};
 use super::disk::WalFormat;
 use super::driver::{Driver, DriverFlaw};
 use super::guarded_reads::GuardedReplicas;
+use super::illness::Illness;
 use super::incidents::Incidents;
 use super::leases::Leases;
 use super::maintenance::Maintainers;
@@ -48,11 +50,20 @@ use crate::client_history::ClientHistory;
 pub(super) const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// The kinds of Raft's messages, and those of the database itself.
-const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 7] = {
-    let mut kinds = [""; raft::Message::KINDS.len() + 7];
+const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 8] = {
+    let mut kinds = [""; raft::Message::KINDS.len() + 8];
     let (of_raft, own) = kinds.split_at_mut(raft::Message::KINDS.len());
     of_raft.copy_from_slice(raft::Message::KINDS);
-    own.copy_from_slice(&["forward", "lease?", "lease", "level", "shard-report", "shard-call", "recovery"]);
+    own.copy_from_slice(&[
+        "forward",
+        "lease?",
+        "lease",
+        "level",
+        "shard-report",
+        "shard-call",
+        "recovery",
+        "probe",
+    ]);
     kinds
 };
 
@@ -74,6 +85,8 @@ pub struct Database {
     sizes: Option<Sizes>,
     /// The judge of progress, in a world with sizes whose members stay the same.
     judge: Option<ProgressJudge>,
+    illness: Option<Illness>,
+    pub(super) detector_flaw: Option<DetectorFlaw>,
     pub(super) consensus: invariants::History,
     pub(super) oracle: Oracle,
     /// All committed entries, if a new cluster will inherit some of them.
@@ -130,6 +143,8 @@ impl Database {
             sharding: sizes.as_ref().map_or_else(|| shards::draw_config(plan, &mut config), Sizes::sharding),
             sizes,
             judge,
+            illness: Illness::of(plan),
+            detector_flaw: None,
             durability: Durability::default(),
             comparison: ReplicaComparison::default(),
             pool,
@@ -190,6 +205,7 @@ impl Database {
         if self.driver.flaw == Some(DriverFlaw::WriteNotCut) {
             node.leave_writes_uncut();
         }
+        node.set_detector_flaw(self.detector_flaw);
         node.remember(GROUP, replica.remembered());
         self.driver.set_up_votes(&mut node);
         if self.driver.set_up_recovery(&mut node) {
@@ -262,7 +278,9 @@ impl Subject for Database {
         if is_tick_due {
             self.driver.tick(view);
             let probes = self.judge.as_mut().map(|judge| judge.look(view, &mut self.pool)).transpose()?;
-            probes.into_iter().flatten().for_each(|index| self.act(index, clients));
+            let illness = self.illness.as_mut().filter(|_| self.recovery.is_none());
+            let more = illness.map(|illness| illness.look(view, &mut self.pool)).transpose()?;
+            probes.into_iter().chain(more).flatten().for_each(|index| self.act(index, clients));
         }
         if is_tick_due || self.driver.laggard.is_some() {
             if self.recovery.is_none()
@@ -374,6 +392,8 @@ impl Subject for Database {
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
         sizes::check_limits(self.sizes.as_ref(), step)?;
         self.driver.stepped(view.replica(step.node).expect("a node that steps is up"), step);
+        self.illness.iter_mut().try_for_each(|illness| illness.check_step(step))?;
+        self.driver.follow_detours(view, step);
         if self.driver.is_in_epoch(step.node) { self.check_step(view, step) } else { Ok(()) }
     }
 
@@ -458,6 +478,7 @@ impl Subject for Database {
         ];
         counts.extend(self.pool.bursts.as_ref().map(|bursts| ("client.bursts", bursts.count)));
         counts.extend(self.judge.as_ref().map(|judge| ("client.rounds of probes in time", judge.rounds)));
+        counts.extend(self.illness.as_ref().map(|it| ("client.rounds of probes in an ill world", it.rounds)));
         counts.extend(self.maintainers.counts.clone());
         counts.extend(self.driver.counts.clone());
         counts
@@ -465,6 +486,10 @@ impl Subject for Database {
 
     fn message_bytes(&self, message: &Message) -> usize {
         sizes::message_bytes(message)
+    }
+
+    fn is_urgent(&self, message: &Message) -> bool {
+        message.is_urgent()
     }
 
     fn disk_bytes_per_second(&self, node: NodeId) -> Option<u64> {
@@ -484,6 +509,7 @@ impl Subject for Database {
             Message::Lease { .. } => "lease?",
             Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => "lease",
             Message::Member(MemberMessage::Recovery(_)) => "recovery",
+            Message::Member(MemberMessage::Probe(_)) => "probe",
             Message::Member(_) => "level",
         }
     }

@@ -161,13 +161,19 @@ impl MemberBackend {
 
     fn describe_links(&self, name: &dyn Fn(u64) -> String) -> Value {
         let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
+        let measured = self.links();
         let links = links.into_iter().map(|(id, link)| {
+            let measured = measured.iter().find(|measured| measured.peer == id);
             json!({
                 "id": hex(id),
                 "name": name(id),
                 "up": link.up,
                 "round_trip_ms": link.round_trip.filter(|_| link.up).map(millis),
                 "heard_ms": link.since_pong.map(millis),
+                "phi": measured.and_then(|it| it.phi),
+                "sync_ms": measured.and_then(|it| it.sync_seconds).map(|seconds| seconds * 1e3),
+                "clock_offset_ms": measured.and_then(|it| it.clock_offset_seconds).map(|seconds| seconds * 1e3),
+                "via": link.via.map(name),
                 "error": link.last_error.filter(|_| !link.up),
             })
         });

@@ -10,7 +10,7 @@ use synod_database::auth::{AuthChange, Caller};
 use synod_database::proposal::{Change, Envelope};
 use synod_database::raft::{self, Entry, Payload};
 use synod_database::routing::ROUTER;
-use synod_database::{Command, Done, Group, Job, Message, Node, Write};
+use synod_database::{Command, Done, Group, Job, MemberMessage, Message, Node, Write};
 use synod_machine::{Effect, Input, Machine as _, NodeId, SendId, Ticket};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RequestOp, TxnRequest};
 use synod_transport::FrameId;
@@ -118,6 +118,7 @@ impl Words {
             Message::Lease { .. } | Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => {
                 ("lease", true)
             }
+            Message::Member(MemberMessage::Probe(_)) => ("probe", true),
             Message::Member(_) => ("level", true),
         };
         let text = match message {

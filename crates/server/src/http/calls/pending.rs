@@ -44,6 +44,10 @@ pub enum Completed {
     Shutdown,
     /// [`Signals::leaderless`](crate::api::Signals::leaderless) has changed.
     Leaderless(watch::Receiver<bool>),
+    /// The member has begun or ceased to send its clients away.
+    Shedding,
+    /// The calls that were under way then have had their time.
+    Shed,
     /// Idle watches are due for a progress notification.
     ProgressTimer,
 }

@@ -310,9 +310,10 @@ impl<B: Backend> Calls<B> {
             Err(status) => return end(http, stream, rpc, &status),
         };
         let response = HealthService(self.dispatch.edge.signals.clone()).watch(&request);
+        let response = HealthService::unless_shedding(response, &self.dispatch.edge.metrics.health);
         http.begin_answer(stream);
         send_message(http, stream, &response);
-        self.insert(stream, rpc, CallState::HealthWatch);
+        self.insert(stream, rpc, CallState::HealthWatch { is_known: request.service.is_empty() });
     }
 
     fn state(&mut self, stream: StreamId) -> Option<&mut CallState<B>> {

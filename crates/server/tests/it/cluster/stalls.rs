@@ -5,6 +5,10 @@ use std::path::PathBuf;
 
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 use synod_server::backend::Backend as _;
+use synod_server::proto::etcdserverpb::WatchCreateRequest;
+use synod_server::proto::health::health_check_response::ServingStatus;
+use synod_server::proto::health::{HealthCheckRequest, health_client::HealthClient};
+use tonic::Code;
 
 use super::support::*;
 
@@ -68,4 +72,29 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
     drop(hang);
     // The preparation that began while the disk hung has failed, and is tried again.
     wait_until("the member to go on", async || cluster.fetch(hung, "/livez").await.contains("200 OK")).await;
+}
+
+// Guarantee (node): A member whose disk hangs sends its clients away, and takes them back later.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_whose_disk_hangs_ends_its_watches_and_does_not_serve() {
+    let cluster = Cluster::start(3).await;
+    let hung = cluster.follower().await;
+    let mut events = cluster.watch(hung, WatchCreateRequest { key: "k".into(), ..Default::default() }).await;
+    let mut states =
+        ok(HealthClient::new(cluster.channel(hung).await).watch(HealthCheckRequest::default())).await;
+    let mut next_state = async || soon(states.message()).await.unwrap().unwrap().status();
+    assert_eq!(next_state().await, ServingStatus::Serving);
+    let hang = Hang::of(&cluster, hung).await;
+    let (large, mut kv) = ("v".repeat(VALUE_BYTES), cluster.kv((hung + 1) % 3).await);
+    wait_until("the disk to hang", async || {
+        let _ = soon(kv.put(put("large", &large))).await;
+        cluster.fetch(hung, "/livez").await.contains("503 ")
+    })
+    .await;
+    let end = soon(events.message()).await.expect_err("the watch ends");
+    assert_eq!(end.code(), Code::Unavailable);
+    assert!(end.message().contains("sends its clients to the others"), "{end}");
+    assert_eq!(next_state().await, ServingStatus::NotServing);
+    drop(hang);
+    while next_state().await != ServingStatus::Serving {}
 }

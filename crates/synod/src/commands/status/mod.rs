@@ -4,6 +4,7 @@
 //! stay in the table. Every endpoint is asked too, because a member that was forced to be a new
 //! cluster does not list the others.
 
+pub mod links;
 pub mod report;
 pub mod split;
 

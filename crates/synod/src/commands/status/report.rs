@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use synod_server::api::errors::NO_LEADER;
 use synod_server::proto::etcdserverpb::{Member, StatusResponse};
 
+use super::links::Links;
 use super::split::Views;
 use crate::client::Summary;
 use crate::commands::shard::health::Health;
@@ -52,6 +53,7 @@ pub struct Report {
     /// Present if the keyspace is divided.
     pub shards: Option<Health>,
     pub views: Views,
+    pub links: Links,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -60,7 +62,7 @@ pub enum Verdict {
     /// Every member answers, one leads, and there is no alarm.
     Healthy,
     /// The cluster serves, but a member or a copy is missing, or a member is stalled, recovering,
-    /// cut off or unknown to the leader.
+    /// cut off, unknown to the leader or reached by a detour.
     Degraded,
     /// The cluster or one of its shards cannot serve, it is split, or a member has an alarm.
     Unhealthy,
@@ -78,7 +80,7 @@ impl Verdict {
 
 impl Report {
     pub fn new(members: Vec<MemberStatus>, observers: Vec<u64>) -> Report {
-        Report { members, observers, shards: None, views: Views::default() }
+        Report { members, observers, shards: None, views: Views::default(), links: Links::default() }
     }
 
     /// The report on members with their answers.
@@ -89,6 +91,7 @@ impl Report {
         let mut report = Report::new(Vec::new(), observers);
         for (member, answer) in answers {
             answer.iter().for_each(|summary| report.views.add(summary));
+            answer.iter().for_each(|summary| report.links.add(summary));
             report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
         }
         report
@@ -107,6 +110,7 @@ impl Report {
         if self.failures_allowed().is_none() || self.leader().is_none() || !self.alarms().is_empty() {
             Verdict::Unhealthy
         } else if self.views.complaint().is_some()
+            || self.links.has_detour()
             || self.members.iter().any(|member| !self.is_working(member))
         {
             Verdict::Degraded
@@ -208,17 +212,21 @@ impl Report {
         let shards = self.shards.iter().map(|shards| shards.text.clone());
         let members: String =
             self.views.complaint().into_iter().chain(shards).chain(ailments).chain(cut_off).collect();
+        let members = members + &self.links.complaints(&|id| self.name_of(id));
         match self.alarms() {
             alarms if alarms.is_empty() => members,
             alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
         }
     }
 
-    /// Writes the sentence and a table of the members.
+    /// Writes the sentence, a table of the members, and one of their links.
     pub fn write(&self, out: &mut dyn Write, with_borders: bool) -> io::Result<()> {
         writeln!(out, "{}\n", self.sentence())?;
-        let table = self.table();
-        if with_borders { table.write(out) } else { table.write_plain(out) }
+        let write = if with_borders { Table::write } else { Table::write_plain };
+        write(&self.table(), out)?;
+        let Some(links) = self.links.table(&|id| self.name_of(id), self.leader()) else { return Ok(()) };
+        writeln!(out)?;
+        write(&links, out)
     }
 
     pub fn to_json(&self) -> String {
@@ -350,7 +358,8 @@ impl Report {
                 .number_always("behind", self.newest_index().saturating_sub(status.raft_applied_index))
                 .number_always("size_bytes", status.db_size)
                 .text("version", &status.version)
-                .raw("errors", &strings(&status.errors)),
+                .raw("errors", &strings(&status.errors))
+                .object("links", self.links.to_json(member.member.id)),
         }
         .finish()
     }
@@ -524,7 +533,7 @@ mod tests {
             let status = StatusResponse { header, leader, raft_term, ..StatusResponse::default() };
             let members = listed.iter().map(|id| member(*id, silent()).member).collect();
             let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
-            (member(id, silent()).member, Ok(Summary { status, list }))
+            (member(id, silent()).member, Ok(Summary { status, list, links: Vec::new() }))
         };
         Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
     }

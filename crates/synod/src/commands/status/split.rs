@@ -43,7 +43,7 @@ pub struct Views {
 
 impl Views {
     /// Adds a member's view, unless it has answered before.
-    pub fn add(&mut self, Summary { status, list }: &Summary) {
+    pub fn add(&mut self, Summary { status, list, .. }: &Summary) {
         let Some(header) = &status.header else { return };
         let (cluster, id) = (header.cluster_id, header.member_id);
         if self.views.iter().any(|view| (view.cluster, view.id) == (cluster, id)) {

@@ -4,9 +4,10 @@
 
 use std::time::Duration;
 
+use synod_database::Node;
 use synod_database::guard::{Greeting, Verdict};
-use synod_machine::NodeId;
-use synod_sim::Intervention;
+use synod_machine::{Effect, NodeId};
+use synod_sim::{Intervention, Step};
 
 use super::{Driver, DriverFlaw, NOTE_EVERY, Process};
 use crate::mechanism::database::nodes::Nodes;
@@ -102,6 +103,16 @@ impl Driver {
             peers.roster(),
             &self.situation(view, node),
         )
+    }
+
+    /// Passes the detours that a step has requested on to the network.
+    pub fn follow_detours(&mut self, view: &dyn Nodes, step: &Step<'_, Node>) {
+        let is_request = |effect: &Effect<Node>| matches!(effect, Effect::Note { name: "detour", .. });
+        let Some(group) = view.group(step.node).filter(|_| step.effects.iter().any(is_request)) else {
+            return;
+        };
+        let detours = group.links(step.time).filter_map(|(peer, link)| Some((peer, link.detour?)));
+        self.interventions.extend(detours.map(|(peer, via)| Intervention::Detour(step.node, peer, via)));
     }
 
     /// Saves a node's roster, and closes its connections to nodes outside it.

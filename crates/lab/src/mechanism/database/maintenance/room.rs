@@ -17,6 +17,7 @@ use synod_storage::kv::{MemoryKv, Span};
 use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, RequestOp, Revision};
 
 use super::history::History;
+use crate::mechanism::database::illness::Illness;
 use crate::mechanism::database::oracle::{IN_MEMORY, Oracle};
 use crate::mechanism::database::properties::{NO_GROWTH, NO_SPACE, ROOM_RETURNS};
 use crate::mechanism::database::run_config::{LONG, RunConfig};
@@ -76,6 +77,7 @@ pub fn has_quotas(plan: &Plan) -> bool {
         && plan.safety < LONG
         && !scenario::has_users(plan)
         && Sizes::of(plan).is_none()
+        && Illness::of(plan).is_none()
         && !Scenario::of(plan).ends_cluster();
     is_possible && Stream::named(plan.workload, "has quotas").below(WORLDS_BETWEEN) == 0
 }

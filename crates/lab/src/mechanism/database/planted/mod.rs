@@ -5,6 +5,7 @@
 //! system would choose for a hunt. They do not give the exact run.
 
 use synod_database::ShardFlaw;
+use synod_database::detector::DetectorFlaw;
 use synod_database::maintenance::MaintenanceFlaw;
 use synod_sim::{Plan, Run, Swarm};
 
@@ -13,6 +14,7 @@ use super::driver::DriverFlaw;
 use crate::entry::{Origin, Weakness};
 
 mod catalogue;
+mod detector;
 mod focus;
 mod maintenance;
 mod shards;
@@ -21,13 +23,15 @@ mod shards;
 pub const BUGS: &[Planted] = &{
     const WHOLE: usize = catalogue::BUGS.len();
     const SHARDED: usize = WHOLE + shards::BUGS.len();
-    let mut all = [catalogue::BUGS[0]; SHARDED + maintenance::BUGS.len()];
+    const MAINTAINED: usize = SHARDED + maintenance::BUGS.len();
+    let mut all = [catalogue::BUGS[0]; MAINTAINED + detector::BUGS.len()];
     let mut next = 0;
     while next < all.len() {
         all[next] = match next {
             ..WHOLE => catalogue::BUGS[next],
             WHOLE..SHARDED => shards::BUGS[next - WHOLE].1,
-            _ => maintenance::BUGS[next - SHARDED].1,
+            SHARDED..MAINTAINED => maintenance::BUGS[next - SHARDED].1,
+            _ => detector::BUGS[next - MAINTAINED].1,
         };
         next += 1;
     }
@@ -70,6 +74,11 @@ impl Planted {
     /// The switch in the maintenance, if the bug is there.
     pub(super) fn maintenance_flaw(&self) -> Option<MaintenanceFlaw> {
         maintenance::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
+    }
+
+    /// The switch in the failure detector, if the bug is there.
+    pub(super) fn detector_flaw(&self) -> Option<DetectorFlaw> {
+        detector::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
     }
 
     /// The bug as a weakness of the catalogue. Its `setting` is looked up by name.

@@ -1,0 +1,85 @@
+//! A follower's φ accrual detector for the heartbeats of its leader.
+//!
+//! The leader has two intervals, and announces the longer one. Reads cause heartbeats in between.
+//! So a gap is counted as the usual interval plus its excess over the announced one.
+
+use std::time::Duration;
+
+use synod_machine::{Mono, NodeId};
+use synod_protocols::failure::phi_accrual::{Config, Gaps, Phi};
+
+use super::Report;
+
+/// The level at which the leader is suspected, as in Cassandra and Akka.
+const THRESHOLD: Phi = Phi::thousandths(8_000);
+/// The gaps that count: half a minute of a busy leader.
+const WINDOW_GAPS: usize = 300;
+/// The gaps with which the window begins. With few, one late heartbeat would dominate it.
+const FIRST_GAPS: usize = 30;
+/// The accepted pause, in hundredths of the election timeout. TCP needs 200 ms and a round trip
+/// to repeat a lost packet.
+const PAUSE_PERCENT: u32 = 27;
+
+#[derive(Debug)]
+pub(super) struct Heartbeats {
+    pub leader: NodeId,
+    /// Whether that member is still known to lead.
+    pub is_current: bool,
+    config: Config,
+    at_rest: Duration,
+    gaps: Gaps,
+    /// The last heartbeat, and the interval that it has announced.
+    last: Option<(Mono, Duration)>,
+    counted_at: Mono,
+}
+
+impl Heartbeats {
+    pub fn new(leader: NodeId, report: &Report, election: Duration) -> Heartbeats {
+        let config = Config {
+            interval: report.heartbeat,
+            deviation_min: election / 100,
+            pause: election / 100 * PAUSE_PERCENT,
+            ..Config::default()
+        };
+        let mut gaps = Gaps::default();
+        (0..FIRST_GAPS).for_each(|_| gaps.add(report.heartbeat, WINDOW_GAPS));
+        let at_rest = report.heartbeat_at_rest;
+        Heartbeats { leader, is_current: true, config, at_rest, gaps, last: None, counted_at: Mono::ZERO }
+    }
+
+    /// Whether these are the heartbeats of a leader with the intervals of this report.
+    pub fn describes(&self, leader: NodeId, report: &Report) -> bool {
+        (self.leader, self.config.interval, self.at_rest)
+            == (leader, report.heartbeat, report.heartbeat_at_rest)
+    }
+
+    pub fn arrived(&mut self, now: Mono, is_at_rest: bool) {
+        let interval = self.config.interval;
+        if let Some((last, _)) = self.last.filter(|_| now.since(self.counted_at) >= interval / 2) {
+            // A longer gap was an outage, which says nothing about the next heartbeat.
+            self.gaps.add(self.gap(now.since(last)).min(interval + self.config.pause * 2), WINDOW_GAPS);
+            self.counted_at = now;
+        }
+        self.last = Some((now, if is_at_rest { self.at_rest } else { interval }));
+    }
+
+    /// A silence, as if the usual interval had been announced.
+    fn gap(&self, silence: Duration) -> Duration {
+        let announced = self.last.map_or(self.config.interval, |(_, announced)| announced);
+        self.config.interval + silence.saturating_sub(announced)
+    }
+
+    /// The level of suspicion after so long without any message of the leader.
+    pub fn phi(&self, silence: Duration) -> Phi {
+        let (mean, deviation) = self.config.estimate(&self.gaps);
+        let phi = self.config.fit.phi(self.gap(silence).as_secs_f64(), mean, deviation);
+        Phi::thousandths((phi * 1e3) as u32)
+    }
+
+    /// The silence after which the level reaches the threshold: of a busy leader, and of one at
+    /// rest.
+    pub fn patience(&self, round_trip: Duration) -> (Duration, Duration) {
+        let busy = self.config.patience(THRESHOLD, &self.gaps) + round_trip;
+        (busy, busy + self.at_rest.saturating_sub(self.config.interval))
+    }
+}

@@ -1,0 +1,321 @@
+//! The failure detector of a node: it tells a slow member from a dead one, and finds a better
+//! leader or a way round a bad link.
+//!
+//! # What is measured
+//! - The gaps between the leader's heartbeats, by φ accrual (`heartbeats.rs`).
+//! - The node's own syncs and late timers, with Lifeguard's local health (`own.rs`).
+//! - The round trip and the clock offset of each peer, by NTP's exchange and filter (`peer.rs`).
+//!   Each [`Probe`] also carries its sender's [`Report`] about itself.
+//!
+//! # What follows from it
+//! - Raft's [`Timing`]: when the leader is suspected, and how long an election may take.
+//! - A leader hands over to a member that is measurably better (`handover.rs`).
+//! - A member that is stalled while the others are sound sends its clients away.
+//! - A peer that does not answer is pinged through others, as in SWIM. If only that path works,
+//!   the driver is asked for a *detour* (`probes.rs`).
+//!
+//! Safety rests on none of it. All times are multiples of Raft's `election_least`, which is also
+//! the longest time until a leader is suspected. Members of format level 8 and below get no probes,
+//! and such a leader is suspected after that time.
+//!
+//! The detector has no timer. It acts when a timer of Raft fires or a heartbeat arrives, so that an
+//! idle member does not wake more often.
+
+mod handover;
+mod heartbeats;
+mod notice;
+mod own;
+mod peer;
+mod probes;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use synod_machine::{Context, Input, Mono, NodeId};
+use synod_protocols::consensus::raft::{self, Raft, Role, Timing};
+use synod_protocols::failure::swim::LocalHealth;
+use synod_protocols::quorum::Voters;
+
+use self::handover::Handover;
+use self::heartbeats::Heartbeats;
+pub use self::notice::{Cause, Motive, Notice};
+use self::own::Own;
+pub use self::peer::Link;
+use self::peer::Peer;
+pub use self::probes::{Probe, Report, Stamp};
+use crate::group::Fx;
+
+/// The most notices that wait for the driver. Older ones are dropped.
+const NOTICES_MAX: usize = 64;
+/// The highest score of elections without a result. The wait grows to one more than this multiple.
+const ELECTION_SCORE_MAX: u32 = 4;
+/// A longer sync or round trip counts as this many election timeouts, so that waits stay bounded.
+const ESTIMATE_ELECTIONS_MAX: u32 = 10;
+
+/// Known bugs of the detector, which tests switch on.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DetectorFlaw {
+    /// The wait for an election depends neither on the disks nor on earlier attempts.
+    FixedElectionWait,
+    /// A leader hands over whenever its own disk is slow.
+    HandsOverToEquals,
+    /// A slow leader stays.
+    NeverHandsOver,
+    /// No detour is requested.
+    NoDetours,
+}
+
+/// The failure detector of one node.
+#[derive(Debug)]
+pub(crate) struct Detector {
+    me: NodeId,
+    /// Raft's `election_least`, the unit of all times.
+    unit: Duration,
+    /// Tells this process's pings from those of earlier ones.
+    life: u64,
+    own: Own,
+    peers: BTreeMap<NodeId, Peer>,
+    /// The heartbeats of the present or the last leader.
+    heartbeats: Option<Heartbeats>,
+    /// Rises with each election of this node that brings no leader.
+    elections: LocalHealth,
+    /// Why this node has begun to look for a leader.
+    cause: Option<Cause>,
+    handover: Handover,
+    timing: Timing,
+    /// The longest recent transit to the leader, and when it was seen.
+    transit: (Duration, Mono),
+    sheds_clients: bool,
+    next_review: Mono,
+    notices: VecDeque<Notice>,
+    pub(crate) flaw: Option<DetectorFlaw>,
+}
+
+impl Detector {
+    pub(crate) fn new(me: NodeId, config: &raft::Config) -> Detector {
+        Detector {
+            me,
+            unit: config.election_least,
+            life: 0,
+            own: Own::new(config),
+            peers: BTreeMap::new(),
+            heartbeats: None,
+            elections: LocalHealth::new(ELECTION_SCORE_MAX),
+            cause: None,
+            handover: Handover::default(),
+            timing: Timing::new(config),
+            transit: (Duration::ZERO, Mono::ZERO),
+            sheds_clients: false,
+            next_review: Mono::ZERO,
+            notices: VecDeque::new(),
+            flaw: None,
+        }
+    }
+
+    pub(crate) fn links(&self, now: Mono, raft: &Raft) -> impl Iterator<Item = (NodeId, Link)> {
+        let silence = raft.leader_silence(now);
+        self.peers.iter().map(move |(id, peer)| {
+            let heartbeats = self.heartbeats.as_ref().filter(|it| it.leader == *id && it.is_current);
+            (*id, peer.link(now, heartbeats.map(|it| it.phi(silence)), self.unit))
+        })
+    }
+
+    pub(crate) fn sheds_clients(&self) -> bool {
+        self.sheds_clients
+    }
+
+    pub(crate) fn start(&mut self, life: u64) {
+        self.life = life;
+    }
+
+    pub(crate) fn set_unfit(&mut self, is_unfit: bool) {
+        self.own.is_unfit = is_unfit;
+    }
+
+    pub(crate) fn take_notice(&mut self) -> Option<Notice> {
+        self.notices.pop_front()
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        if self.notices.len() == NOTICES_MAX {
+            self.notices.pop_front();
+        }
+        self.notices.push_back(notice);
+    }
+
+    /// Notes the beginning of a step, at which a timer is `overdue`. Returns for how long the node
+    /// has stood still before it.
+    pub(crate) fn begin_step(&mut self, now: Mono, overdue: Duration) -> Duration {
+        self.own.begin_step(now, overdue)
+    }
+
+    /// Notes the end of a step, after which some write may wait for the disk.
+    pub(crate) fn end_step(&mut self, now: Mono, is_unsynced: bool) {
+        self.own.end_step(now, is_unsynced);
+    }
+
+    pub(crate) fn synced(&mut self, now: Mono) {
+        self.own.synced(now);
+    }
+
+    /// Notes an input before Raft gets it.
+    pub(crate) fn observe(&mut self, now: Mono, input: &Input<Raft>, raft: &Raft) {
+        match input {
+            Input::Fire(raft::Timer::Heartbeat | raft::Timer::Election) => {
+                raft.overdue(now).into_iter().for_each(|late| self.own.fired(now, late));
+            }
+            Input::Receive { from, message: raft::Message::Heartbeat { quiesce, .. } } => {
+                if let Some(heartbeats) = self.heartbeats.as_mut().filter(|it| it.leader == *from) {
+                    heartbeats.arrived(now, *quiesce);
+                }
+            }
+            Input::Receive { message: raft::Message::Vote { transfer: true, .. }, .. } => {
+                self.handover.note(now, self.unit)
+            }
+            Input::Receive { from, message: raft::Message::TimeoutNow { term } } if *term >= raft.term() => {
+                self.handover.note(now, self.unit);
+                self.cause = Some(Cause::Asked { leader: *from });
+            }
+            Input::Link { peer, up } => self.peers.entry(*peer).or_default().set_link(*up),
+            _ => {}
+        }
+    }
+
+    /// Follows a change of Raft's role. `former` is the leader that was known before it.
+    pub(crate) fn follow_role(&mut self, now: Mono, raft: &Raft, (role, former): (Role, Option<NodeId>)) {
+        if raft.leader().is_some() {
+            (self.elections, self.cause) = (LocalHealth::new(ELECTION_SCORE_MAX), None);
+            self.next_review = now;
+            return;
+        }
+        match former {
+            Some(leader) if leader != self.me && self.cause.is_none() => {
+                let heartbeats = self.heartbeats.as_ref().filter(|it| it.leader == leader);
+                let silence = raft.leader_silence(now);
+                let phi = heartbeats.map(|it| it.phi(silence));
+                let is_down = self.peers.get(&leader).is_some_and(|peer| peer.is_down);
+                self.cause = Some(match is_down {
+                    true => Cause::Disconnected { leader },
+                    false => Cause::Silence { leader, silence, phi },
+                });
+                self.peers.values_mut().for_each(Peer::hurry);
+            }
+            _ => {}
+        }
+        if role == Role::Candidate {
+            let cause = self.cause.replace(Cause::NoResult).unwrap_or(Cause::NoLeader);
+            self.elections.worsen(u32::from(cause == Cause::NoResult));
+            self.notify(Notice::Election { term: raft.term(), cause });
+        }
+    }
+
+    /// Whether it is time for [`Detector::review`].
+    pub(crate) fn is_due(&self, now: Mono) -> bool {
+        now >= self.next_review
+    }
+
+    /// Sends the probes that are due, and draws the conclusions. Returns the member to hand over
+    /// to, if this node leads and should not.
+    pub(crate) fn review(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut Fx<'_, '_>) -> Option<NodeId> {
+        self.next_review = cx.now + raft.config().heartbeat / 2;
+        self.own.unfit_since = self.own.is_unfit.then(|| self.own.unfit_since.unwrap_or(cx.now));
+        self.follow_members(raft, fx);
+        self.follow_leader(raft);
+        self.timing = self.estimate(cx.now, raft);
+        self.send_probes(cx, raft, fx);
+        let sheds_clients = self.own.is_stalled(cx.now) && self.are_others_sound(cx.now, raft);
+        if std::mem::replace(&mut self.sheds_clients, sheds_clients) != sheds_clients {
+            self.notify(if sheds_clients { Notice::ShedsClients } else { Notice::TakesClients });
+        }
+        self.review_leadership(cx.now, raft)
+    }
+
+    fn follow_members(&mut self, raft: &Raft, fx: &Fx<'_, '_>) {
+        let configuration = raft.configuration();
+        self.peers.retain(|id, _| configuration.is_voter(*id) || configuration.learners.contains(id));
+        for id in configuration.members().filter(|id| *id != self.me) {
+            self.peers.entry(id).or_default().set_readable(fx.peers.reads(id, crate::Level::PROBES));
+        }
+    }
+
+    fn follow_leader(&mut self, raft: &Raft) {
+        let Some(leader) = raft.leader() else {
+            // The gaps stay, in case the suspicion was false.
+            return self.heartbeats.iter_mut().for_each(|heartbeats| heartbeats.is_current = false);
+        };
+        let report = self.peers.get(&leader).and_then(|peer| peer.report).map(|(_, report)| report);
+        match (&mut self.heartbeats, report) {
+            (Some(known), Some(report)) if known.describes(leader, &report) => known.is_current = true,
+            _ => self.heartbeats = report.map(|report| Heartbeats::new(leader, &report, self.unit)),
+        }
+    }
+
+    /// The estimates for Raft, as of the last review.
+    pub(crate) fn timing(&self) -> Timing {
+        self.timing
+    }
+
+    /// The time that a forwarded change may need, if the link to the leader takes `transit` now.
+    pub(crate) fn forwarding_time(&mut self, now: Mono, transit: Duration) -> Duration {
+        // A link is free again when a change has arrived, but its entry needs as long to return.
+        let (longest, seen) = self.transit;
+        if transit >= longest || now.since(seen) > longest * 2 {
+            self.transit = (transit, now);
+        }
+        // Other entries may be ahead of it on the way back, and it may wait for a sync that has
+        // just begun. A copy that is sent too early delays the answer itself.
+        (self.transit.0 * 2 + self.timing.round_trip + self.timing.sync) * 2
+    }
+
+    fn estimate(&self, now: Mono, raft: &Raft) -> Timing {
+        let mut timing = Timing::new(raft.config());
+        let most = self.unit * ESTIMATE_ELECTIONS_MAX;
+        let (own_sync, voters) = (self.own.sync(now), voters_of(raft));
+        // A peer that has reported nothing is taken to be like this node.
+        let sync_of = |id| self.report_of(id, now).map_or(own_sync, |report| report.sync);
+        timing.sync = quickest_majority(voters, sync_of).unwrap_or_default().min(most);
+        // The longest round trip to a living voter counts. That to the last leader is the freshest.
+        let last_leader = self.heartbeats.as_ref().map(|heartbeats| heartbeats.leader);
+        let counts = |id: NodeId, peer: &Peer| {
+            last_leader == Some(id) || (raft.configuration().is_voter(id) && peer.answers(now, self.unit))
+        };
+        let round_trips = self.peers.iter().filter(|(id, peer)| counts(**id, peer));
+        timing.round_trip =
+            round_trips.filter_map(|(_, it)| it.round_trip).max().unwrap_or_default().min(most);
+        if self.flaw != Some(DetectorFlaw::FixedElectionWait) {
+            let needed = (timing.round_trip + timing.sync.max(own_sync).min(most)) * 2;
+            timing.election = self.elections.scale(needed.max(self.unit));
+        }
+        let is_poor = self.own.is_unfit || own_sync > timing.sync * 2 + self.unit / 4;
+        timing.reluctance = if is_poor { self.unit / 4 + timing.round_trip * 2 } else { Duration::ZERO };
+        if let Some(heartbeats) = &self.heartbeats {
+            let leader = self.peers.get(&heartbeats.leader);
+            // A member that knows that it is slow expects less of others, and they of it.
+            let mut health = self.own.health;
+            let theirs = leader.and_then(|peer| peer.report).map_or(0, |(_, report)| report.health);
+            health.worsen(theirs.saturating_sub(health.score()));
+            let round_trip = leader.and_then(|peer| peer.round_trip).unwrap_or_default().min(most);
+            let (busy, at_rest) = heartbeats.patience(round_trip);
+            (timing.silence, timing.silence_at_rest) = (health.scale(busy), health.scale(at_rest));
+        }
+        timing
+    }
+
+    /// A peer's report, unless it is too old to be of use.
+    fn report_of(&self, id: NodeId, now: Mono) -> Option<Report> {
+        let (at, report) = self.peers.get(&id)?.report?;
+        (now.since(at) < self.unit * ESTIMATE_ELECTIONS_MAX).then_some(report)
+    }
+}
+
+fn voters_of(raft: &Raft) -> Voters<'_> {
+    let configuration = raft.configuration();
+    Voters::joint(&configuration.voters, &configuration.outgoing)
+}
+
+/// The time within which a majority is done, if each voter takes `time`.
+fn quickest_majority(voters: Voters<'_>, time: impl Fn(NodeId) -> Duration) -> Option<Duration> {
+    voters.reached(|id| std::cmp::Reverse(time(id))).map(|reached| reached.0)
+}

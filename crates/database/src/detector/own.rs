@@ -1,0 +1,109 @@
+//! What a node knows about itself: how long its syncs take, and how late its timers fire.
+
+use std::time::Duration;
+
+use synod_machine::Mono;
+use synod_protocols::consensus::raft;
+use synod_protocols::failure::swim::LocalHealth;
+
+/// The highest score of local health. Two points already raise the patience to its upper bound.
+const SCORE_MAX: u32 = 8;
+/// The score falls by one after this many election timeouts without a late timer.
+const CALM_ELECTIONS: u32 = 10;
+/// A sync of this many election timeouts is a stall.
+const STALL_ELECTIONS: u32 = 2;
+/// The shortest stall: disks take some hundred milliseconds now and then.
+const STALL_MIN: Duration = Duration::from_secs(1);
+/// The last sync of a disk that has long been idle counts as at most this share of an election
+/// timeout.
+const IDLE_SYNC_DIVISOR: u32 = 10;
+/// The weight of the past in the mean lateness, against one for the newest timer.
+const LAG_WEIGHT: u32 = 3;
+
+#[derive(Debug)]
+pub(super) struct Own {
+    unit: Duration,
+    /// A timer that is later than this shows that the node is short of CPU time.
+    late_after: Duration,
+    last_step: Mono,
+    /// When the disk began the sync that is under way.
+    syncing_since: Option<Mono>,
+    last_sync: Duration,
+    synced_at: Mono,
+    /// The moving mean of the timers' lateness.
+    pub lag: Duration,
+    pub health: LocalHealth,
+    health_changed: Mono,
+    /// The driver has found a fault that the node cannot see.
+    pub is_unfit: bool,
+    /// The first review that knew of that fault.
+    pub unfit_since: Option<Mono>,
+}
+
+impl Own {
+    pub fn new(config: &raft::Config) -> Own {
+        Own {
+            unit: config.election_least,
+            late_after: config.heartbeat / 2,
+            last_step: Mono::ZERO,
+            syncing_since: None,
+            last_sync: Duration::ZERO,
+            synced_at: Mono::ZERO,
+            lag: Duration::ZERO,
+            health: LocalHealth::new(SCORE_MAX),
+            health_changed: Mono::ZERO,
+            is_unfit: false,
+            unfit_since: None,
+        }
+    }
+
+    /// Returns the time for which the node has stood still, which is not the disk's fault.
+    pub fn begin_step(&mut self, now: Mono, overdue: Duration) -> Duration {
+        let stood_still = overdue.min(now.since(std::mem::replace(&mut self.last_step, now)));
+        self.syncing_since = self.syncing_since.map(|since| since + stood_still);
+        stood_still
+    }
+
+    pub fn end_step(&mut self, now: Mono, is_unsynced: bool) {
+        self.syncing_since = is_unsynced.then(|| self.syncing_since.unwrap_or(now));
+    }
+
+    pub fn synced(&mut self, now: Mono) {
+        if let Some(since) = self.syncing_since.take() {
+            (self.last_sync, self.synced_at) = (now.since(since), now);
+        }
+    }
+
+    pub fn fired(&mut self, now: Mono, late: Duration) {
+        self.lag = (self.lag * LAG_WEIGHT + late.min(self.unit)) / (LAG_WEIGHT + 1);
+        if late > self.late_after {
+            self.health.worsen(1);
+        } else if now.since(self.health_changed) >= self.unit * CALM_ELECTIONS {
+            self.health.improve();
+        } else {
+            return;
+        }
+        self.health_changed = now;
+    }
+
+    /// How long a sync takes at present. A disk that has been idle for an election timeout may have
+    /// recovered, so it does not count as stalled. Later it does not count as slow either.
+    pub fn sync(&self, now: Mono) -> Duration {
+        // Only the time before the present sync was idle.
+        let last = match self.syncing_since.unwrap_or(now).since(self.synced_at) {
+            idle if idle < self.unit => self.last_sync,
+            idle if idle < self.unit * CALM_ELECTIONS => self.last_sync.min(self.stall() / 2),
+            _ => self.last_sync.min(self.unit / IDLE_SYNC_DIVISOR),
+        };
+        last.max(self.syncing_since.map_or(Duration::ZERO, |since| now.since(since)))
+    }
+
+    /// The time from which a sync is a stall.
+    pub fn stall(&self) -> Duration {
+        STALL_MIN.max(self.unit * STALL_ELECTIONS)
+    }
+
+    pub fn is_stalled(&self, now: Mono) -> bool {
+        self.is_unfit || self.sync(now) >= self.stall()
+    }
+}

@@ -1,0 +1,122 @@
+//! What a node knows about one peer: its answers to pings, its report, and its clock.
+
+use std::time::Duration;
+
+use synod_machine::{Context, Mono, NodeId};
+use synod_protocols::failure::phi_accrual::Phi;
+use synod_protocols::time_sync::ntp::{self, ClockFilter, Exchange, Offset, Oscillator, Sample, Timestamp};
+
+use super::Report;
+
+/// The clocks of members are disciplined, so they drift by NTP's usual bound at most.
+const OSCILLATOR: Oscillator = Oscillator { frequency: 0.0, phi: 15e-6 };
+
+/// The measurements of the link to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Link {
+    /// The time from a ping to its answer, the time in the queues of both nodes included.
+    pub round_trip: Option<Duration>,
+    /// The level of suspicion, if the peer is this node's leader.
+    pub phi: Option<Phi>,
+    /// How long a sync of the peer's log takes, as it has reported.
+    pub sync: Option<Duration>,
+    /// How far the peer's clock is ahead.
+    pub clock_offset: Option<Offset>,
+    /// The member through which this node has last asked to reach the peer.
+    pub detour: Option<NodeId>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    /// Whether its program knows probes.
+    pub is_readable: bool,
+    pub is_down: bool,
+    /// When it was last pinged, and whether the next ping is due earlier than usual.
+    pub pinged: Option<Mono>,
+    pub is_hurried: bool,
+    /// When the oldest ping without an answer was sent.
+    pub unanswered: Option<Mono>,
+    /// When others were last asked to ping it.
+    pub asked_around: Option<Mono>,
+    /// A member that has reached it since, and when that became known.
+    pub helper: Option<(NodeId, Mono)>,
+    /// The last detour that was requested, with its time.
+    pub detour: Option<(NodeId, Mono)>,
+    pub round_trip: Option<Duration>,
+    pub report: Option<(Mono, Report)>,
+    clock: ClockFilter,
+    clock_offset: Option<Offset>,
+    pub is_clock_off: bool,
+}
+
+impl Peer {
+    pub fn set_link(&mut self, up: bool) {
+        self.is_down = !up;
+        if up {
+            (self.unanswered, self.asked_around, self.helper) = (None, None, None);
+        }
+        self.hurry();
+    }
+
+    pub fn set_readable(&mut self, is_readable: bool) {
+        self.is_readable = is_readable;
+        if !is_readable {
+            // It may have returned to an older program.
+            self.report = None;
+        }
+    }
+
+    pub fn hurry(&mut self) {
+        self.is_hurried = true;
+    }
+
+    /// Notes the answer to a ping. `is_queued` if large messages have delayed it.
+    pub fn answered(&mut self, cx: &Context<'_>, round_trip: Duration, clock: Duration, is_queued: bool) {
+        (self.unanswered, self.asked_around, self.helper) = (None, None, None);
+        if !is_queued {
+            self.round_trip = Some(round_trip);
+        }
+        // The origin follows from the monotonic clock, so a step of the wall clock does no harm.
+        let destination = Timestamp::since_epoch(cx.wall.since_epoch);
+        let origin = Timestamp::since_epoch(cx.wall.since_epoch.saturating_sub(round_trip));
+        let receive = Timestamp::since_epoch(clock);
+        let exchange = Exchange { origin, receive, transmit: receive, destination };
+        let (offset, config) = (exchange.offset(), ntp::Config::default());
+        if self.clock_offset.is_some_and(|it| (offset - it).magnitude() > round_trip + config.step_threshold)
+        {
+            self.clock.clear();
+        }
+        let (at, delay) = (Timestamp::since_epoch(cx.now.since_start()), exchange.delay().seconds());
+        self.clock.add(Sample { offset, delay, dispersion: 0.0, root_delay: 0.0, root_dispersion: 0.0, at });
+        self.clock_offset = self.clock.output(at, OSCILLATOR, &config).map(|filtered| filtered.offset);
+    }
+
+    /// The offset of its clock, if that exceeds `limit` whatever the delays were.
+    pub fn offset_beyond(&self, limit: Duration) -> Option<Offset> {
+        self.clock_offset.filter(|offset| offset.magnitude() > limit + self.round_trip.unwrap_or_default())
+    }
+
+    /// Whether a ping has been without an answer for longer than a slow link explains.
+    pub fn is_doubted(&self, now: Mono, unit: Duration) -> bool {
+        let limit = (unit / 2).max(self.round_trip.unwrap_or_default() * 4);
+        self.unanswered.is_some_and(|since| now.since(since) >= limit)
+    }
+
+    pub fn answers(&self, now: Mono, unit: Duration) -> bool {
+        !self.is_down && !self.is_doubted(now, unit)
+    }
+
+    pub fn link(&self, now: Mono, phi: Option<Phi>, unit: Duration) -> Link {
+        // The figures of a peer that does not answer would only mislead.
+        let answers = self.answers(now, unit);
+        let report = self.report.filter(|_| answers).map(|(_, report)| report);
+        Link {
+            round_trip: self.round_trip.filter(|_| answers),
+            phi,
+            sync: report.map(|report| report.sync),
+            clock_offset: self.clock_offset.filter(|_| answers),
+            detour: self.detour.map(|(via, _)| via),
+        }
+    }
+}

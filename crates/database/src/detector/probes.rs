@@ -1,0 +1,220 @@
+//! Pings between members, direct and through others (SWIM, section 3.1).
+//!
+//! A leader pings each member once in an election timeout, beside a heartbeat. Other pairs ping
+//! less often, unless something is in doubt. A member that does not answer is pinged through
+//! others. If it answers these and still not the direct ping, the link is at fault.
+
+use std::time::Duration;
+
+use synod_machine::{Context, Mono, NodeId};
+use synod_protocols::consensus::raft::{Raft, Role};
+
+use super::{Detector, DetectorFlaw, Notice, Peer};
+use crate::codec::{record, variants};
+use crate::group::Fx;
+use crate::{MemberMessage, Message};
+
+/// The election timeouts between two pings of a member that does not lead.
+const FOLLOWER_ELECTIONS: u32 = 4;
+/// In a larger cluster such a member sends this many pings in an election timeout.
+const FOLLOWER_PINGS_MAX: u32 = 4;
+/// The members that are asked to ping another: all of a cluster of five.
+const HELPERS_MAX: usize = 3;
+/// The election timeouts before a detour is requested again.
+const DETOUR_ELECTIONS: u32 = 2;
+/// A larger offset of clocks is reported, as in etcd.
+const OFFSET_MAX: Duration = Duration::from_secs(1);
+
+/// A message between the detectors of two members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Probe {
+    /// Requests an [`Probe::Ack`].
+    Ping {
+        /// The answer repeats it.
+        stamp: Stamp,
+        /// The sender's state.
+        report: Report,
+        /// The sender compares the members, so the receiver should measure its links again.
+        compares: bool,
+    },
+    /// The answer to a ping.
+    Ack {
+        /// As in the ping.
+        stamp: Stamp,
+        /// The sender's state.
+        report: Report,
+        /// The sender's wall clock, since 1970.
+        clock: Duration,
+        /// How long its large messages take to the receiver.
+        transit: Duration,
+    },
+    /// Asks the receiver to ping this member for the sender.
+    PingRequest(NodeId),
+    /// A ping on behalf of this member.
+    IndirectPing(NodeId),
+    /// The answer to a ping on behalf of this member.
+    IndirectAck(NodeId),
+    /// This member has answered the ping that the receiver requested.
+    Reached(NodeId),
+}
+
+/// Identifies a ping to its sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Stamp {
+    life: u64,
+    sent: Duration,
+}
+
+/// A member's measurements of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Report {
+    pub(super) sync: Duration,
+    /// The time that it would add to each write as the leader, beside the syncs. `None` if it does
+    /// not reach a majority.
+    pub(super) delay: Option<Duration>,
+    pub(super) is_stalled: bool,
+    /// Its score of local health.
+    pub(super) health: u32,
+    pub(super) heartbeat: Duration,
+    pub(super) heartbeat_at_rest: Duration,
+}
+
+variants!(Probe {
+    0 => Ping { stamp, report, compares },
+    1 => Ack { stamp, report, clock, transit },
+    2 => PingRequest(target),
+    3 => IndirectPing(origin),
+    4 => IndirectAck(origin),
+    5 => Reached(target),
+});
+record!(Stamp { life, sent });
+record!(Report { sync, delay, is_stalled, health, heartbeat, heartbeat_at_rest });
+
+impl Detector {
+    pub(super) fn send_probes(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut Fx<'_, '_>) {
+        let (now, unit, compares) = (cx.now, self.unit, self.handover.is_comparing());
+        let usual = match raft.role() {
+            Role::Leader => unit,
+            _ => unit * FOLLOWER_ELECTIONS.max(self.peers.len() as u32 / FOLLOWER_PINGS_MAX),
+        };
+        // A member that may be stalled has to know whether the others are too.
+        let is_urgent = compares || self.own.is_unfit || self.own.sync(now) > self.own.stall() / 2;
+        let ids: Vec<NodeId> = self.peers.keys().copied().collect();
+        for id in ids {
+            let peer = &self.peers[&id];
+            let interval = if is_urgent || peer.is_hurried { unit / 4 } else { usual };
+            if !peer.is_readable {
+                // The program of a peer that was never connected is not known, but others know it.
+                let is_connected = fx.peers.is_connected(id);
+                let peer = self.peer(id);
+                peer.unanswered = peer.unanswered.or(Some(now)).filter(|_| !is_connected);
+            } else if peer.pinged.is_none_or(|at| now.since(at) >= interval) {
+                let stamp = Stamp { life: self.life, sent: now.since_start() };
+                send(id, Probe::Ping { stamp, report: self.report(now, raft), compares }, fx);
+                let peer = self.peer(id);
+                (peer.pinged, peer.is_hurried) = (Some(now), false);
+                peer.unanswered.get_or_insert(now);
+            }
+            if self.peers[&id].is_doubted(now, unit) && self.flaw != Some(DetectorFlaw::NoDetours) {
+                self.look_for_detour(now, id, usual, fx);
+            }
+        }
+    }
+
+    fn look_for_detour(&mut self, now: Mono, target: NodeId, interval: Duration, fx: &mut Fx<'_, '_>) {
+        let unit = self.unit;
+        let peer = self.peer(target);
+        // A member that was paused answers all pings at once, in any order.
+        if let Some((via, _)) = peer.helper.take_if(|(_, known)| now.since(*known) >= unit / 10) {
+            if peer.detour.is_none_or(|(_, at)| now.since(at) >= unit * DETOUR_ELECTIONS) {
+                peer.detour = Some((via, now));
+                fx.note("detour", 1);
+                self.notify(Notice::Detour { peer: target, via });
+            }
+            return;
+        }
+        if peer.asked_around.is_some_and(|at| now.since(at) < interval.min(unit * DETOUR_ELECTIONS)) {
+            return;
+        }
+        peer.asked_around = Some(now);
+        peer.hurry();
+        let can_help = |peer: &Peer| peer.is_readable && peer.answers(now, unit);
+        let mut helpers: Vec<NodeId> =
+            self.peers.iter().filter(|it| can_help(it.1)).map(|it| *it.0).collect();
+        if helpers.len() > HELPERS_MAX {
+            let first = fx.choose("helpers", helpers.len() as u32);
+            helpers.rotate_left(first as usize);
+        }
+        helpers.into_iter().take(HELPERS_MAX).for_each(|helper| send(helper, Probe::PingRequest(target), fx));
+    }
+
+    pub(crate) fn receive(
+        &mut self,
+        cx: &Context<'_>,
+        (from, probe): (NodeId, Probe),
+        raft: &Raft,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        let now = cx.now;
+        let is_readable = |id| self.peers.get(&id).is_some_and(|peer| peer.is_readable);
+        match probe {
+            Probe::Ping { stamp, report, compares } => {
+                let (clock, transit) = (cx.wall.since_epoch, cx.credit.transit(from));
+                send(from, Probe::Ack { stamp, report: self.report(now, raft), clock, transit }, fx);
+                self.peers.entry(from).and_modify(|peer| peer.report = Some((now, report)));
+                if compares {
+                    self.peers.values_mut().for_each(Peer::hurry);
+                }
+            }
+            Probe::Ack { stamp, report, clock, transit } => {
+                let round_trip =
+                    now.since_start().checked_sub(stamp.sent).filter(|_| stamp.life == self.life);
+                let (Some(peer), Some(round_trip)) = (self.peers.get_mut(&from), round_trip) else { return };
+                // A queue of large messages goes away with them, or moves with the leader.
+                let is_queued = transit.max(cx.credit.transit(from)) > round_trip * 2 + self.unit / 10;
+                peer.answered(cx, round_trip, clock, is_queued);
+                peer.report = Some((now, report));
+                let offset = peer.offset_beyond(OFFSET_MAX);
+                if !std::mem::replace(&mut peer.is_clock_off, offset.is_some()) {
+                    offset
+                        .into_iter()
+                        .for_each(|offset| self.notify(Notice::ClockOffset { peer: from, offset }));
+                }
+            }
+            Probe::PingRequest(target) if is_readable(target) => send(target, Probe::IndirectPing(from), fx),
+            Probe::IndirectAck(origin) if is_readable(origin) => send(origin, Probe::Reached(from), fx),
+            Probe::PingRequest(_) | Probe::IndirectAck(_) => {}
+            Probe::IndirectPing(origin) => {
+                send(from, Probe::IndirectAck(origin), fx);
+                // This node's own link to that member is probably bad too.
+                self.peers.entry(origin).and_modify(Peer::hurry);
+            }
+            Probe::Reached(target) => {
+                if let Some(peer) = self.peers.get_mut(&target).filter(|peer| peer.asked_around.is_some()) {
+                    peer.helper.get_or_insert((from, now));
+                }
+            }
+        }
+    }
+
+    fn report(&self, now: Mono, raft: &Raft) -> Report {
+        let config = raft.config();
+        Report {
+            sync: self.own.sync(now),
+            delay: self.own_delay(now, raft),
+            is_stalled: self.own.is_stalled(now),
+            health: self.own.health.score(),
+            heartbeat: config.heartbeat,
+            heartbeat_at_rest: config.heartbeat_at_rest.unwrap_or(config.heartbeat),
+        }
+    }
+
+    fn peer(&mut self, id: NodeId) -> &mut Peer {
+        self.peers.entry(id).or_default()
+    }
+}
+
+fn send(to: NodeId, probe: Probe, fx: &mut Fx<'_, '_>) {
+    fx.send(to, Message::Member(MemberMessage::Probe(probe)));
+}
