@@ -33,6 +33,8 @@ enum Command {
     CompareCli(compare_cli::CompareCli),
     /// Measure Synod and etcd side by side
     CompareEtcd(Forwarded),
+    /// Measure Synod and etcd while a member is slow, silent or gone
+    CompareFaults(Forwarded),
     CrossCheck(model_tests::CrossCheck),
     Deb(deb::Deb),
     Engine(model_tests::Engine),
@@ -74,12 +76,14 @@ fn main() -> anyhow::Result<()> {
         Command::Mermaid(command) => command.run(),
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
-        Command::CompareEtcd(_) | Command::Scale(_) | Command::Torture(_) | Command::Upgrade(_) => {
-            Err(cargo("run --quiet --package synod-torture --")
-                .args(std::env::args_os().skip(1))
-                .exec()
-                .into())
-        }
+        Command::CompareEtcd(_)
+        | Command::CompareFaults(_)
+        | Command::Scale(_)
+        | Command::Torture(_)
+        | Command::Upgrade(_) => Err(cargo("run --quiet --package synod-torture --")
+            .args(std::env::args_os().skip(1))
+            .exec()
+            .into()),
     }
 }
 

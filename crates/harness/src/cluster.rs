@@ -6,7 +6,7 @@
 //! # Cleaning up
 //! A process dies when its [`Process`] is dropped, and also when the test is
 //! killed. The kernel does that when the *thread* that started the process ends, so members are
-//! started from the main thread only.
+//! started from a thread that outlives them.
 //!
 //! # Ports
 //! A member that is restarted needs its ports again. They are below the range of outgoing

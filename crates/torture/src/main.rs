@@ -1,11 +1,13 @@
 //! Tests and measures real clusters under load. `cargo xtask` hands these commands over to this
 //! program, so that it does not need a gRPC client itself.
 //!
-//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd` and `scale.rs` measure.
+//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd`, `compare_faults`
+//! and `scale.rs` measure.
 
 mod background;
 mod campaign;
 mod compare_etcd;
+mod compare_faults;
 mod connection;
 mod corrupt;
 mod damage;
@@ -43,6 +45,7 @@ use clap::Parser;
 #[command(bin_name = "cargo xtask", args_override_self = true)]
 enum Command {
     CompareEtcd(compare_etcd::CompareEtcd),
+    CompareFaults(compare_faults::CompareFaults),
     Scale(scale::Scale),
     Torture(run::Torture),
     Upgrade(upgrade::Upgrade),
@@ -53,6 +56,7 @@ enum Command {
 async fn main() -> anyhow::Result<()> {
     match Command::parse() {
         Command::CompareEtcd(command) => command.run().await,
+        Command::CompareFaults(command) => command.run(),
         Command::Scale(command) => command.run().await,
         Command::Torture(command) => command.run().await,
         Command::Upgrade(command) => command.run().await,

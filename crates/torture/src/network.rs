@@ -17,6 +17,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use anyhow::Context as _;
+use rustix::thread::{LinkNameSpaceType, gettid, move_into_link_name_space};
 use synod_harness::Place;
 use synod_harness::command::{output, words};
 
@@ -36,10 +37,11 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates the hub and a namespace for each member. Needs root.
+    /// Creates the hub and a namespace for each member. A thread can have one such network at a
+    /// time. Needs root.
     pub fn make(members: usize) -> anyhow::Result<Self> {
         sweep()?;
-        let network = Self { id: std::process::id(), members };
+        let network = Self { id: gettid().as_raw_nonzero().get().unsigned_abs(), members };
         network.build().context("the network namespaces cannot be made (this needs root and iproute2)")?;
         Ok(network)
     }
@@ -128,6 +130,18 @@ impl Cuts {
         Ok(())
     }
 
+    /// Moves a device from the hub to a member, whose packets to the other members then enter it.
+    pub fn divert(&self, member: usize, device: &str) -> anyhow::Result<()> {
+        let (name, own) = (self.network.name(member), address(host(member)));
+        ip(&format!("-n {} link set {device} netns {name}", self.network.hub()))?;
+        ip(&format!("-n {name} address add {own}/32 dev {device}"))?;
+        ip(&format!("-n {name} link set {device} txqueuelen 5000 up"))?;
+        let others = (0..self.network.members).filter(|other| *other != member);
+        others
+            .map(|other| address(host(other)))
+            .try_for_each(|to| ip(&format!("-n {name} route add {to}/32 dev {device}")))
+    }
+
     /// Ends all cuts.
     pub fn heal(&mut self) -> anyhow::Result<()> {
         while let Some(cut) = self.open.pop() {
@@ -151,6 +165,13 @@ impl Cuts {
     }
 }
 
+/// Moves this thread into a network namespace.
+pub fn enter(namespace: &str) -> anyhow::Result<()> {
+    let file = std::fs::File::open(Path::new("/run/netns").join(namespace))?;
+    let network = Some(LinkNameSpaceType::Network);
+    move_into_link_name_space(std::os::fd::AsFd::as_fd(&file), network).context(namespace.to_owned())
+}
+
 fn host(member: usize) -> u8 {
     u8::try_from(member + 1).expect("a test cluster has few members")
 }
@@ -164,13 +185,14 @@ fn address(host: u8) -> Ipv4Addr {
 fn sweep() -> anyhow::Result<()> {
     for name in output(&mut words("ip netns list"))?.split_whitespace() {
         if maker_of(name).is_some_and(|id| !Path::new("/proc").join(id.to_string()).exists()) {
-            ip(&format!("netns delete {name}"))?;
+            // Another thread or process may be removing it too.
+            let _ = ip(&format!("netns delete {name}"));
         }
     }
     Ok(())
 }
 
-/// The id of the process that created a namespace, from the namespace's name.
+/// The id of the thread that created a namespace, from the namespace's name.
 fn maker_of(name: &str) -> Option<u32> {
     name.strip_prefix(NAME)?.split_once('-')?.0.parse().ok()
 }

@@ -9,11 +9,9 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use synod_load::Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -21,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
 use crate::journal::Shared;
+use crate::network::enter;
 
 /// Most bytes in flight in one direction.
 const UNDER_WAY_BYTES_MAX: usize = 1 << 20;
@@ -71,13 +70,6 @@ pub fn start(
         }
     })?;
     is_ready.recv().context("the proxy's thread ended")?.context("a proxy cannot be set up")
-}
-
-/// Moves this thread into a network namespace.
-fn enter(namespace: &str) -> anyhow::Result<()> {
-    let file = std::fs::File::open(Path::new("/run/netns").join(namespace))?;
-    let network = Some(LinkNameSpaceType::Network);
-    move_into_link_name_space(std::os::fd::AsFd::as_fd(&file), network).context(namespace.to_owned())
 }
 
 async fn serve(listeners: Vec<(TcpListener, SocketAddr)>, shared: Shared, mut rng: Rng) {
