@@ -9,7 +9,7 @@
 //!
 //! Steps that need `synod` use the debug build of the tests: an optimized build would take as long
 //! as all that is done with it. The summary at the end lists the steps, the test runner's result
-//! lines and the slowest test programs.
+//! lines, and either the slowest test programs or the tests that did not end.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -195,7 +195,13 @@ fn summarize(outcomes: &[Outcome], took: Duration) {
         println!("{line}");
     }
     let Some(took) = tested.map(|outcome| outcome.took.as_secs_f64()) else { return };
-    let mut programs = times(lines.as_deref().unwrap_or_default());
+    let log = lines.as_deref().unwrap_or_default();
+    if let Some((program, tests)) = unfinished(log) {
+        println!("\nThis test program did not end: {program}");
+        tests.iter().for_each(|test| println!("  {test} was still running"));
+        return;
+    }
+    let mut programs = times(log);
     programs.sort_by(|one, other| other.1.total_cmp(&one.1));
     let ran: f64 = programs.iter().map(|(_, seconds)| seconds).sum();
     println!(
@@ -204,6 +210,18 @@ fn summarize(outcomes: &[Outcome], took: Duration) {
         took - ran
     );
     programs.iter().take(LONGEST).for_each(|(name, seconds)| println!("{seconds:>7.1} s  {name}"));
+}
+
+/// The test program that began and has no result, with its tests that the runner reported as slow
+/// and that have no result either.
+fn unfinished(log: &str) -> Option<(&str, Vec<&str>)> {
+    let (_, last) = log.rsplit_once("  Running ")?;
+    let (program, output) = last.split_once('\n')?;
+    let slow = output.lines().filter_map(|line| {
+        line.strip_prefix("test ")?.split_once(" has been running for over").map(|(test, _)| test)
+    });
+    let running = slow.filter(|test| !output.contains(&format!("test {test} ... "))).collect();
+    (!output.contains("test result:")).then_some((program, running))
 }
 
 /// How long each test program ran, in seconds, from the test runner's output.
@@ -246,6 +264,17 @@ mod tests {
         let log = "   Compiling a\n     Running unittests src/lib.rs (target/debug/deps/a-1)\n\ntest result: ok. 2 passed; 0 \
                    failed; finished in 1.50s\n   Doc-tests b\ntest result: ok. 0 passed; finished in 0.00s\n";
         assert_eq!(times(log), [("unittests src/lib.rs (target/debug/deps/a-1)", 1.5), ("b", 0.0)]);
+    }
+
+    #[test]
+    fn a_test_that_hangs_is_named() {
+        let done = "     Running a\ntest x has been running for over 60 seconds\ntest result: ok.\n";
+        assert_eq!(unfinished(done), None);
+        let hung = format!(
+            "{done}     Running b\ntest y has been running for over 60 seconds\n\
+             test z has been running for over 60 seconds\ntest y ... ok\n"
+        );
+        assert_eq!(unfinished(&hung), Some(("b", vec!["z"])));
     }
 
     #[test]
