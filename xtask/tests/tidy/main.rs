@@ -5,6 +5,7 @@
 //! what to do.
 
 mod boundaries;
+mod circles;
 mod drivers;
 mod durability;
 mod generated;
@@ -14,6 +15,7 @@ mod lengths;
 mod licences;
 mod limits;
 mod module_docs;
+mod modules;
 mod purity;
 mod readme;
 mod references;
@@ -79,6 +81,11 @@ fn mechanisms_open_with_their_essay() {
 #[test]
 fn crates_keep_to_their_boundaries() {
     apply(&[boundaries::forbidden_dependencies, boundaries::missing_no_std, boundaries::missing_lints]);
+}
+
+#[test]
+fn sibling_modules_do_not_use_each_other_in_a_circle() {
+    judge(circles::circles(source::repository()));
 }
 
 #[test]
