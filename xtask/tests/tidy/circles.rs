@@ -102,6 +102,7 @@ fn a_name_counts_for_the_module_that_defines_it() {
         ("pub use b::make;", "use super::*; fn f(make: A) { make.make() }", 0),
         ("pub use b::*; pub struct B;", "use super::B;", 0),
         ("pub use b::B;", "use other::B;", 0),
+        ("pub use b::*;", "use super::*; fn f(_: Vec<u8>) {}", 0),
         ("", "use crate::list;", 1),
     ] {
         let parent = format!("mod a; mod b; {parent}");

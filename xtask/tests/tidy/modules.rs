@@ -141,8 +141,15 @@ impl<'a> Search<'_, 'a> {
         }
         // While the first name of a glob's own path is looked up, that glob cannot supply it.
         visible().filter(|import| import.name == "*" && import.path[0] != name).find_map(|glob| {
-            let Meaning::Module(other) = self.path(module, &glob.path)? else { return None };
-            self.name(module, &other, name)
+            let before = self.visited.clone();
+            let meaning = match self.path(module, &glob.path) {
+                Some(Meaning::Module(other)) => self.name(module, &other, name),
+                _ => None,
+            };
+            if meaning.is_none() {
+                self.visited = before;
+            }
+            meaning
         })
     }
 }
