@@ -92,6 +92,7 @@ extern crate alloc;
 
 mod broken_invariant;
 mod buffer;
+pub mod config_error;
 mod contract;
 mod describe;
 mod effects;

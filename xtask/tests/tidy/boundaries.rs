@@ -11,7 +11,9 @@ use crate::source::{Finding, Source};
 /// may use all.
 const MAY_USE: &[(&str, &[&str])] = &[
     ("machine", &[]),
-    ("protocols", &["machine"]),
+    ("raft", &["machine"]),
+    ("estimators", &["machine"]),
+    ("protocols", &["machine", "raft", "estimators"]),
     ("sim", &["machine"]),
     ("check", &[]),
     ("storage", &[]),
@@ -28,7 +30,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
-const WITHOUT_STD: &[&str] = &["machine", "protocols"];
+const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "protocols"];
 
 /// Finds dependencies that break the map. Those of tests and examples are free, since they do not
 /// ship.

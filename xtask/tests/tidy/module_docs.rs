@@ -5,6 +5,11 @@ use crate::generated::fill;
 use crate::source::{Finding, Source};
 
 const MECHANISMS: &str = "crates/protocols/src/";
+/// The mechanisms that the crate of protocols re-exports: the file with the essay, and the module.
+const RE_EXPORTED: &[(&str, &str)] = &[
+    ("crates/raft/src/lib.rs", "consensus::raft"),
+    ("crates/raft/src/replicated_log/mod.rs", "consensus::replicated_log"),
+];
 /// The shortest documentation of a module, in characters.
 const HEAD_CHARACTERS_MIN: usize = 20;
 /// The sections of a mechanism's documentation, each with the words that its heading may contain.
@@ -27,7 +32,7 @@ pub fn missing_heads(source: &Source) -> Vec<Finding> {
 /// Finds mechanisms, the folders and files of a family in the crate of protocols, whose
 /// documentation lacks a section.
 pub fn missing_sections(source: &Source) -> Vec<Finding> {
-    if !is_mechanism(&source.path) {
+    if mechanism(&source.path).is_none() {
         return Vec::new();
     }
     let headings: Vec<String> = head(source)
@@ -49,22 +54,26 @@ pub fn missing_sections(source: &Source) -> Vec<Finding> {
 /// Generates the table of mechanisms in the README of their crate.
 pub fn list_mechanisms(page: &str, sources: &[Source]) -> Result<String, String> {
     let row = |source: &Source| {
-        let module =
-            source.path.trim_start_matches(MECHANISMS).trim_end_matches(".rs").trim_end_matches("/mod");
+        let module = mechanism(&source.path)?;
         let summary = head(source).split("\n\n").next().unwrap_or_default().replace('\n', " ");
-        format!("| `{}` | {summary} |\n", module.replace('/', "::"))
+        Some(format!("| `{module}` | {summary} |\n"))
     };
-    let rows: String = sources.iter().filter(|source| is_mechanism(&source.path)).map(row).collect();
+    let mut rows: Vec<String> = sources.iter().filter_map(row).collect();
+    rows.sort();
+    let rows = rows.concat();
     fill(page, |_| format!("| module | summary |\n|---|---|\n{rows}"))
 }
 
+/// The module of the mechanism whose essay is in this file:
 /// `crates/protocols/src/<family>/<mechanism>/mod.rs`, or `<mechanism>.rs` directly in a family.
-fn is_mechanism(path: &str) -> bool {
-    let Some(inner) = path.strip_prefix(MECHANISMS) else { return false };
-    match inner.split('/').collect::<Vec<_>>()[..] {
-        [_family, file] => !matches!(file, "mod.rs" | "describe.rs"),
-        [_family, _mechanism, file] => file == "mod.rs",
-        _ => false,
+fn mechanism(path: &str) -> Option<String> {
+    if let Some((_, module)) = RE_EXPORTED.iter().find(|(file, _)| *file == path) {
+        return Some((*module).to_owned());
+    }
+    match path.strip_prefix(MECHANISMS)?.trim_end_matches(".rs").split('/').collect::<Vec<_>>()[..] {
+        [_, "mod" | "describe"] => None,
+        [family, mechanism] | [family, mechanism, "mod"] => Some(format!("{family}::{mechanism}")),
+        _ => None,
     }
 }
 
@@ -85,13 +94,14 @@ fn missing_heads_are_found() {
 
 #[test]
 fn missing_sections_are_found() {
-    let path = "crates/protocols/src/consensus/raft/mod.rs";
+    let path = "crates/protocols/src/consensus/paxos/mod.rs";
     let complete =
         "//! Order.\n//! # Rules\n//! # Guarantees\n//! # Assumptions\n//! # Costs\n//! # Left out\n";
     assert_eq!(missing_sections(&Source::new(path, complete)), []);
     for line in complete.lines().skip(1) {
         assert_eq!(missing_sections(&Source::new(path, &complete.replace(line, "//!"))).len(), 1, "{line}");
     }
-    assert_eq!(missing_sections(&Source::new("crates/protocols/src/consensus/raft/log.rs", "//! x")), []);
+    assert_eq!(missing_sections(&Source::new("crates/protocols/src/consensus/paxos/log.rs", "//! x")), []);
+    assert_eq!(missing_sections(&Source::new("crates/raft/src/lib.rs", "//! x")).len(), 1);
     assert_eq!(missing_sections(&Source::new("crates/protocols/src/clocks/lamport.rs", "//! x")).len(), 1);
 }

@@ -9,6 +9,8 @@ use crate::source::{Finding, Source, occurrences};
 /// The pure crates, and the pure parts of crates that otherwise do I/O.
 const PURE: &[&str] = &[
     "crates/machine/src/",
+    "crates/raft/src/",
+    "crates/estimators/src/",
     "crates/protocols/src/",
     "crates/database/src/",
     "crates/storage/src/mvcc/",

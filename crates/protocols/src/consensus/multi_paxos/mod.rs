@@ -111,6 +111,7 @@ mod learner;
 mod log;
 mod members;
 mod read;
+mod replicated_log;
 mod types;
 
 use alloc::boxed::Box;

@@ -56,7 +56,6 @@ messages! {
 }
 
 words! {
-    Phi { phi => "{}", phi.value(); }
     Timer { Self::Heartbeat => "heartbeat"; Self::Threshold(node) => "threshold {node}"; }
     Event { Self::Reached(node, phi) => "has {node} at phi {phi:?}"; Self::Trusted(node) => "trusts {node}"; }
 }

@@ -62,11 +62,8 @@
 //! assert_eq!(level(Fit::Exponential, 1.4), 0.6);
 //! ```
 
-mod config;
 mod cost;
 mod describe;
-mod fit;
-mod gaps;
 mod invariants;
 mod types;
 
@@ -76,12 +73,10 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
 
-pub use config::Config;
 pub use cost::{detection_time, messages_per_interval};
-pub use fit::{Fit, PHI_MAX};
-pub use gaps::Gaps;
 pub use invariants::Levels;
-pub use types::{Event, Message, Phi, Timer};
+pub use synod_estimators::phi_accrual::{Config, Fit, Gaps, PHI_MAX, Phi};
+pub use types::{Event, Message, Timer};
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");

@@ -27,7 +27,7 @@
 //!   (4.2): `membership.rs`. Incarnations are reserved on disk before they are used, so that none
 //!   is used again after a restart.
 //! - **Lifeguard**: a member with signs that it is slow itself waits longer for answers
-//!   (LHA-Probe): `health.rs`. A suspicion that no other member shares lasts longer
+//!   (LHA-Probe): [`LocalHealth`]. A suspicion that no other member shares lasts longer
 //!   (LHA-Suspicion): `suspicion.rs`. A ping to a suspect carries the suspicion (Buddy System):
 //!   `probe.rs`. Each part can be switched off in [`Lifeguard`].
 //! - **Compare tables**: members exchange their whole tables when they join, and from time to time,
@@ -113,7 +113,6 @@
 mod config;
 pub mod cost;
 mod describe;
-mod health;
 pub mod invariants;
 mod membership;
 mod permutation;
@@ -135,9 +134,9 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Requ
 pub use config::Flaws;
 pub use config::{Config, Gossip, Lifeguard, ProbeOrder};
 pub use describe::Setup;
-pub use health::LocalHealth;
 pub use rumours::Rumours;
 pub use suspicion::Suspicion;
+pub use synod_estimators::local_health::LocalHealth;
 pub use table::Table;
 pub use types::*;
 

@@ -2,12 +2,12 @@
 
 use synod_machine::NodeId;
 
-use super::clock::Oscillator;
-use super::config::{Config, power_of_two};
-use super::exchange::Exchange;
-use super::filter::{ClockFilter, Filtered, Sample};
+use synod_estimators::ntp::{
+    ClockFilter, Config, Exchange, Filtered, Oscillator, Sample, Timestamp, power_of_two,
+};
+
 use super::selection::Candidate;
-use super::types::{Packet, STRATUM_MAX, Timestamp};
+use super::types::{Packet, STRATUM_MAX};
 
 /// The state of one server at a client (the peer variables of RFC 5905, section 9.1).
 #[derive(Clone, Debug, Default, PartialEq)]

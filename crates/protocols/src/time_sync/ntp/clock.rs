@@ -9,28 +9,7 @@
 //! stay comparable through slews and steps. The error from their age is known: the learned
 //! frequency of the oscillator, which is wrong by at most the highest drift.
 
-use super::types::{Offset, Timestamp};
-
-/// The hardware's oscillator.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Oscillator {
-    /// The learned frequency error: how much true time gains on it, in seconds per second.
-    pub frequency: f64,
-    /// Its highest drift in seconds per second (`PHI`).
-    pub phi: f64,
-}
-
-impl Oscillator {
-    /// How much true time gains on it in `seconds`, by the learned frequency.
-    pub fn gain(self, seconds: f64) -> f64 {
-        self.frequency * seconds
-    }
-
-    /// The error of this gain. The oscillator drifts by at most phi, whatever was learned.
-    pub fn error(self, seconds: f64) -> f64 {
-        (self.phi + self.frequency.abs()) * seconds.max(0.0)
-    }
-}
+use super::{Offset, Timestamp};
 
 /// The software clock: the correction that is added to the hardware time.
 #[derive(Clone, Copy, Debug, PartialEq)]

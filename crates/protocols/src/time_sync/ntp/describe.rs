@@ -11,6 +11,7 @@ use super::invariants::{no_loop, stratum_in_range};
 use super::{
     Command, Config, Event, Mode, Ntp, Offset, Packet, Reading, Reply, STRATUM_MAX, Timer, Timestamp, Write,
 };
+use crate::fields::{Fields, Visitor};
 
 /// The configuration of a whole network, in which every node may follow every other.
 #[derive(Clone, Debug)]
@@ -124,8 +125,22 @@ words! {
     Write { Self::Frequency(ppb) => "frequency {:+.3} ppm", f64::from(*ppb) / 1e3; }
 }
 
-crate::fields!(Offset: { nanoseconds });
-crate::fields!(Timestamp: { nanoseconds });
+impl Fields for Offset {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let mut nanoseconds = self.nanoseconds();
+        nanoseconds.visit(to);
+        *self = Offset::from_nanoseconds(nanoseconds);
+    }
+}
+
+impl Fields for Timestamp {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let mut since_epoch = Offset::from_nanoseconds(self.nanoseconds());
+        since_epoch.visit(to);
+        *self = Timestamp::default() + since_epoch;
+    }
+}
+
 crate::fields!(Mode { Client {} Server {} });
 crate::fields!(Packet: {
     mode, stratum, precision, root_delay, root_dispersion, reference, origin, receive, transmit,

@@ -5,10 +5,9 @@
 //! (frequency-locked loop, FLL). Large offsets are first treated as a spike. The clock is stepped
 //! only if they last.
 
+use synod_estimators::ntp::{Config, STAGES, Timestamp, power_of_two};
+
 use super::clock::SoftwareClock;
-use super::config::{Config, power_of_two};
-use super::filter::STAGES;
-use super::types::Timestamp;
 
 /// Gain of the phase-locked loop, as in the reference implementation. With the appendix's 65536 it
 /// would take weeks to correct an offset.

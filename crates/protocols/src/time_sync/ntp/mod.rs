@@ -12,9 +12,9 @@
 //! # The rules, and where they are
 //!
 //! - **Four timestamps** give offset and delay: `θ = ((T2 - T1) + (T3 - T4)) / 2`, `δ = (T4 - T1) -
-//!   (T3 - T2)` (section 8): `exchange.rs`.
+//!   (T3 - T2)` (section 8): [`Exchange`].
 //! - **Of a server's last eight samples the one with the lowest delay is used**, and spikes are
-//!   ignored (section 10): `filter.rs`.
+//!   ignored (section 10): [`ClockFilter`].
 //! - **Only servers that a majority agrees with are used**: intersection after Marzullo,
 //!   clustering, combining (section 11.2): `selection.rs`.
 //! - **The stated error comes from the interval that a majority supports**, not from the server
@@ -111,11 +111,8 @@
 
 mod association;
 mod clock;
-mod config;
 mod describe;
 pub mod discipline;
-mod exchange;
-mod filter;
 pub mod invariants;
 pub mod selection;
 mod types;
@@ -124,20 +121,20 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use synod_estimators::ntp::power_of_two;
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
 
 pub use association::{Association, Refused};
-pub use clock::{Oscillator, SoftwareClock};
-pub use config::Config;
-#[doc(hidden)]
-pub use config::Flaws;
+pub use clock::SoftwareClock;
 pub use describe::Setup;
 pub(super) use describe::{correction, time_of_day};
-pub use exchange::Exchange;
-pub use filter::{ClockFilter, DISPERSION_MAX, Filtered, STAGES, Sample};
+#[doc(hidden)]
+pub use synod_estimators::ntp::Flaws;
+pub use synod_estimators::ntp::{
+    ClockFilter, Config, DISPERSION_MAX, Exchange, Filtered, Offset, Oscillator, STAGES, Sample, Timestamp,
+};
 pub use types::*;
 
-use config::power_of_two;
 use discipline::{Discipline, Outcome};
 use selection::{Candidate, cluster, combine, correctness, truechimers};
 

@@ -1,8 +1,7 @@
-//! Raft: scripts, random runs, invalid and extreme messages, and the properties of its parts.
+//! Raft: scripts, random runs, and invalid and extreme messages.
 
 pub mod cluster;
 mod nonsense;
-mod properties;
 mod random;
 mod recovery;
 mod scripts;

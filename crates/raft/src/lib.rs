@@ -99,7 +99,7 @@
 //! ```
 //! use std::collections::VecDeque;
 //! use synod_machine::*;
-//! use synod_protocols::consensus::raft::*;
+//! use synod_raft::*;
 //!
 //! let names = [NodeId(1), NodeId(2), NodeId(3)];
 //! let group = SnapshotMeta { configuration: Configuration::of(names), ..SnapshotMeta::default() };
@@ -134,11 +134,14 @@
 //! committed_at.sort_unstable();
 //! assert_eq!(committed_at, [1, 2, 3]);
 //! ```
+#![no_std]
+
+extern crate alloc;
 
 mod checks;
 mod config;
+pub mod credible;
 mod debug;
-#[cfg(feature = "all")]
 mod describe;
 mod election;
 mod follower;
@@ -150,9 +153,11 @@ mod membership;
 mod message;
 mod progress;
 mod quiescence;
+pub mod quorum;
 mod read;
 mod read_rounds;
 mod recovery;
+pub mod replicated_log;
 mod replication;
 mod restore;
 mod snapshot;
@@ -160,6 +165,8 @@ mod timing;
 mod transfer;
 mod types;
 pub mod wire;
+#[doc(hidden)]
+pub mod words;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -177,14 +184,14 @@ pub use progress::{Mode, Progress, Transfer, Window};
 #[doc(hidden)]
 pub use recovery::RecoveryFlaw;
 pub use recovery::RecoveryMessage;
+pub use synod_machine::config_error::ConfigError;
 pub use timing::Timing;
 pub use types::*;
 
-pub use crate::config_error::ConfigError;
-use crate::quorum::Voters;
 use checks::Marks;
 use election::{HardState, LeaderContact, Votes};
 use leader::Leader;
+use quorum::Voters;
 use read::ForwardedReads;
 use recovery::Recovery;
 use snapshot::SnapshotInstall;
@@ -192,7 +199,7 @@ use timing::Adaptive;
 use transfer::LeadershipTransfer;
 
 /// This file, for programs that print the text above.
-pub const SOURCE: &str = include_str!("mod.rs");
+pub const SOURCE: &str = include_str!("lib.rs");
 
 /// One node of one Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

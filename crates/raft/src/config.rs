@@ -4,7 +4,7 @@
 
 use core::time::Duration;
 
-use crate::config_error::ConfigError;
+use synod_machine::config_error::ConfigError;
 
 /// Options and limits of a Raft node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -93,17 +93,17 @@ impl Config {
     }
 
     /// The highest drift of an oscillator, in seconds per second.
-    pub(super) fn phi(&self) -> f64 {
+    pub fn phi(&self) -> f64 {
         f64::from(self.phi_ppb) * 1e-9
     }
 
     /// The resolution of the clock, in seconds.
-    pub(super) fn resolution(&self) -> f64 {
+    pub fn resolution(&self) -> f64 {
         power_of_two(self.precision)
     }
 }
 
 /// 2 to the power of `exponent`, in seconds.
-pub(super) fn power_of_two(exponent: i8) -> f64 {
+pub fn power_of_two(exponent: i8) -> f64 {
     libm::ldexp(1.0, i32::from(exponent))
 }

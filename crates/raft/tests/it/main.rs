@@ -1,4 +1,5 @@
-//! Properties of the small pure parts: bytes, logs, majorities.
+//! Properties of the small pure parts: bytes, logs, majorities. The tests of whole groups are in
+//! `crates/protocols/tests/it/raft/`, with the harness that all mechanisms share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,9 +9,9 @@ use proptest::collection::{btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 use synod_machine::{NodeId, Ticket};
-use synod_protocols::consensus::raft::wire::*;
-use synod_protocols::consensus::raft::*;
-use synod_protocols::quorum::{Tally, Voters, majority};
+use synod_raft::quorum::{Tally, Voters, majority};
+use synod_raft::wire::*;
+use synod_raft::*;
 
 fn number() -> impl Strategy<Value = u64> {
     prop_oneof![0..3u64, 0..300u64, any::<u64>(), Just(u64::MAX)]

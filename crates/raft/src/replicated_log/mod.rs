@@ -42,7 +42,6 @@
 //! worker, that of Multi-Paxos has them.
 
 pub mod invariants;
-mod multi_paxos;
 mod raft;
 
 use alloc::collections::BTreeSet;

@@ -22,7 +22,7 @@ pub const LEAP_MAX: u64 = 1 << 32;
 /// once `known` has risen to this bound.
 ///
 /// ```
-/// use synod_protocols::credible::{COUNT_MAX, LEAP_MAX, credible_max};
+/// use synod_raft::credible::{COUNT_MAX, LEAP_MAX, credible_max};
 ///
 /// assert_eq!(credible_max(7), COUNT_MAX);
 /// assert_eq!(credible_max(COUNT_MAX), COUNT_MAX + LEAP_MAX);

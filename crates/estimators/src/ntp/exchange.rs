@@ -1,6 +1,6 @@
 //! The on-wire calculation: offset and delay from four timestamps (RFC 5905, section 8).
 
-use super::types::{Offset, Timestamp};
+use super::time::{Offset, Timestamp};
 
 /// The timestamps of a request and its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

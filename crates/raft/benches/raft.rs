@@ -1,5 +1,5 @@
 //! The cost of Raft with three members, without networks and disks:
-//! `cargo bench -p synod-protocols`.
+//! `cargo bench -p synod-raft`.
 //!
 //! A step here is a round: the leader takes a batch of commands of 256 bytes, all three members
 //! append and acknowledge it, it is committed, and the log is cut behind it. Messages and writes
@@ -10,7 +10,7 @@ use std::{collections::VecDeque, hint::black_box, time::Duration};
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use synod_machine::{Action, Context, FirstChoice, Input, Mono, NodeId, RequestId, Runner, Ticket};
-use synod_protocols::consensus::raft::{Command, Config, Configuration, Event, Raft, SnapshotMeta, Timer};
+use synod_raft::{Command, Config, Configuration, Event, Raft, SnapshotMeta, Timer};
 
 const COMMAND_BYTES: usize = 256;
 const MEMBERS: u64 = 3;

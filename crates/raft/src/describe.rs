@@ -1,5 +1,4 @@
-//! The description of Raft: its options, commands, fields and invariants. The texts are in
-//! `debug.rs`, because a server needs them too.
+//! The description of Raft: its options, commands and invariants. The texts are in `debug.rs`.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,8 +8,8 @@ use synod_machine::*;
 
 use super::invariants::History;
 use super::*;
-use crate::consensus::replicated_log::GroupConfig;
-use crate::consensus::replicated_log::invariants::Histories;
+use crate::replicated_log::GroupConfig;
+use crate::replicated_log::invariants::Histories;
 
 impl Describe for Raft {
     type Config = GroupConfig<Config>;
@@ -121,28 +120,3 @@ impl Kinds for Message {
         self.name()
     }
 }
-
-crate::fields!(Term: (number));
-crate::fields!(Index: (number));
-crate::fields!(EntryId: { term, index });
-crate::fields!(Entry: { term, index, payload });
-crate::fields!(Payload { Noop {} Command(bytes) Configuration(configuration) });
-crate::fields!(Configuration: { voters, outgoing, learners });
-crate::fields!(SnapshotMeta: { index, term, configuration });
-crate::fields!(Chunk: { cursor, next, data });
-crate::fields!(Message {
-    Vote { term, last, pre, transfer }
-    Voted { term, ballot, pre, granted }
-    Append { term, previous, entries, commit }
-    Appended { term, matched }
-    Rejected { term, previous, hint }
-    Heartbeat { term, commit, round, quiesce }
-    Alive { term, round }
-    Committed { term, commit }
-    ReadRequest { term, token }
-    ReadAnswer { term, token, index }
-    Snapshot { term, point, chunk }
-    SnapshotProgress { term, index, next }
-    TimeoutNow { term }
-    Outdated { term }
-});

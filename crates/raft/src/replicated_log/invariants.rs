@@ -7,10 +7,9 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
-use synod_machine::{NodeId, Observed, RequestId};
+use synod_machine::{BrokenInvariant, NodeId, Observed, RequestId};
 
 use super::{Entry, ReplicatedLog, Report, Slot, Value};
-use crate::BrokenInvariant;
 
 /// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, Hash)]
@@ -114,7 +113,10 @@ pub struct Histories<H> {
 
 impl<H> Histories<H> {
     /// Checks the log after the implementation has checked its own invariants.
-    pub(crate) fn observe<L: ReplicatedLog>(
+    ///
+    /// # Errors
+    /// The property of the log that does not hold.
+    pub fn observe<L: ReplicatedLog>(
         &mut self,
         node: NodeId,
         seen: Observed<'_, L>,

@@ -7,8 +7,11 @@ use core::fmt;
 pub struct ConfigError(pub &'static str);
 
 impl ConfigError {
-    /// Fails with the first rule that does not hold.
-    pub(crate) fn check(rules: &[(bool, &'static str)]) -> Result<(), ConfigError> {
+    /// Checks rules, each with whether it holds and what it expects.
+    ///
+    /// # Errors
+    /// The first rule that does not hold.
+    pub fn check(rules: &[(bool, &'static str)]) -> Result<(), ConfigError> {
         match rules.iter().find(|(holds, _)| !holds) {
             Some((_, rule)) => Err(ConfigError(rule)),
             None => Ok(()),

@@ -5,8 +5,8 @@ use alloc::collections::BTreeSet;
 use bytes::Bytes;
 use synod_machine::NodeId;
 
-use super::{Answer, Entry, ReplicatedLog, Report, Slot};
-use crate::consensus::multi_paxos::{Command, Event, MultiPaxos, Refusal, Reply};
+use super::{Command, Event, MultiPaxos, Refusal, Reply};
+use crate::consensus::replicated_log::{Answer, Entry, ReplicatedLog, Report, Slot};
 
 impl ReplicatedLog for MultiPaxos {
     fn propose(command: Bytes) -> Command {

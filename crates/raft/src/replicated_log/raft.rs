@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 
 use super::{Answer, Entry, ReplicatedLog, Report, Slot, Value};
-use crate::consensus::raft::{self, Command, Event, Index, Payload, Raft, Refusal, Reply, SnapshotMeta};
+use crate::{Command, Event, Index, Payload, Raft, Refusal, Reply, SnapshotMeta};
 
 impl ReplicatedLog for Raft {
     fn propose(command: Bytes) -> Command {
@@ -62,7 +62,7 @@ impl ReplicatedLog for Raft {
     }
 }
 
-fn entry(entry: &raft::Entry) -> Entry {
+fn entry(entry: &crate::Entry) -> Entry {
     let value = match &entry.payload {
         Payload::Noop => Value::Noop,
         Payload::Command(command) => Value::Commands(alloc::vec![command.clone()]),

@@ -9,9 +9,9 @@
 
 use alloc::vec::Vec;
 
-use super::clock::Oscillator;
 use super::config::Config;
-use super::types::{Offset, Timestamp};
+use super::oscillator::Oscillator;
+use super::time::{Offset, Timestamp};
 
 /// Number of samples in the register (`NSTAGE`).
 pub const STAGES: usize = 8;
@@ -19,7 +19,7 @@ pub const STAGES: usize = 8;
 pub const DISPERSION_MAX: f64 = 16.0;
 /// An offset that differs from the last one by more than this many times the jitter is a spike
 /// (`SGATE`).
-pub const SPIKE_GATE: f64 = 3.0;
+const SPIKE_GATE: f64 = 3.0;
 
 /// The result of one exchange.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,8 +3,9 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use synod_machine::config_error::ConfigError;
+
 use super::{Fit, Gaps, Phi};
-use crate::config_error::ConfigError;
 
 /// The options of a detector.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
