@@ -6,14 +6,11 @@
 //!
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
-mod client;
 pub mod observers;
 mod rpcs;
-mod server;
 pub mod summary;
 
-pub use client::Encoded;
-pub use rpcs::{Kind, Method};
+pub use rpcs::{Encoded, Kind, Method};
 
 /// The encoded `FileDescriptorSet` of all packages, for reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");

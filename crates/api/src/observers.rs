@@ -30,7 +30,7 @@ pub struct ListResponse {
     pub observers: Vec<u64>,
 }
 
-crate::client::client!(
+crate::rpcs::client::client!(
     /// The client of the extension.
     ObserversClient {
         /// Lists the members.

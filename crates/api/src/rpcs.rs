@@ -2,6 +2,11 @@
 
 #![allow(missing_docs, reason = "the table has the comments of the protocol files")]
 
+pub(crate) mod client;
+mod server;
+
+pub use client::Encoded;
+
 /// Which sides of a call send a stream of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -54,7 +59,7 @@ macro_rules! rpcs {
             pub mod $client {
                 use crate::$package as pb;
 
-                crate::client::client!($(#[$doc])* $Client {$(
+                crate::rpcs::client::client!($(#[$doc])* $Client {$(
                     $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response;
                 )*});
             }
@@ -63,7 +68,7 @@ macro_rules! rpcs {
             pub mod $server {
                 use crate::$package as pb;
 
-                crate::server::server!($(#[$doc])* $service $Trait $Server {$(
+                crate::rpcs::server::server!($(#[$doc])* $service $Trait $Server {$(
                     $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response $(as $Stream)?;
                 )*});
             }

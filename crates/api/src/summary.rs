@@ -62,7 +62,7 @@ pub struct Link {
     pub via: u64,
 }
 
-crate::client::client!(
+crate::rpcs::client::client!(
     /// The client of the extension.
     SummaryClient {
         /// Asks for a member's summary.

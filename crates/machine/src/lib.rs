@@ -95,7 +95,6 @@ mod buffer;
 pub mod config_error;
 mod contract;
 mod describe;
-mod effects;
 mod ids;
 mod observer;
 mod parse;
@@ -112,9 +111,10 @@ pub use broken_invariant::BrokenInvariant;
 #[doc(hidden)]
 pub use buffer::FirstChoice as First;
 pub use buffer::{Buffer, Choices, FirstChoice};
-pub use contract::{Context, Credit, Data, Input, Machine, Needs, Never, Unlimited, View};
+pub use contract::{
+    Context, Credit, Data, Effect, Effects, Input, Machine, Needs, Never, Scope, Sink, Unlimited, View,
+};
 pub use describe::{Describe, Group, Observed, StateInvariant};
-pub use effects::{Effect, Effects, Scope, Sink};
 pub use ids::{NodeId, RequestId, SendId, Ticket};
 pub use observer::{Observer, Stamp};
 pub use parse::{Arguments, FromText, TextError, parse, parse_decimal};

@@ -10,8 +10,6 @@ use core::time::Duration;
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId, RequestId};
 
-use crate::clocks::VersionVector;
-
 /// Visits every field of a value, and returns its replacement.
 pub trait Visitor {
     /// A number of a type that ends at `most`.
@@ -157,13 +155,5 @@ impl<K: Fields + Ord + Clone, V: Fields + Clone> Fields for BTreeMap<K, V> {
         let mut entries: Vec<(K, V)> = core::mem::take(self).into_iter().collect();
         entries.visit(to);
         *self = entries.into_iter().collect();
-    }
-}
-
-impl Fields for VersionVector {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut counters: Vec<(NodeId, u64)> = self.iter().map(|(node, count)| (*node, count)).collect();
-        counters.visit(to);
-        *self = counters.into_iter().collect();
     }
 }

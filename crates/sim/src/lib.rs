@@ -40,6 +40,7 @@ mod disk;
 mod display;
 mod ensemble;
 mod erased;
+mod event;
 mod event_queue;
 mod explain;
 pub mod explore;
@@ -49,6 +50,8 @@ mod hunt;
 mod intervention;
 pub mod manual;
 mod network;
+mod node;
+mod outcome;
 mod panics;
 mod plan;
 mod proof;
@@ -60,6 +63,7 @@ mod subject;
 mod swarm;
 mod timeline;
 mod trace;
+mod trace_event;
 mod typed_writes;
 mod world;
 
@@ -74,20 +78,22 @@ pub use fault::{Fault, FaultError, FaultKind, Script, Seconds, parse_duration, p
 pub use findings::{Finding, Findings};
 pub use hunt::{Hunt, Report};
 pub use intervention::{Intervention, LogSource, SavedLog};
+pub use node::CONNECTIONS_MAX;
+pub use outcome::{Found, Phase, Run};
 pub use plan::{ClockShape, NODES_MAX, NetworkShape, Plan, PlanError, Sabotage, Tolerance};
 pub use renamed::*;
-pub use run::{Found, Phase, Run, run, run_twice};
+pub use run::{run, run_twice};
 pub use shrink::{PlanRunner, Shrunk, Size, TRIES_MAX, shrink};
 pub use stream::{Odds, Stream};
 pub use subject::{
-    Boot, BootKind, CONNECTIONS_MAX, Clients, ClusterView, Crash, InputKind, RoleNames, Step, Subject,
-    Violation,
+    Boot, BootKind, Clients, ClusterView, Crash, InputKind, RoleNames, Step, Subject, Violation,
 };
 pub use swarm::Swarm;
 #[doc(hidden)]
 pub use synod_machine as machine;
 pub use timeline::{Sent, Shown, Timeline, TimelineEvent};
-pub use trace::{TextWriter, TraceEvent, TraceOptions};
+pub use trace::{TextWriter, TraceOptions};
+pub use trace_event::TraceEvent;
 pub use world::{ALL_STARTED, World};
 
 /// The program above, as `synod lab new` writes it.

@@ -3,8 +3,8 @@
 
 use synod_machine::{Fate, Input, Mono, NodeId, SendId};
 
-use crate::erased::{self, Erased};
-use crate::{Subject, TraceEvent, World, display};
+use crate::erased::Erased;
+use crate::{TraceEvent, display};
 
 /// The recorded events of a run: each step with its input, effects, sends and state, the fate of
 /// each message, and everything that the world did.
@@ -43,7 +43,7 @@ pub enum Shown {
         effects: Vec<String>,
         /// The messages sent.
         sends: Vec<Sent>,
-        /// The node's role after the step; see [`Subject::role`].
+        /// The node's role after the step; see [`crate::Subject::role`].
         role: char,
         /// The state after the step, if states were kept.
         state: Vec<(String, String)>,
@@ -77,25 +77,10 @@ pub struct Sent {
     pub id: SendId,
     /// The receiver.
     pub to: NodeId,
-    /// Its kind; see [`Subject::message_kind`].
+    /// Its kind; see [`crate::Subject::message_kind`].
     pub kind: &'static str,
     /// The message as text.
     pub text: String,
-}
-
-impl<S: Subject> World<S> {
-    /// The timeline of the recorded events; see [`World::keep`] and [`World::keep_states`].
-    #[expect(deprecated, reason = "the field keeps its public name")]
-    pub fn timeline(&self) -> Timeline {
-        let events = self.trace_events().map(|event| TimelineEvent::of(&erased::event(event)));
-        Timeline { nodes: self.view().nodes().collect(), shots: events.collect() }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to timeline")]
-    pub fn film(&self) -> Timeline {
-        self.timeline()
-    }
 }
 
 impl Timeline {
@@ -130,7 +115,7 @@ impl TimelineEvent {
         }
     }
 
-    fn of(event: &TraceEvent<Erased>) -> Self {
+    pub(crate) fn of(event: &TraceEvent<Erased>) -> Self {
         let (time, shown) = match event {
             TraceEvent::Record { record, role, kinds, state } => {
                 let sends = record.sends().zip(kinds).map(|((id, to, message), kind)| Sent {

@@ -34,6 +34,10 @@ use changes::Changes;
 pub use changes::list;
 pub use restore::Restored;
 
+/// How long a step may take, on a busy machine and while others crash.
+const STEP_MAX: Duration = Duration::from_secs(60);
+/// The wait between two attempts.
+const RETRY: Duration = Duration::from_millis(300);
 /// The most free space on a disk that the member then fills by itself.
 const LITTLE_ROOM_BYTES: u64 = 24 << 20;
 /// The limit of file sizes: less than a segment of the log, or a table.

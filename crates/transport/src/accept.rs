@@ -12,14 +12,14 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::greeting::{self, read_greeting, write_message};
-use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, MAGIC_HELLO, Refusal};
+use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, MAGIC_HELLO, Refusal, SIDE_VERSION};
 use crate::introduction;
 use crate::log_throttle::LogThrottle;
 use crate::panics::catch_panic;
 use crate::peer::{Admission, Peer};
 use crate::receive::{Inbound, receive};
 use crate::shared::Shared;
-use crate::side::{Purpose, SIDE_VERSION, Tunnel};
+use crate::side::{Purpose, Tunnel};
 use crate::socket::{FileListener, Stream};
 use crate::tls_errors::explain_tls;
 

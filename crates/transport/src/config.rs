@@ -7,7 +7,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Address, Introduction, TlsFiles, TlsOptions, random};
+use bytes::Bytes;
+
+use crate::{Address, TlsFiles, TlsOptions, random};
 
 /// The configuration for [`crate::Transport::start`]. Begin with [`Config::new`].
 #[derive(Clone, Debug)]
@@ -144,6 +146,30 @@ impl Default for Homes {
 impl fmt::Debug for Homes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Homes")
+    }
+}
+
+/// A member's answer to a joining node.
+#[derive(Clone)]
+pub struct Introduction(pub(crate) Arc<dyn Fn() -> Bytes + Send + Sync>);
+
+impl Introduction {
+    /// `text` is called for each question.
+    pub fn new(text: impl Fn() -> Bytes + Send + Sync + 'static) -> Introduction {
+        Introduction(Arc::new(text))
+    }
+}
+
+/// The default answer is empty.
+impl Default for Introduction {
+    fn default() -> Introduction {
+        Introduction::new(Bytes::new)
+    }
+}
+
+impl fmt::Debug for Introduction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Introduction")
     }
 }
 

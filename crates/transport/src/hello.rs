@@ -19,6 +19,8 @@ const MAGIC_ANSWER: [u8; 8] = *b"synod-an";
 pub const HELLO_BYTES: usize = 8 + 2 * 2 + 6 * 8 + 4;
 /// The size of an encoded [`Answer`].
 pub const ANSWER_BYTES: usize = 8 + 4 * 2 + 4 * 8 + 4;
+/// The first version of the handshake with connections beside a link (`side.rs`).
+pub(crate) const SIDE_VERSION: u16 = 3;
 
 /// A range of protocol versions, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

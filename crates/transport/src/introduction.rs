@@ -7,47 +7,21 @@
 //!
 //! The question is a magic number, the answer a length, a CRC-32 and the text.
 
-use std::fmt;
 use std::io;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
-use crate::dial::{LinkError, connect_stream};
+use crate::connect::{LinkError, connect_stream};
 use crate::greeting::{read_message, write_message};
 use crate::socket::Stream;
 use crate::tls::Tls;
-use crate::{Address, Timeouts, TlsFiles, TlsOptions};
+use crate::{Address, Introduction, Timeouts, TlsFiles, TlsOptions};
 
 pub(crate) const MAGIC_QUESTION: [u8; 8] = *b"synod-qu";
 /// The longest answer.
 const ANSWER_BYTES_MAX: u32 = 4 << 20;
-
-/// A member's answer to a joining node.
-#[derive(Clone)]
-pub struct Introduction(Arc<dyn Fn() -> Bytes + Send + Sync>);
-
-impl Introduction {
-    /// `text` is called for each question.
-    pub fn new(text: impl Fn() -> Bytes + Send + Sync + 'static) -> Introduction {
-        Introduction(Arc::new(text))
-    }
-}
-
-/// The default answer is empty.
-impl Default for Introduction {
-    fn default() -> Introduction {
-        Introduction::new(Bytes::new)
-    }
-}
-
-impl fmt::Debug for Introduction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Introduction")
-    }
-}
 
 /// Why a question was not answered.
 #[derive(Debug, thiserror::Error)]

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Timeouts;
 use crate::batch::Batch;
+use crate::connect::LinkError;
 use crate::counters::PeerCounters;
-use crate::dial::LinkError;
 use crate::frame::{Decoder, Kind, PING_BYTES};
 use crate::lane::Lane;
 use crate::receive::{ReceiveEnd, read_some};

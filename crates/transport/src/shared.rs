@@ -11,12 +11,15 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use crate::counters::AcceptCounters;
 use crate::greeting::{GREETING_VERSION, Greeter};
+use crate::hello::SIDE_VERSION;
 use crate::panics::catch_panic;
 use crate::peer::{Deliver, Peer};
 use crate::reloadable::Reloadable;
-use crate::side::{SIDE_VERSION, TUNNELS_MAX};
 use crate::tls::Tls;
 use crate::{Address, Config, Delivery, Versions};
+
+/// The most tunnels through one member: those of a member that has lost its links to 63 others.
+const TUNNELS_MAX: usize = 256;
 
 pub(crate) struct Shared {
     pub(crate) config: Config,

@@ -16,17 +16,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use crate::dial::{LinkError, open, read_answer};
+use crate::connect::{LinkError, open, read_answer};
 use crate::frame::CHUNK_BYTES;
 use crate::hello::{Hello, Refusal};
 use crate::peer::Peer;
 use crate::shared::Shared;
 use crate::socket::Stream;
-
-/// The first version of the handshake with these connections.
-pub(crate) const SIDE_VERSION: u16 = 3;
-/// The most tunnels through one member: those of a member that has lost its links to 63 others.
-pub(crate) const TUNNELS_MAX: usize = 256;
 
 /// What a connection beside a link is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

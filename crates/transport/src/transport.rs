@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::runtime::Handle;
 
 use crate::accept::{Handshakes, Listener, accept_all};
@@ -20,45 +19,7 @@ use crate::queue::{Credit, NotSent, Payload};
 use crate::shared::{Link, Shared};
 use crate::socket::{FileListener, ListenOptions, bind_tcp};
 use crate::tls::{Tls, TlsError};
-use crate::window::Permit;
-use crate::{Address, Config, FrameId, Greeter, LinkState, PeerAddresses};
-
-/// An event that the transport reports.
-#[derive(Debug)]
-pub enum Delivery {
-    /// A frame arrived.
-    Frame {
-        /// The member that sent it.
-        from: u64,
-        /// Its payload: a slice of the receive buffer (see [`crate::frame`] before keeping it for
-        /// long).
-        bytes: Bytes,
-        /// Drop it once the frame has been handled.
-        permit: Permit,
-    },
-    /// Frames to this peer can be sent.
-    Up {
-        /// The member.
-        peer: u64,
-    },
-    /// Frames can no longer be sent, and those in flight may be lost. The peer has closed the
-    /// connection or fallen silent.
-    Down {
-        /// The member.
-        peer: u64,
-    },
-    /// The peer knows this member with another data directory. So this directory is not the
-    /// member's.
-    Disowned {
-        /// The peer.
-        peer: u64,
-    },
-    /// The peer reports that this member was removed from the cluster.
-    Removed {
-        /// The peer.
-        peer: u64,
-    },
-}
+use crate::{Address, Config, Delivery, FrameId, Greeter, LinkState, PeerAddresses};
 
 /// Why a transport cannot start.
 #[derive(Debug, thiserror::Error)]

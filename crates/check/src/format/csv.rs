@@ -14,7 +14,7 @@ use super::error::{Fault, Place, ReadError};
 use super::isolation::{Access, Sessions, is_write};
 use super::log::Log;
 use super::maps::Records;
-use super::members::{End, Members, Role, end_named, meaning, named, plain};
+use super::members::{End, Role, end_named, meaning, named, plain};
 use super::record::Kind;
 use super::row::Row;
 use super::timestamp::Timestamp;
@@ -244,7 +244,7 @@ fn time(cell: &Cell, separator: u8) -> Result<Datum, Fault> {
 
 /// Adds a row that is one access of a transaction, or its end.
 fn access(row: &Row, id: Option<&Cell>, place: Place, sessions: &mut Sessions) -> Result<(), Fault> {
-    let members = Members::of_row(row);
+    let members = row.by_role();
     let id = id.filter(|id| !id.text.is_empty()).map(|id| value(&id.text));
     let id = id.ok_or_else(|| Fault::new(place, "the transaction of the row", "an empty cell"))?;
     // Without sessions, each transaction has its own.

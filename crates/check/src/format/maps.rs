@@ -143,7 +143,7 @@ impl Maps<'_, '_> {
 impl Records {
     /// Adds the entries of a map.
     pub fn take(&mut self, row: &Row, place: Place) -> Result<(), Fault> {
-        let map = Map { members: Members::of_row(row), row, place };
+        let map = Map { members: row.by_role(), row, place };
         match map.content()? {
             Content::Nothing => {}
             Content::End(kind) => {

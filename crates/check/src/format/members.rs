@@ -10,7 +10,6 @@ use std::sync::LazyLock;
 
 use super::datum::Datum;
 use super::record::Kind;
-use super::row::Row;
 use crate::hashing::FastMap;
 
 /// The meaning of a member.
@@ -138,17 +137,6 @@ impl<'a> Members<'a> {
         members
     }
 
-    /// The same for the members of a row.
-    pub fn of_row(row: &'a Row) -> Self {
-        let mut members = Self::default();
-        for (name, value) in row.members() {
-            if let Some(meaning) = name.meaning {
-                members.add(meaning, value, None);
-            }
-        }
-        members
-    }
-
     fn gather(&mut self, map: &'a Datum, within: Option<Role>) {
         for (name, value) in map.as_map().unwrap_or_default() {
             if let Some(name) = named(name) {
@@ -157,8 +145,9 @@ impl<'a> Members<'a> {
         }
     }
 
+    /// Adds a member. `within` is the role of the nested map that has it, if there is one.
     #[inline]
-    fn add(&mut self, meaning: Meaning, value: &'a Datum, within: Option<Role>) {
+    pub fn add(&mut self, meaning: Meaning, value: &'a Datum, within: Option<Role>) {
         let Some((role, clarity)) = meaning else {
             self.has_unknown |= within.is_none();
             return;

@@ -6,7 +6,7 @@
 
 use super::cursor::Cursor;
 use super::datum::Datum;
-use super::members::{Meaning, meaning, named};
+use super::members::{Meaning, Members, meaning, named};
 
 /// The number of names that are looked for by their spelling, and kept from record to record.
 const NAMES_KEPT_MAX: usize = 48;
@@ -47,6 +47,17 @@ impl Spelling {
 }
 
 impl Row {
+    /// The members by their roles.
+    pub fn by_role(&self) -> Members<'_> {
+        let mut members = Members::default();
+        for (name, value) in self.members() {
+            if let Some(meaning) = name.meaning {
+                members.add(meaning, value, None);
+            }
+        }
+        members
+    }
+
     /// Begins the next record.
     pub fn clear(&mut self) {
         self.members.clear();

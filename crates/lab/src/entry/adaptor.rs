@@ -5,11 +5,11 @@ use std::fmt;
 use std::time::Duration;
 
 use synod_machine::{Machine, Needs};
-use synod_sim::{Fault, FaultKind, Hunt, Plan, PlanError, Report, Run, Subject, Swarm};
+use synod_sim::{Fault, FaultKind, Hunt, Plan, PlanError, Report, Run, Subject, Swarm, TraceOptions};
 
 use super::{About, Domain, Origin, Reason, Settings};
 use crate::client_history::ClientHistory;
-use crate::replay::{ReplayOptions, Replayed, replay_entry, trace_entry};
+use crate::replay::{self, ReplayOptions, Replayed};
 
 /// A mechanism in the laboratory. Implemented by a unit struct in the mechanism's folder.
 #[allow(unused_variables, reason = "the defaults do nothing")]
@@ -296,14 +296,10 @@ impl<M: Mechanism> Entry for M {
         options: &ReplayOptions,
         trace: Option<Box<dyn fmt::Write>>,
     ) -> Result<Replayed, PlanError> {
-        replay_entry(
-            plan,
-            |plan| self.subject(plan, settings),
-            (M::ABOUT, settings),
-            options,
-            trace,
-            M::client_history,
-        )
+        let make = |plan: &Plan| self.subject(plan, settings);
+        with_heading(M::ABOUT, settings, |heading| {
+            replay::replay_as(plan, make, heading, options, trace, M::client_history)
+        })
     }
 
     fn trace(
@@ -314,7 +310,9 @@ impl<M: Mechanism> Entry for M {
         goes_on: &mut dyn FnMut(u64) -> bool,
     ) -> Result<Option<Run>, PlanError> {
         let subject = self.subject(&plan, settings);
-        trace_entry(plan, (subject, M::client_history), (M::ABOUT, settings), out, goes_on)
+        with_heading(M::ABOUT, settings, |heading| {
+            replay::trace(plan, (subject, M::client_history), heading, out, goes_on)
+        })
     }
 }
 
@@ -328,4 +326,12 @@ fn apply_weakness(plan: &mut Plan, settings: &Settings) {
         // The simulator refuses a world that breaks a need, unless the plan allows that.
         plan.break_assumptions |= matches!(weakness.origin, Origin::Need(_));
     }
+}
+
+/// Calls `record` with the heading of an entry's trace, which has a title and a whole verdict.
+fn with_heading<T>(about: &About, settings: &Settings, record: impl FnOnce(&TraceOptions<'_>) -> T) -> T {
+    let weakness = settings.weakness().map_or(String::new(), |weakness| format!(", {}", weakness.name));
+    let title = format!("{}{weakness}", about.title());
+    let properties: Vec<_> = about.properties.iter().map(|property| property.name).collect();
+    record(&TraceOptions { machine: about.name, title: Some(&title), properties: &properties })
 }

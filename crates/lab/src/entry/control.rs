@@ -6,6 +6,7 @@
 use synod_sim::{Plan, PlanError, Run, Sabotage, Script};
 
 use super::{Entry, Reason, Settings, Witness};
+use crate::replay::ReplayOptions;
 
 impl dyn Entry + '_ {
     /// The reasons that the weakness with that name promises.
@@ -18,7 +19,12 @@ impl dyn Entry + '_ {
     /// and the same run without the weakness is clean.
     pub fn shows_weakness(&self, plan: &Plan, settings: &Settings, run: &Run) -> bool {
         let Some(weakness) = settings.weakness() else { return false };
-        let witness = Witness::new(self, settings, plan, run);
+        let repeat = || {
+            let options = ReplayOptions { states: false, ..ReplayOptions::whole() };
+            let replayed = self.replay(plan.clone(), settings, &options, None);
+            replayed.map(|replayed| replayed.timeline().clone()).unwrap_or_default()
+        };
+        let witness = Witness::new(plan, run, &repeat);
         weakness.explains(run)
             && self.reasons_of(weakness.name).all(|reason| (reason.holds)(&witness))
             && self.run_without_weakness(plan, settings).is_ok_and(|control| control.found.is_none())

@@ -10,9 +10,6 @@ use std::collections::BTreeSet;
 use synod_machine::NodeId;
 use synod_sim::{Plan, Run, Shown, Timeline};
 
-use super::{Entry, Settings};
-use crate::replay::ReplayOptions;
-
 /// A condition that a violating run must meet to show a weakness.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -38,14 +35,14 @@ pub struct Witness<'a> {
     pub plan: &'a Plan,
     /// Its result.
     pub run: &'a Run,
-    entry: &'a dyn Entry,
-    settings: &'a Settings,
+    /// Repeats the run, and records it.
+    repeat: &'a (dyn Fn() -> Timeline + Sync),
     timeline: OnceCell<Timeline>,
 }
 
 impl<'a> Witness<'a> {
-    pub(super) fn new(entry: &'a dyn Entry, settings: &'a Settings, plan: &'a Plan, run: &'a Run) -> Self {
-        Witness { plan, run, entry, settings, timeline: OnceCell::new() }
+    pub(super) fn new(plan: &'a Plan, run: &'a Run, repeat: &'a (dyn Fn() -> Timeline + Sync)) -> Self {
+        Witness { plan, run, repeat, timeline: OnceCell::new() }
     }
 
     /// A count of the events that the run exercised.
@@ -65,11 +62,7 @@ impl<'a> Witness<'a> {
 
     /// All events of the run. The first call repeats the run, so counts are cheaper.
     pub fn timeline(&self) -> &Timeline {
-        self.timeline.get_or_init(|| {
-            let options = ReplayOptions { states: false, ..ReplayOptions::whole() };
-            let replayed = self.entry.replay(self.plan.clone(), self.settings, &options, None);
-            replayed.map(|replayed| replayed.timeline().clone()).unwrap_or_default()
-        })
+        self.timeline.get_or_init(self.repeat)
     }
 
     /// The effects, as text, of the steps in which `to` received a message of `from`.

@@ -5,8 +5,18 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::line::{Line, is_node};
-use super::trace::{Lines, STEP_NANOS};
 use crate::entry::Step;
+
+/// The time between two steps. A script fixes only the order of events.
+pub(super) const STEP_NANOS: u64 = 1_000_000;
+
+/// The lines of a figure's trace.
+pub(super) struct Lines {
+    /// The fields `nodes`, `names`, `roles` and `omitted`.
+    pub header: Value,
+    /// The lines of each command.
+    pub of_commands: Vec<Vec<Value>>,
+}
 
 /// The steps of a figure as the lines of a trace. `alone` names the only node of a figure without
 /// nodes.

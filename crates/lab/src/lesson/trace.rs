@@ -6,10 +6,8 @@
 
 use serde_json::{Value, json};
 
-use super::{Lesson, sketch};
-
-/// The time between two steps. A script fixes only the order of events.
-pub(super) const STEP_NANOS: u64 = 1_000_000;
+use super::Lesson;
+use super::sketch::{self, Lines, STEP_NANOS};
 
 macro_rules! recorded {
     ($($script:literal),* $(,)?) => {
@@ -56,14 +54,6 @@ static RECORDED: &[(&str, &str)] = recorded![
     "view_service/chain/update",
     "view_service/primary_backup/figure_7_2",
 ];
-
-/// The lines of a figure's trace.
-pub(super) struct Lines {
-    /// The fields `nodes`, `names`, `roles` and `omitted`.
-    pub header: Value,
-    /// The lines of each command.
-    pub of_commands: Vec<Vec<Value>>,
-}
 
 impl Lesson {
     fn recorded(&self) -> Option<&'static str> {

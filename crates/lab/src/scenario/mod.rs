@@ -6,7 +6,6 @@
 
 mod delay;
 mod fields;
-mod marks;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -16,7 +15,7 @@ use thiserror::Error;
 
 use crate::entry::{Entry, Settings};
 
-pub use marks::{Comparison, MARKS_MAX, Marks, Parting};
+pub use crate::replay::marks::{Comparison, MARKS_MAX, Marks, Parting};
 
 /// A run as data, to be saved and repeated.
 #[derive(Clone)]

@@ -81,3 +81,11 @@ impl Fields for HybridTimestamp {
 
 fields!(Dot: { replica, counter });
 fields!(Update<()>: { matrix, records });
+
+impl Fields for VersionVector {
+    fn visit(&mut self, to: &mut dyn Visitor) {
+        let mut counters: Vec<(NodeId, u64)> = self.iter().map(|(node, count)| (*node, count)).collect();
+        counters.visit(to);
+        *self = counters.into_iter().collect();
+    }
+}

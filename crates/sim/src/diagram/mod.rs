@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_machine::{Machine, NodeId, RequestId, SendId};
 
 use crate::erased::{self, Erased};
-use crate::{RoleNames, Subject, TraceEvent, Violation, World};
+use crate::{RoleNames, TraceEvent, Violation};
 use focus::Focus;
 use rows::{Kind, Mark, Row, Rows};
 use selection::Selection;
@@ -87,25 +87,13 @@ impl Facts<'_> {
 
     /// The numbers of the steps that the violation is about. For a lack of progress, these are the
     /// last steps of its nodes that were not routine.
-    fn focus(&self, events: &mut dyn Iterator<Item = TraceEvent<Erased>>) -> Vec<u64> {
+    pub(crate) fn focus(&self, events: &mut dyn Iterator<Item = TraceEvent<Erased>>) -> Vec<u64> {
         let Some(violation) = self.violation else { return Vec::new() };
         let (rows, Focus { mut decisive, .. }) = self.rows(events);
         if decisive.is_empty() {
             decisive.extend(focus::last_work(&rows, &violation.nodes));
         }
         decisive.into_iter().filter_map(|place| Some(rows[place].step?.0)).collect()
-    }
-}
-
-impl<S: Subject> World<S> {
-    /// Draws the recorded events; see [`World::keep`].
-    pub fn draw(&self, diagram: &Diagram) -> String {
-        diagram.draw_erased(&mut self.trace_events().map(erased::event), &self.facts())
-    }
-
-    /// The numbers of the recorded steps that the run's violation is about, in order.
-    pub fn focus(&self) -> Vec<u64> {
-        self.facts().focus(&mut self.trace_events().map(erased::event))
     }
 }
 

@@ -22,8 +22,6 @@
 //! But they require that no other node can send to a node before it acts, which cannot be known of
 //! a machine from outside, and `always` and `sometimes` would miss the states left out.
 
-use super::Model;
-
 /// Identifies an action, and says which parts of the state it reads or changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Footprint {
@@ -85,15 +83,4 @@ impl EarlierActions {
             self.0[..count].iter().filter(|earlier| earlier.is_independent_of(&footprint)).copied().collect(),
         )
     }
-}
-
-/// Adds the parts that an action really changed to its footprint.
-pub(super) fn complete<M: Model>(
-    model: &M,
-    mut footprint: Footprint,
-    before: &M::State,
-    after: &[M::State],
-) -> Footprint {
-    after.iter().for_each(|after| footprint.touches |= model.touched(before, after));
-    footprint
 }

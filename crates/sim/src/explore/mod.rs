@@ -23,7 +23,6 @@ mod frontier;
 mod hashing;
 mod memory;
 mod model;
-mod path;
 mod report;
 mod search;
 mod search_thread;
@@ -34,8 +33,7 @@ mod small_world;
 pub use boxed::BoxedWorld;
 pub use footprint::Footprint;
 pub use hashing::FastHasher;
-pub use model::{End, Model, Orbit, Property, fingerprint};
-pub use path::{Path, Walk};
+pub use model::{End, Model, Orbit, Path, Property, Walk, fingerprint};
 pub use report::{Counterexample, Counts, Report, Verdict};
 pub use search::Explore;
 pub use small_world::{

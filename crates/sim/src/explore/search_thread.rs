@@ -1,7 +1,7 @@
 //! One thread of the search: expands states, adds their successors to the set of visited states,
 //! and checks the properties of new ones.
 
-use super::footprint::{self, EarlierActions, SleepSet};
+use super::footprint::{EarlierActions, SleepSet};
 use super::frontier::{Frontier, Item, Queues};
 use super::model::Demand;
 use super::seen::{self, Known, Link, Seen};
@@ -194,7 +194,7 @@ impl<M: Model> SearchThread<M> {
                 continue;
             }
             model.apply(&item.state, action, &mut self.outcomes);
-            let footprint = footprint::complete(model, footprint, &item.state, &self.outcomes);
+            let footprint = complete_footprint(model, footprint, &item.state, &self.outcomes);
             new += self.add_outcomes(shared, item.fingerprint, footprint);
             self.earlier.push(footprint);
         }
@@ -315,4 +315,15 @@ fn fingerprint<M: Model>(shared: Shared<'_, M>, state: &M::State) -> (u64, u64) 
         }
         false => (shared.model.fingerprint(state), 1),
     }
+}
+
+/// Adds the parts that an action really changed to its footprint.
+fn complete_footprint<M: Model>(
+    model: &M,
+    mut footprint: Footprint,
+    before: &M::State,
+    after: &[M::State],
+) -> Footprint {
+    after.iter().for_each(|after| footprint.touches |= model.touched(before, after));
+    footprint
 }

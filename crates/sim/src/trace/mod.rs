@@ -17,47 +17,7 @@ pub(crate) use file::TraceFile;
 pub use file::TraceOptions;
 
 use crate::erased::Erased;
-use crate::{Fault, Run};
-
-/// One event of a trace.
-pub enum TraceEvent<M: Machine> {
-    /// A machine took a step.
-    Record {
-        /// The step.
-        record: Record<M>,
-        /// The node's role after the step; see [`crate::Subject::role`].
-        role: char,
-        /// The kinds of the messages it sent; see [`crate::Subject::message_kind`].
-        kinds: Vec<&'static str>,
-        /// The machine's state after the step, if states are kept; see
-        /// [`crate::World::keep_states`].
-        state: View,
-    },
-    /// A message was delivered or lost.
-    Fate {
-        /// True time.
-        time: Mono,
-        /// The message.
-        id: SendId,
-        /// The sender.
-        from: NodeId,
-        /// The receiver.
-        to: NodeId,
-        /// Its fate.
-        fate: Fate,
-    },
-    /// The world did something.
-    World {
-        /// True time.
-        time: Mono,
-        /// The node, if only one is affected.
-        node: Option<NodeId>,
-        /// The kind of event: `crash`, `start`, `fault` and others.
-        kind: &'static str,
-        /// A description.
-        what: String,
-    },
-}
+use crate::{Fault, Run, TraceEvent};
 
 /// Writes all events of a run to a sink, and collects those that the world keeps in memory.
 #[derive(Default)]

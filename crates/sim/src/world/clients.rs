@@ -3,8 +3,8 @@
 use synod_machine::{Machine, RequestId};
 
 use super::{Event, World};
+use crate::node::CONNECTIONS_MAX;
 use crate::stream::nanos;
-use crate::subject::CONNECTIONS_MAX;
 use crate::{Subject, Violation};
 
 impl<S: Subject> World<S> {

@@ -8,7 +8,7 @@ use super::{Core, Event, World};
 use crate::event_queue::SimTime;
 use crate::fault::{Fault, FaultKind};
 use crate::network::LinkFault;
-use crate::run::Phase;
+use crate::outcome::Phase;
 use crate::stream::nanos;
 use crate::{Coverage, Crash, Subject, Violation};
 

@@ -15,9 +15,9 @@ mod clients;
 mod core;
 mod faults;
 mod interventions;
-mod node;
 mod phases;
 mod process_lifecycle;
+mod recorded;
 mod step;
 
 use std::collections::VecDeque;
@@ -25,61 +25,19 @@ use std::time::Duration;
 
 use synod_machine::{Effect, Machine, NodeId, RequestId, TraceHeader};
 
-pub(crate) use node::{Deadline, Node, Process, Software};
-
 use self::core::Core;
-use crate::diagram::Facts;
+use crate::event::Event;
 use crate::event_queue::{SimTime, Slab};
 use crate::fault::FaultKind;
+use crate::node::Node;
+use crate::outcome::{Found, Run};
 use crate::plan::{Plan, PlanError};
-use crate::run::{Found, Run};
+use crate::subject::{Deadline, Process, Software};
 use crate::trace::{TraceFile, TraceOptions};
 use crate::{Clients, ClusterView, Stream, Subject, TraceEvent, Violation};
 
 /// All nodes have started by this time of a run. Each starts at a random time in the first 10 ms.
 pub const ALL_STARTED: Duration = Duration::from_millis(11);
-
-/// An event of the queue. Messages are kept in slabs, so that events are small.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
-    Arrive(u32),
-    Timer {
-        node: u32,
-        life: u32,
-        number: u32,
-    },
-    Synced {
-        node: u32,
-        life: u32,
-    },
-    Work {
-        node: u32,
-        life: u32,
-    },
-    Worked {
-        node: u32,
-        life: u32,
-    },
-    Command(u32),
-    Reply(u32),
-    ClientTimer(u64),
-    /// The link from `from` to `to` may have come up or gone down.
-    Link {
-        from: u32,
-        to: u32,
-    },
-    Resume {
-        node: u32,
-        life: u32,
-    },
-    Boot(u32),
-    Fault(u32),
-    FaultEnd(u32),
-    Flap {
-        fault: u32,
-        cut: bool,
-    },
-}
 
 /// A simulated world that runs a [`Subject`].
 pub struct World<S: Subject> {
@@ -260,16 +218,6 @@ impl<S: Subject> World<S> {
     #[deprecated(note = "renamed to trace_events")]
     pub fn moments(&self) -> impl Iterator<Item = &TraceEvent<S::Machine>> {
         self.trace_events()
-    }
-
-    /// The facts for a diagram of the recorded events.
-    pub(crate) fn facts(&self) -> Facts<'_> {
-        Facts {
-            violation: self.core.found.as_ref().map(|found| &found.violation),
-            requests: &self.core.tracer.witness,
-            roles: S::ROLES,
-            dropped_by: Some(&self.core.tracer.dropped_by),
-        }
     }
 
     /// The result of the run so far.

@@ -6,7 +6,7 @@ use synod_machine::{Fate, NodeId, SendId};
 
 use super::{Core, Event, World};
 use crate::event_queue::SimTime;
-use crate::run::{Found, Phase};
+use crate::outcome::{Found, Phase};
 use crate::stream::nanos;
 use crate::{ClusterView, Crash, Subject, Violation};
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::{
     Store, StoreError, Sweep,
-    quota::{deletion_bytes, logged_version_bytes, superseded_bytes, version_bytes},
+    accounting::{deletion_bytes, logged_version_bytes, superseded_bytes, version_bytes},
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
 };
 use crate::kv::{Direction, Entry, Kv, Reader as _, Space, Span, successor};

@@ -17,7 +17,7 @@
 
 use super::{
     StoreError,
-    quota::{deletion_bytes, logged_version_bytes, superseded_bytes},
+    accounting::{deletion_bytes, logged_version_bytes, superseded_bytes},
     range_tombstones::RangeTombstone,
     record::{LoggedChange, Position, Version, damaged, milestone_key},
     state::State,

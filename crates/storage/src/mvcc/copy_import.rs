@@ -20,10 +20,10 @@ use bytes::Bytes;
 
 use super::{
     CopyCursor, Revision, Store, StoreError,
+    accounting::{deletion_bytes, version_bytes},
     check::check_key,
     copy::{CopiedChange, CopyPage, Place},
     import::COMPACTED_VERSION,
-    quota::{deletion_bytes, version_bytes},
     record::{LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
     state::REVISION_MAX,
     versions::{expand_key, supersede},

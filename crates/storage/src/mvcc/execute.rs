@@ -19,9 +19,9 @@ use super::{
     Compare, CompareResult, CompareTarget, DeleteRequest, DeleteResponse, Event, EventKind, KeyValue,
     LeaseId, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, Revision,
     StoreError, TxnRequest, TxnResponse,
+    accounting::{LEASE_BYTES, deletion_bytes, version_bytes},
     check::check_key,
     overlay::Overlay,
-    quota::{LEASE_BYTES, deletion_bytes, version_bytes},
     range::range,
     range_tombstones::LiveReader,
     record::{

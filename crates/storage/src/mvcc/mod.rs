@@ -7,6 +7,7 @@
 //! applies its part of each operation (`parts.rs`), gains spans by copies (`copy.rs`), and clears
 //! those that it loses (`clear.rs`). The size that a quota counts is defined in `quota.rs`.
 
+mod accounting;
 mod arena;
 mod changes;
 mod check;

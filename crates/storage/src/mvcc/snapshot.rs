@@ -35,10 +35,11 @@ use bytes::Bytes;
 
 use super::{
     Revision, StoreError, View,
+    accounting::LEASE_BYTES,
     encoding::{
         CHECKSUM_BYTES, DecodeError, Decoder, put_bytes, put_varint, with_checksum, without_checksum,
     },
-    quota::{LEASE_BYTES, SIZE_KEY},
+    quota::SIZE_KEY,
     range_tombstones::RangeTombstones,
     record::{Position, Version, damaged, meta_key},
     state::{STATE_KEY, State, load_state},

@@ -23,11 +23,11 @@ use bytes::Bytes;
 
 use super::{
     DeleteRequest, DeleteResponse, Event, KeyRange, LeaseId, Operation, Outcome, Revision, StoreError, View,
+    accounting::{LEASE_BYTES, Sizing},
     check::{TXN_NESTING_MAX, check_txn},
     execute::{Execution, attached_keys},
     key_counts::{KeyCounts, count},
     overlay::Overlay,
-    quota::{LEASE_BYTES, Sizing},
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key},
     state::{STATE_KEY, State, load_state},

@@ -27,8 +27,8 @@ use bytes::Bytes;
 
 use super::{
     Revision, StoreError,
+    accounting::{deletion_bytes, version_bytes},
     overlay::Overlay,
-    quota::{deletion_bytes, version_bytes},
     range_tombstones::LiveReader,
     record::{
         LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key,

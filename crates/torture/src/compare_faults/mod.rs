@@ -10,6 +10,7 @@ mod figures;
 mod relay;
 mod scenario;
 mod slow_syncs;
+mod table;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,9 +22,10 @@ use tempfile::TempDir;
 use tokio::task::LocalSet;
 
 use self::clients::Clients;
-use self::figures::{Figures, Table};
+use self::figures::Figures;
 use self::relay::Relay;
 use self::scenario::{Bench, SCENARIOS, Scenario};
+use self::table::Table;
 use crate::connection::leader;
 use crate::network::{self, Network};
 

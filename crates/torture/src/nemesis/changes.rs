@@ -9,7 +9,7 @@
 //! refuse to start, and must not report that it is healthy.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use synod_api::etcdserverpb as wire;
@@ -17,16 +17,11 @@ use synod_harness::{Cluster, Origin, POLL};
 use synod_load::Rng;
 use tokio::task::JoinHandle;
 
-use super::Nemesis;
 use super::operator::{self, Change};
 use super::refusal::{REFUSAL_MAX, WAS_REMOVED};
+use super::{Nemesis, RETRY, STEP_MAX};
 use crate::fault::Fault;
 use crate::patience::Patience;
-
-/// How long a step may take, on a busy machine and while others crash.
-pub const STEP_MAX: Duration = Duration::from_secs(60);
-/// The wait between two attempts.
-pub const RETRY: Duration = Duration::from_millis(300);
 
 /// The changes so far.
 #[derive(Clone, Debug, Default)]

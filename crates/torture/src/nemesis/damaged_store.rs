@@ -8,8 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 
-use super::changes::{RETRY, STEP_MAX};
-use super::{Nemesis, refusal};
+use super::{Nemesis, RETRY, STEP_MAX, refusal};
 use crate::fault::Fault;
 use crate::store_damage::StoreDamage;
 

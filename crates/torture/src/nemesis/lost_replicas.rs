@@ -7,8 +7,7 @@ use anyhow::{Context as _, bail, ensure};
 use synod_check::specification::key_value::{Request, Span};
 use synod_load::Rng;
 
-use super::Nemesis;
-use super::changes::RETRY;
+use super::{Nemesis, RETRY};
 use crate::connection::leader;
 use crate::fault::Fault;
 use crate::reshaper::REBALANCE;

@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 use synod_api::observers::{ListRequest, ObserversClient};
 
-use super::Nemesis;
-use super::changes::{RETRY, STEP_MAX};
+use super::{Nemesis, RETRY, STEP_MAX};
 use crate::connection::ANSWER_TIMEOUT;
 use crate::testbed::VOTERS_MAX;
 

@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
-use super::Nemesis;
-use super::changes::{RETRY, STEP_MAX};
+use super::{Nemesis, RETRY, STEP_MAX};
 use crate::fault::Fault;
 use crate::supervisor::probe;
 

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use synod_harness::Member;
 
-use super::Nemesis;
-use super::changes::{RETRY, STEP_MAX};
+use super::{Nemesis, RETRY, STEP_MAX};
 use crate::patience::Patience;
 use crate::supervisor::probe;
 

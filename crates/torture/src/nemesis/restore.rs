@@ -13,10 +13,10 @@ use synod_check::specification::key_value::Span;
 use synod_harness::command::checked;
 use synod_harness::{Cluster, Origin};
 
-use super::changes::{RETRY, STEP_MAX, wipe};
+use super::changes::wipe;
 use super::lost_majority::FLAG;
 use super::operator::members;
-use super::{Nemesis, SOME_WRITES};
+use super::{Nemesis, RETRY, SOME_WRITES, STEP_MAX};
 use crate::connection::ANSWER_TIMEOUT;
 use crate::connection::leader;
 

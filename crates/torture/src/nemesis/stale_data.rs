@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use synod_harness::{Cluster, POLL, Process};
 
-use super::changes::{STEP_MAX, wipe};
-use super::{Nemesis, SOME_WRITES};
+use super::changes::wipe;
+use super::{Nemesis, SOME_WRITES, STEP_MAX};
 use crate::damage::{copy_directory, sync_below};
 use crate::fault::Fault;
 

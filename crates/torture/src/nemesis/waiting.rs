@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
-use super::Nemesis;
-use super::changes::STEP_MAX;
+use super::{Nemesis, STEP_MAX};
 use crate::network::Cuts;
 use crate::testbed::VOTERS_MAX;
 

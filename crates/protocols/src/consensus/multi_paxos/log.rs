@@ -4,13 +4,41 @@
 //! writes again, so it reaches the same state. The news that votes are chosen needs no write of its
 //! own, since it can be learned again. The next write of values includes it.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_machine::NodeId;
 
-use super::{Ballot, Memberships, Slot, Snapshot, Value, Vote, Write};
+use super::{Ballot, Memberships, Slot, Snapshot, Value, Vote};
+
+/// A change of the state that must survive a crash. [`Log::apply`] applies it.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Write {
+    /// A promise.
+    Promise(Ballot),
+    /// Values accepted in consecutive slots.
+    Votes {
+        /// The ballot that proposed them.
+        ballot: Ballot,
+        /// The slot of the first value.
+        first: Slot,
+        /// The values.
+        values: Vec<Value>,
+        /// The votes up to this slot are known to be chosen.
+        chosen: Slot,
+    },
+    /// Chosen values from another node. The votes before them are known to be chosen.
+    Chosen {
+        /// The slot of the first value.
+        first: Slot,
+        /// The values.
+        values: Vec<Value>,
+    },
+    /// Everything, in place of all earlier writes.
+    Checkpoint(Box<Log>),
+}
 
 /// The log of a node: a snapshot, the chosen values after it, and its own votes after these.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

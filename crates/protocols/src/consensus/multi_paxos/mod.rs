@@ -131,7 +131,7 @@ pub use config::Config;
 pub use config::Flaws;
 use election::Proposer;
 use leader::Leadership;
-pub use log::Log;
+pub use log::{Log, Write};
 pub use members::Memberships;
 pub use types::*;
 

@@ -1,13 +1,12 @@
 //! The types of a node's interface: messages, commands, replies, events, writes and timers.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_machine::{Kinds, NodeId};
 
-use super::{Ballot, Log, Memberships, Slot, Value};
+use super::{Ballot, Memberships, Slot, Value};
 
 /// An acceptor's vote in a slot: the value, and the ballot that proposed it.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -168,33 +167,6 @@ pub enum Event {
     Restored(Snapshot),
     /// The leader, as far as this node knows.
     Leader(Option<NodeId>),
-}
-
-/// A change of the state that must survive a crash. [`Log::apply`] applies it.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Write {
-    /// A promise.
-    Promise(Ballot),
-    /// Values accepted in consecutive slots.
-    Votes {
-        /// The ballot that proposed them.
-        ballot: Ballot,
-        /// The slot of the first value.
-        first: Slot,
-        /// The values.
-        values: Vec<Value>,
-        /// The votes up to this slot are known to be chosen.
-        chosen: Slot,
-    },
-    /// Chosen values from another node. The votes before them are known to be chosen.
-    Chosen {
-        /// The slot of the first value.
-        first: Slot,
-        /// The values.
-        values: Vec<Value>,
-    },
-    /// Everything, in place of all earlier writes.
-    Checkpoint(Box<Log>),
 }
 
 /// The timers of a node.

@@ -71,26 +71,9 @@
 //! assert!(place(&view, NodeId(4)).expect("it serves").answers, "the tail answers clients");
 //! ```
 
-use alloc::vec::Vec;
-
-use synod_machine::NodeId;
-
-use super::view_service::{Place, View};
-
 pub mod cost;
+
+pub use super::view_service::arrangement::place_in_chain as place;
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
-
-/// The place of a node: updates come from the server before it and go to the one after it. A joining
-/// server follows the tail.
-pub fn place(view: &View, node: NodeId) -> Option<Place> {
-    let chain: Vec<NodeId> = view.servers.iter().copied().chain(view.joining).collect();
-    let at = chain.iter().position(|server| *server == node)?;
-    Some(Place {
-        upstream: at.checked_sub(1).map(|before| chain[before]),
-        downstream: chain.get(at + 1).copied().into_iter().collect(),
-        answers: view.servers.last() == Some(&node),
-        decides: true,
-    })
-}

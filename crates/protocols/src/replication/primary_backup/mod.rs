@@ -62,29 +62,9 @@
 //! assert_eq!(place(&view, NodeId(4)).expect("it serves").upstream, Some(NodeId(2)));
 //! ```
 
-use alloc::vec::Vec;
-
-use synod_machine::NodeId;
-
-use super::view_service::{Place, View};
-
 pub mod cost;
+
+pub use super::view_service::arrangement::place_in_primary_backup as place;
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
-
-/// The place of a node: the first server is the primary and passes updates on to all others.
-pub fn place(view: &View, node: NodeId) -> Option<Place> {
-    let primary = *view.servers.first()?;
-    if !view.contains(node) {
-        return None;
-    }
-    let is_primary = node == primary;
-    let others = view.servers.iter().skip(1).copied().chain(view.joining);
-    Some(Place {
-        upstream: (!is_primary).then_some(primary),
-        downstream: if is_primary { others.collect() } else { Vec::new() },
-        answers: is_primary,
-        decides: is_primary,
-    })
-}

@@ -3,7 +3,25 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{Key, Lsn, Update};
+use super::{Key, Lsn, Update, View};
+
+/// A record in the log on disk.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Record {
+    /// The view that the node has learned of or, at the view service, begun.
+    View(View),
+    /// Updates that replace all after `after`.
+    Updates {
+        /// The position before the first of them.
+        after: Lsn,
+        /// The updates.
+        updates: Vec<Update>,
+        /// The last update that was known to be committed.
+        committed: Lsn,
+    },
+    /// A checkpoint, which replaces all earlier records.
+    Checkpoint(View, Log),
+}
 
 /// A server's log. The committed updates have been applied to the registers; the rest may still be
 /// replaced when a new view begins.

@@ -58,6 +58,7 @@
 //! that retry after a timeout: a second request is a second update. Replacing the view service, or
 //! adding servers that are not in the configuration.
 
+pub(super) mod arrangement;
 mod config;
 mod describe;
 pub mod invariants;
@@ -68,8 +69,9 @@ mod types;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View as Inspection};
 
-pub use config::{Arrangement, Config, Place, Reads};
-pub use log::Log;
+pub use arrangement::{Arrangement, Place, Reads};
+pub use config::Config;
+pub use log::{Log, Record};
 pub use server::Server;
 pub use service::Service;
 pub use types::*;

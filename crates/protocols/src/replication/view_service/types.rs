@@ -5,8 +5,6 @@ use alloc::vec::Vec;
 
 use synod_machine::{Mono, NodeId, RequestId};
 
-use super::Log;
-
 /// The position of an update in the log, from 1.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lsn(pub u64);
@@ -168,21 +166,3 @@ impl Message {
 /// and repeats unanswered messages.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
-
-/// A record in the log on disk.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Record {
-    /// The view that the node has learned of or, at the view service, begun.
-    View(View),
-    /// Updates that replace all after `after`.
-    Updates {
-        /// The position before the first of them.
-        after: Lsn,
-        /// The updates.
-        updates: Vec<Update>,
-        /// The last update that was known to be committed.
-        committed: Lsn,
-    },
-    /// A checkpoint, which replaces all earlier records.
-    Checkpoint(View, Log),
-}

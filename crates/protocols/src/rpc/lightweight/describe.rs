@@ -5,20 +5,11 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 
 use synod_machine::{
-    Arguments, BrokenInvariant, Describe, NodeId, Observed, TextError, flaws, messages, parse, words,
+    Arguments, BrokenInvariant, Describe, NodeId, Observed, TextError, messages, parse, words,
 };
 
 use super::*;
 use crate::fields;
-
-flaws! {
-    /// Known bugs.
-    pub struct Flaws {
-        /// The kernel checks that a binding object exists, and ignores its owner. A client guesses
-        /// the binding of another, and enters the server with it.
-        any_owner,
-    }
-}
 
 /// The owner of each binding that the kernel has made.
 #[derive(Clone, Debug, Default)]

@@ -97,7 +97,7 @@ mod types;
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
 
 pub use client::WAITING_MAX;
-pub use describe::{Bindings, Flaws};
+pub use describe::Bindings;
 pub use types::*;
 
 /// This file, for programs that print the text above.

@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use synod_machine::NodeId;
 
-use super::{Flaws, Fx};
+use super::Fx;
 
 /// How arguments and results get from one domain to the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -277,4 +277,13 @@ pub enum Event {
         /// The argument at the use.
         used: u64,
     },
+}
+
+synod_machine::flaws! {
+    /// Known bugs.
+    pub struct Flaws {
+        /// The kernel checks that a binding object exists, and ignores its owner. A client guesses
+        /// the binding of another, and enters the server with it.
+        any_owner,
+    }
 }

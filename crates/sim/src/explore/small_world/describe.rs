@@ -8,7 +8,7 @@ use super::choices::ChoiceSequence;
 use super::transition::{NoRecorder, Recorder};
 use super::{Action, ActionKind, Explorable, History, SmallWorld, State};
 use crate::diagram::Facts;
-use crate::explore::path::PathStep;
+use crate::explore::model::PathStep;
 use crate::explore::{Model, Path};
 use crate::{Diagram, TraceEvent, display, erased};
 

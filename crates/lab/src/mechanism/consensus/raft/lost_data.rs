@@ -14,7 +14,7 @@ use synod_protocols::consensus::raft::{self, Config, Raft, RecoveryFlaw, Recover
 use synod_protocols::consensus::replicated_log::GroupConfig;
 use synod_sim::explore::{Observation, SmallWorld};
 
-use super::explore::{Past, with_safety};
+use super::safety::{Past, with_safety};
 use crate::entry::Settings;
 
 const NODES: u64 = 3;

@@ -16,6 +16,7 @@ mod explore;
 mod group;
 pub(crate) mod guarantees;
 mod lost_data;
+mod safety;
 
 pub use group::Group;
 

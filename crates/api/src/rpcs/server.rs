@@ -26,7 +26,7 @@ macro_rules! server {
         use tonic::{Request, Response, Status};
 
         use crate::Method;
-        use crate::server::{Handler, Settings, by_kind};
+        use crate::rpcs::server::{Handler, Settings, by_kind};
 
         /// The full name of the service.
         pub const SERVICE_NAME: &str = $service;

@@ -1,9 +1,14 @@
 //! [`Model`]: a transition system, with the [`Property`]s that its states are checked for.
 
+mod path;
+
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 
-use super::{FastHasher, Footprint, Path};
+pub(super) use path::PathStep;
+pub use path::{Path, Walk};
+
+use super::{FastHasher, Footprint};
 
 /// A transition system: states, and the actions that lead from one to the next. It must be
 /// deterministic: a state always has the same actions in the same order, and an action always leads

@@ -1,4 +1,6 @@
-//! [`Machine`], its [`Input`]s and its [`Context`].
+//! [`Machine`], its [`Input`]s, its [`Context`] and its [`Effects`].
+
+mod effects;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,7 +8,9 @@ use core::fmt::Debug;
 use core::hash::Hash;
 use core::time::Duration;
 
-use crate::{Effects, Mono, NodeId, RequestId, Ticket, Wall};
+pub use effects::{Effect, Effects, Scope, Sink};
+
+use crate::{Mono, NodeId, RequestId, Ticket, Wall};
 
 /// The bounds on messages, commands, writes and so on: they are copied into records, printed, and
 /// hashed into a run's fingerprint.

@@ -77,7 +77,7 @@ macro_rules! client {
                 Self(self.0.max_encoding_message_size(limit))
             }
 
-            $(crate::client::method!($Kind $(#[$method_doc])* $Method $function($Request) -> $Response);)*
+            $(crate::rpcs::client::method!($Kind $(#[$method_doc])* $Method $function($Request) -> $Response);)*
         }
     };
 }
@@ -90,8 +90,8 @@ macro_rules! method {
             &mut self,
             request: impl tonic::IntoRequest<$Request>,
         ) -> Result<tonic::Response<$Response>, tonic::Status> {
-            let request = crate::client::encode(request.into_request());
-            crate::client::decode(crate::client::unary(&mut self.0, crate::Method::$Method, request).await?)
+            let request = crate::rpcs::client::encode(request.into_request());
+            crate::rpcs::client::decode(crate::rpcs::client::unary(&mut self.0, crate::Method::$Method, request).await?)
         }
     };
     (ServerStream $(#[$doc:meta])* $Method:ident $function:ident($Request:ty) -> $Response:ty) => {
@@ -102,7 +102,7 @@ macro_rules! method {
         ) -> Result<tonic::Response<tonic::Streaming<$Response>>, tonic::Status> {
             let mut request = request.into_request();
             let method = crate::Method::$Method;
-            let path = crate::client::begin(&mut self.0, method, request.extensions_mut()).await?;
+            let path = crate::rpcs::client::begin(&mut self.0, method, request.extensions_mut()).await?;
             self.0.server_streaming(request, path, tonic_prost::ProstCodec::default()).await
         }
     };
@@ -114,7 +114,7 @@ macro_rules! method {
         ) -> Result<tonic::Response<tonic::Streaming<$Response>>, tonic::Status> {
             let mut request = request.into_streaming_request();
             let method = crate::Method::$Method;
-            let path = crate::client::begin(&mut self.0, method, request.extensions_mut()).await?;
+            let path = crate::rpcs::client::begin(&mut self.0, method, request.extensions_mut()).await?;
             self.0.streaming(request, path, tonic_prost::ProstCodec::default()).await
         }
     };

@@ -1,51 +1,17 @@
-//! A node: its process, and the hardware that outlives it.
+//! The hardware of a node, which outlives its processes.
 
 use std::collections::VecDeque;
 
-use synod_machine::{Machine, NodeId, Output, RequestId, Runner, SendId};
+use synod_machine::{NodeId, SendId};
 
-use super::Event;
+use crate::Stream;
 use crate::clock::Clock;
 use crate::disk::Disk;
+use crate::event::Event;
 use crate::event_queue::SimTime;
-use crate::stream::NodeChoices;
-use crate::subject::CONNECTIONS_MAX;
-use crate::{Stream, Subject};
 
-/// The deadline of a timer.
-///
-/// Machines move a deadline forward far more often than it passes (an election timer at every
-/// heartbeat). So a queued event stays in the queue, and is queued again if it comes too early.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Deadline {
-    /// The reading of the node's own clock at which the timer fires.
-    pub reading: u64,
-    /// The time and the number of the timer's event. Events with other numbers are ignored.
-    pub queued: (SimTime, u32),
-}
-
-/// A running process. A crash drops it completely.
-pub(crate) struct Process<S: Subject> {
-    pub machine: S::Machine,
-    pub worker: S::Worker,
-    pub runner: Runner<S::Machine, Deadline>,
-    pub choices: NodeChoices,
-    /// Commands that the subject keeps from the machine, in order.
-    pub held_commands: Vec<(RequestId, <S::Machine as Machine>::Command)>,
-    pub jobs: VecDeque<<S::Machine as Machine>::Job>,
-    pub output: Output<S::Machine>,
-    /// The worker has an event in the queue.
-    pub working: bool,
-    /// The worker must be called again, with a job or with [`synod_machine::Worker::idle`].
-    pub more_work: bool,
-}
-
-/// The parts of a node whose types depend on the subject.
-pub(crate) struct Software<S: Subject> {
-    pub process: Option<Process<S>>,
-    /// The storage that the worker left behind.
-    pub persisted: Option<S::Persisted>,
-}
+/// The number of client connections to each node; see [`crate::Clients::send`].
+pub const CONNECTIONS_MAX: u64 = 64;
 
 /// The disk, the clock and the faults of a node.
 pub(crate) struct Node {
@@ -53,7 +19,7 @@ pub(crate) struct Node {
     /// Whether it has a process.
     pub up: bool,
     pub disk: Disk,
-    /// See [`Subject::disk_bytes_per_second`].
+    /// See [`crate::Subject::disk_bytes_per_second`].
     pub disk_bytes_per_second: Option<u64>,
     /// An earlier state of its disk.
     pub copy: Option<Disk>,

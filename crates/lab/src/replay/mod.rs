@@ -4,13 +4,14 @@
 //! must still give the same records. So recording does not change a run, and a seed gives the same
 //! run on any machine with the same build.
 
+pub(crate) mod marks;
+
 use std::fmt;
 
 use synod_sim::{Diagram, Plan, PlanError, Run, Subject, Timeline, TraceOptions, World};
 
 use crate::client_history::ClientHistory;
-use crate::entry::{About, Settings};
-use crate::scenario::{Comparison, Marks, Parting};
+use marks::{Comparison, Marks, Parting};
 
 /// The options of a replay.
 #[derive(Clone, Debug)]
@@ -99,39 +100,23 @@ pub fn replay<S: Subject>(
     replay_as(plan, make, &heading, options, trace, history_of)
 }
 
-/// As [`replay`], for an entry of the catalogue, whose trace has a title and a whole verdict.
-pub(crate) fn replay_entry<S: Subject>(
-    plan: Plan,
-    make: impl Fn(&Plan) -> S,
-    (about, settings): (&About, &Settings),
-    options: &ReplayOptions,
-    trace: Option<Box<dyn fmt::Write>>,
-    history_of: HistoryOf<S>,
-) -> Result<Replayed, PlanError> {
-    let (title, properties) = title_and_properties(about, settings);
-    let heading = TraceOptions { machine: about.name, title: Some(&title), properties: &properties };
-    replay_as(plan, make, &heading, options, trace, history_of)
-}
-
 /// The number of events at the end of a run in which the steps of its violation are searched.
 const FOCUS_EVENTS_MAX: usize = 20_000;
 
 /// Runs a plan once, and writes its trace; see [`Entry::trace`](crate::entry::Entry::trace).
-pub(crate) fn trace_entry<S: Subject>(
+pub(crate) fn trace<S: Subject>(
     plan: Plan,
     (mut subject, history_of): (S, HistoryOf<S>),
-    (about, settings): (&About, &Settings),
+    heading: &TraceOptions<'_>,
     out: Box<dyn fmt::Write>,
     goes_on: &mut dyn FnMut(u64) -> bool,
 ) -> Result<Option<Run>, PlanError> {
-    let (title, properties) = title_and_properties(about, settings);
     if let Ok(history) = history_of(&mut subject) {
         history.keep();
     }
     let mut world = World::new(plan, subject)?;
     world.keep(FOCUS_EVENTS_MAX);
-    let _ = world
-        .trace_with(&TraceOptions { machine: about.name, title: Some(&title), properties: &properties }, out);
+    let _ = world.trace_with(heading, out);
     while advance(&mut world, history_of) {
         if !goes_on(world.records()) {
             return Ok(None);
@@ -147,13 +132,9 @@ fn advance<S: Subject>(world: &mut World<S>, history_of: HistoryOf<S>) -> bool {
     })
 }
 
-fn title_and_properties(about: &About, settings: &Settings) -> (String, Vec<&'static str>) {
-    let weakness = settings.weakness().map_or(String::new(), |weakness| format!(", {}", weakness.name));
-    (format!("{}{weakness}", about.title()), about.properties.iter().map(|property| property.name).collect())
-}
-
+/// As [`replay`], with the whole heading of the trace.
 #[expect(deprecated, reason = "the field `film` keeps its public name")]
-fn replay_as<S: Subject>(
+pub(crate) fn replay_as<S: Subject>(
     plan: Plan,
     make: impl Fn(&Plan) -> S,
     heading: &TraceOptions<'_>,

@@ -1,12 +1,16 @@
 //! [`Subject`]: what a test author writes to run a mechanism in a simulated world.
 
+mod process;
+
 use std::fmt;
 use std::time::Duration;
 
 use synod_machine::{Effect, Input, Machine, Mono, NodeId, RequestId, SendId, Ticket, Worker};
 use thiserror::Error;
 
-use crate::world::{Node, Software};
+pub(crate) use process::{Deadline, Process, Software};
+
+use crate::node::{CONNECTIONS_MAX, Node};
 use crate::{Intervention, LogFormat, PlainFormat, SavedLog, Stream};
 
 /// A mechanism with its clients and its properties. One value serves a whole run, and it alone sees
@@ -389,9 +393,6 @@ pub struct Clients<M: Machine> {
     /// The workload's random numbers.
     pub draw: Stream,
 }
-
-/// The number of client connections to each node; see [`Clients::send`].
-pub const CONNECTIONS_MAX: u64 = 64;
 
 impl<M: Machine> Clients<M> {
     /// True time; clients' clocks have no error.

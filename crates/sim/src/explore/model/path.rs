@@ -13,15 +13,15 @@ pub struct Path(Vec<usize>);
 
 /// A step of a path: the indices of the action and of its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PathStep {
-    pub(super) action: usize,
-    pub(super) outcome: usize,
+pub(in crate::explore) struct PathStep {
+    pub(in crate::explore) action: usize,
+    pub(in crate::explore) outcome: usize,
 }
 
 const OUTCOME_BITS: u32 = 12;
 
 impl PathStep {
-    pub(super) fn ordinal(self) -> usize {
+    pub(in crate::explore) fn ordinal(self) -> usize {
         let PathStep { action, outcome } = self;
         let fits = action.max(outcome) < 1 << OUTCOME_BITS;
         assert!(
@@ -82,7 +82,7 @@ impl Path {
     ///
     /// # Panics
     /// When there is no such path.
-    pub(super) fn through<M: Model>(
+    pub(in crate::explore) fn through<M: Model>(
         model: &M,
         layers: &[Vec<u64>],
         fingerprint: impl Fn(&M::State) -> u64,
@@ -128,11 +128,11 @@ impl Path {
     }
 
     /// The index of the initial state.
-    pub(super) fn first(&self) -> usize {
+    pub(in crate::explore) fn first(&self) -> usize {
         self.0[0]
     }
 
-    pub(super) fn path_steps(&self) -> impl Iterator<Item = PathStep> {
+    pub(in crate::explore) fn path_steps(&self) -> impl Iterator<Item = PathStep> {
         self.0.iter().skip(1).map(|ordinal| PathStep::from_ordinal(*ordinal))
     }
 
