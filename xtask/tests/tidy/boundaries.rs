@@ -79,7 +79,7 @@ fn manifest(name: &str) -> String {
 }
 
 /// This workspace's crates in `dependencies` and `build-dependencies`, also those for one platform.
-fn ours(table: &toml::Table) -> BTreeSet<String> {
+pub fn ours(table: &toml::Table) -> BTreeSet<String> {
     let mut used = BTreeSet::new();
     for kind in ["dependencies", "build-dependencies"] {
         let names = table.get(kind).and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::keys);

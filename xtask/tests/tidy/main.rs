@@ -6,6 +6,7 @@
 
 mod boundaries;
 mod circles;
+mod crate_diagram;
 mod drivers;
 mod durability;
 mod generated;
@@ -122,6 +123,11 @@ fn the_page_of_limits_matches_the_code() {
 #[test]
 fn the_list_of_mechanisms_matches_the_essays() {
     generated::check("crates/protocols/README.md", source::repository(), module_docs::list_mechanisms);
+}
+
+#[test]
+fn the_diagram_of_crates_matches_the_manifests() {
+    generated::check("ARCHITECTURE.md", source::repository(), crate_diagram::page);
 }
 
 #[test]
