@@ -3,36 +3,109 @@
 //! It compares what rustdoc knows of both versions and reports whatever breaks a program written
 //! against the older one: removed functions, types and fields, new fields of structs that others
 //! build, new variants of enums that others match, new methods that others must write. It does not
-//! notice that a type in a signature has changed.
+//! notice that a type in a signature has changed. An item is compared at every path that users
+//! have for it, whichever crate defines it (`rustdoc.rs`).
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use serde_json::Value;
 use synod_harness::command::{cargo, output, run};
+use synod_harness::repository;
+
+use super::new_types;
+use super::workspace::{self, Library};
 
 /// The version must support the rustdoc format of the toolchain.
 const TOOL: &str = "cargo-semver-checks@0.51.0";
-/// Packages that no other program uses, or that no released version had.
-const LEFT_OUT: [&str; 6] = ["synod", "synod-api", "synod-load", "synod-harness", "synod-torture", "xtask"];
+/// Released packages that offer no API, although their documentation did not say so.
+const LEFT_OUT: [&str; 2] = ["synod", "synod-load"];
 
-/// The breaking changes since the released version, as `rule: item`.
-pub fn broken(released: &Path) -> anyhow::Result<Vec<String>> {
+/// The result of a comparison.
+#[derive(Default)]
+pub struct Comparison {
+    /// The breaking changes, as `rule: item`.
+    pub broken: Vec<String>,
+    /// The new types that lack `#[non_exhaustive]`.
+    pub exhaustive: Vec<String>,
+}
+
+/// Compares these packages, or all if there are none, with those of a released checkout.
+pub fn compare(released: &Path, packages: &[String]) -> anyhow::Result<Comparison> {
     if output(&mut cargo("semver-checks --version")).is_err() {
         println!("installing {TOOL}, which takes some minutes");
         run(cargo("install --locked --no-default-features").arg(TOOL))?;
     }
-    let mut command = cargo("semver-checks --workspace --release-type minor --color never");
-    command.args(LEFT_OUT.iter().flat_map(|name| ["--exclude", name]));
-    command.arg("--baseline-root").arg(released);
+    let (old, new) = (workspace::libraries(released)?, workspace::libraries(repository::root())?);
+    let packages = chosen(&old, &new, packages)?;
+    // Each checkout needs a build folder of its own: cargo would take one's crates for the other's.
+    let target = released.with_file_name("today.rustdoc");
+    let before = workspace::document(released, &released.with_extension("rustdoc"), &old, &packages)?;
+    let today = workspace::document(repository::root(), &target, &new, &packages)?;
+    let mut broken = Vec::new();
+    for package in &packages {
+        match (before.completed(package), today.completed(package)) {
+            (None, _) => {}
+            (Some(_), None) => broken.push(format!("crate_missing: {package}")),
+            (Some(before), Some(today)) => {
+                println!("comparing {package}");
+                broken.extend(lost_features(package, &old[package].features, &new[package].features));
+                broken.extend(changes(&before, &today, &target)?);
+            }
+        }
+    }
+    // An item is found once for each crate that exports it.
+    broken.sort();
+    broken.dedup();
+    Ok(Comparison { broken, exhaustive: new_types::exhaustive(&before, &today, &packages) })
+}
+
+/// The packages to compare. What a release has said about a crate counts.
+fn chosen(
+    old: &BTreeMap<String, Library>,
+    new: &BTreeMap<String, Library>,
+    named: &[String],
+) -> anyhow::Result<Vec<String>> {
+    let all = old.iter().chain(new.iter().filter(|(name, _)| !old.contains_key(*name)));
+    let all = all.filter(|(name, library)| library.offers_api && !LEFT_OUT.contains(&name.as_str()));
+    let all: Vec<String> = all.map(|(name, _)| name.clone()).collect();
+    for name in named {
+        ensure!(all.contains(name), "expected one of {}, found {name}", all.join(", "));
+    }
+    Ok(if named.is_empty() { all } else { named.to_vec() })
+}
+
+/// The features that are gone, or no longer enable another. Rustdoc knows nothing of them.
+fn lost_features(
+    package: &str,
+    old: &BTreeMap<String, Vec<String>>,
+    new: &BTreeMap<String, Vec<String>>,
+) -> Vec<String> {
+    let is_kept = |feature: &String, enabled: &[String]| {
+        let mut own = enabled.iter().filter(|other| old.contains_key(*other));
+        new.get(feature).is_some_and(|now| own.all(|other| now.contains(other)))
+    };
+    let lost = old.iter().filter(|(feature, enabled)| !is_kept(feature, enabled));
+    lost.map(|(feature, _)| format!("feature_changed: {package}/{feature}")).collect()
+}
+
+/// The breaking changes between two documents, which are passed to the tool as files in `folder`.
+fn changes(before: &Value, today: &Value, folder: &Path) -> anyhow::Result<Vec<String>> {
+    let mut command = cargo("semver-checks --release-type minor --color never");
+    for (name, document) in [("baseline", before), ("current", today)] {
+        let file = folder.join(format!("{name}.json"));
+        fs::write(&file, serde_json::to_vec(document)?)?;
+        command.arg(format!("--{name}-rustdoc")).arg(file);
+    }
     let output = command.output().context("cargo does not run")?;
     let (said, progress) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    let mut findings = parse(&said);
+    let findings = parse(&said);
     ensure!(
         output.status.success() || !findings.is_empty(),
         "the crates cannot be compared:\n{progress}\n{said}"
     );
-    // These are exported from synod-api, and the tool does not follow exports to other crates.
-    findings.retain(|finding| !finding.contains("synod_server::proto::"));
     Ok(findings)
 }
 
@@ -69,5 +142,13 @@ mod tests {
         let expected =
             ["enum_variant_added: variant Message:Probe", "enum_variant_added: variant Message:Ask"];
         assert_eq!(parse(said), expected);
+    }
+
+    #[test]
+    fn a_feature_must_stay_and_enable_the_same_features() {
+        let features = |value| serde_json::from_value(value).unwrap();
+        let old = features(serde_json::json!({"default": ["disk"], "disk": ["dep:fjall"], "gone": []}));
+        let new = features(serde_json::json!({"default": [], "disk": []}));
+        assert_eq!(lost_features("a", &old, &new), ["feature_changed: a/default", "feature_changed: a/gone"]);
     }
 }

@@ -3,13 +3,16 @@
 //! The program's commands, flags and named values are compared with those of every released
 //! version, and the public items of the library crates with those of the newest. Whatever is
 //! missing is listed, unless `accepted.txt` beside this file accepts it: a line there is a finding,
-//! ` # ` and the reason.
+//! ` # ` and the reason. Public types that are not released yet must be able to grow.
 //!
 //! `crates/server/tests/it/released.rs` tests that released data opens, and `cargo xtask upgrade`
 //! that a released cluster can be upgraded.
 
 mod commands;
 mod crates;
+mod new_types;
+mod rustdoc;
+mod workspace;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,6 +31,11 @@ pub struct Released {
     /// Leave out the crates, which take minutes and need cargo-semver-checks
     #[arg(long)]
     commands_only: bool,
+    /// Compare only these crates, and no commands
+    ///
+    /// With a crate that has taken over released types, also name the one that had them.
+    #[arg(long, value_name = "PACKAGE,...", value_delimiter = ',', conflicts_with_all = ["program", "commands_only", "list"])]
+    crates: Vec<String>,
     /// Only list the program's commands, flags and values, as they are recorded for a release
     #[arg(long)]
     list: bool,
@@ -36,27 +44,32 @@ pub struct Released {
 impl Released {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        let program = Program::find(ServerKind::Synod, self.program)?;
-        let offered = commands::offered(&program.path)?;
-        if self.list {
-            offered.iter().for_each(|what| println!("{what}"));
-            return Ok(());
-        }
         let mut found = Vec::new();
-        for commit in released::COMMITS {
-            // The file has the output of `--list` for that version.
-            let file = format!("xtask/src/released/{}.txt", &commit[..7]);
-            let released = std::fs::read_to_string(repository::root().join(&file)).context(file)?;
-            println!("{} commands, flags and values were released in {commit}", released.lines().count());
-            for what in released.lines().filter(|what| !offered.contains(*what)) {
-                if !commands::accepts(&program.path, what)? {
-                    found.push(what.to_owned());
+        if self.crates.is_empty() {
+            let program = Program::find(ServerKind::Synod, self.program)?;
+            let offered = commands::offered(&program.path)?;
+            if self.list {
+                offered.iter().for_each(|what| println!("{what}"));
+                return Ok(());
+            }
+            for commit in released::COMMITS {
+                // The file has the output of `--list` for that version.
+                let file = format!("xtask/src/released/{}.txt", &commit[..7]);
+                let released = std::fs::read_to_string(repository::root().join(&file)).context(file)?;
+                println!("{} commands, flags and values were released in {commit}", released.lines().count());
+                for what in released.lines().filter(|what| !offered.contains(*what)) {
+                    if !commands::accepts(&program.path, what)? {
+                        found.push(what.to_owned());
+                    }
                 }
             }
         }
-        if !self.commands_only {
-            found.extend(crates::broken(&released::source()?)?);
-        }
+        let crates::Comparison { broken, exhaustive } = if self.commands_only {
+            Default::default()
+        } else {
+            crates::compare(&released::source()?, &self.crates)?
+        };
+        found.extend(broken);
         let accepted = accepted(ACCEPTED)?;
         for (what, reason) in accepted.iter().filter(|(what, _)| found.contains(what)) {
             println!("accepted: {what} ({reason})");
@@ -67,6 +80,11 @@ impl Released {
             "these released items are missing or incompatible; restore them, or list them with a reason \
              in xtask/src/released/accepted.txt:\n{}",
             found.join("\n")
+        );
+        ensure!(
+            exhaustive.is_empty(),
+            "these new types could not grow after a release; make them private or #[non_exhaustive]:\n{}",
+            exhaustive.join("\n")
         );
         println!("Everything that was released is there.");
         Ok(())

@@ -1,5 +1,5 @@
-//! The level of suspicion φ, from the gaps between the heartbeats of a process (Hayashibara, Défago,
-//! Yared and Katayama, "The φ Accrual Failure Detector", 2004).
+//! The level of suspicion φ, from the gaps between the heartbeats of a process (Hayashibara,
+//! Défago, Yared and Katayama, "The φ Accrual Failure Detector", 2004).
 //!
 //! [`Gaps`] keeps the last gaps, [`Config::estimate`] gives their mean and deviation, and
 //! [`Fit::phi`] says how unlikely a silence is.

@@ -92,8 +92,8 @@ pub fn place_in_primary_backup(view: &View, node: NodeId) -> Option<Place> {
     })
 }
 
-/// The place of a node: updates come from the server before it and go to the one after it. A joining
-/// server follows the tail.
+/// The place of a node: updates come from the server before it and go to the one after it. A
+/// joining server follows the tail.
 pub fn place_in_chain(view: &View, node: NodeId) -> Option<Place> {
     let chain: Vec<NodeId> = view.servers.iter().copied().chain(view.joining).collect();
     let at = chain.iter().position(|server| *server == node)?;
