@@ -24,9 +24,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("harness", &["testing"]),
     ("web", &["machine", "transport"]),
     ("load", &["api", "check"]),
-    ("database", &["machine", "protocols", "storage"]),
-    ("server", &["machine", "protocols", "storage", "transport", "grpc", "api", "database"]),
-    ("lab", &["machine", "protocols", "sim", "check", "storage", "database"]),
+    ("database", &["machine", "raft", "estimators", "storage"]),
+    ("server", &["machine", "raft", "estimators", "storage", "transport", "grpc", "api", "database"]),
+    ("lab", &["machine", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
