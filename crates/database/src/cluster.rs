@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::mvcc::Revision;
 
 use crate::Level;

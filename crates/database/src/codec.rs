@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use synod_machine::{NodeId, RequestId};
-use synod_protocols::consensus::raft::{self, Index, Term};
+use synod_raft::{self as raft, Index, Term};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, KeyRange, Operation, StoreError};
 

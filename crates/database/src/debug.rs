@@ -3,7 +3,7 @@
 use std::fmt::{self, Debug, Display, Formatter};
 
 use bytes::Bytes;
-use synod_protocols::words::text;
+use synod_raft::words::text;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
 use crate::auth::AuthChange;

@@ -22,7 +22,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::mvcc::{Decision, KeyRange, LeaseId, Operation, Step};
 
 use crate::auth::{AuthChange, Caller};

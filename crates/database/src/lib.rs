@@ -106,7 +106,7 @@ pub use replica::{
     ShardFlaw, ShardingConfig, Survivor, Tally, held_keys_of, member_list_of, members_of,
 };
 pub use replicas::Replicas;
-pub use synod_protocols::consensus::raft;
+pub use synod_raft as raft;
 pub use types::*;
 pub use votes::{VOTERS_MAX, VoteChange, VoteConfig};
 

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{self, Index};
+use synod_raft::{self as raft, Index};
 
 use crate::codec::{Codec, decode, record, urls, variants};
 use crate::{Level, VOTERS_MAX};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Ticket, View};
-use synod_protocols::consensus::raft::{Index, Raft, RecoveryFlaw};
+use synod_raft::{Index, Raft, RecoveryFlaw};
 
 use crate::detector::{DetectorFlaw, Notice};
 use crate::group::{Fx, Group, GroupBoot, GroupConfig, LogUsage};

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{self, Index};
+use synod_raft::{self as raft, Index};
 
 use crate::codec::{Codec, decode, put_all, urls};
 use crate::proposal::{Change, Envelope, command_of};

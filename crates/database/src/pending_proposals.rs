@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId};
-use synod_protocols::consensus::raft::Term;
+use synod_raft::Term;
 
 /// The pending proposals of one node in one group, by sequence number.
 #[derive(Clone, Debug, Default)]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId, RequestId};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::mvcc::LeaseId;
 
 use crate::Query;

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{Entry, Payload};
+use synod_raft::{Entry, Payload};
 use synod_storage::mvcc::{LeaseId, Operation};
 
 use crate::auth::{AuthChange, Caller};

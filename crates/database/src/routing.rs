@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
-use synod_protocols::consensus::raft::{self, Index, SnapshotMeta};
+use synod_raft::{self as raft, Index, SnapshotMeta};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, RangeRequest, Revision};
 

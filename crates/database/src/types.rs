@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
-use synod_protocols::consensus::raft;
+use synod_raft as raft;
 use synod_storage::mvcc::{
     LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
 };

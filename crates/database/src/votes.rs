@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 
 use crate::codec::variants;
 use crate::{ListedMember, MemberList};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};

@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId};
-use synod_protocols::consensus::raft::{Index, Mode, Progress, Raft};
+use synod_raft::{Index, Mode, Progress, Raft};
 
 use super::{Detector, DetectorFlaw, Motive, Notice, Report, quickest_majority, voters_of};
 

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use synod_estimators::phi_accrual::{Config, Gaps, Phi};
 use synod_machine::{Mono, NodeId};
-use synod_protocols::failure::phi_accrual::{Config, Gaps, Phi};
 
 use super::Report;
 

@@ -31,10 +31,10 @@ mod probes;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use synod_estimators::local_health::LocalHealth;
 use synod_machine::{Context, Input, Mono, NodeId};
-use synod_protocols::consensus::raft::{self, Raft, Role, Timing};
-use synod_protocols::failure::swim::LocalHealth;
-use synod_protocols::quorum::Voters;
+use synod_raft::quorum::Voters;
+use synod_raft::{self as raft, Raft, Role, Timing};
 
 use self::handover::Handover;
 use self::heartbeats::Heartbeats;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use synod_estimators::ntp::Offset;
+use synod_estimators::phi_accrual::Phi;
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Term;
-use synod_protocols::failure::phi_accrual::Phi;
-use synod_protocols::time_sync::ntp::Offset;
+use synod_raft::Term;
 
 /// A decision or a finding of the detector. See [`Node::take_notice`](crate::Node::take_notice).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use synod_estimators::local_health::LocalHealth;
 use synod_machine::Mono;
-use synod_protocols::consensus::raft;
-use synod_protocols::failure::swim::LocalHealth;
+use synod_raft as raft;
 
 /// The highest score of local health. Two points already raise the patience to its upper bound.
 const SCORE_MAX: u32 = 8;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use synod_estimators::ntp::{self, ClockFilter, Exchange, Offset, Oscillator, Sample, Timestamp};
+use synod_estimators::phi_accrual::Phi;
 use synod_machine::{Context, Mono, NodeId};
-use synod_protocols::failure::phi_accrual::Phi;
-use synod_protocols::time_sync::ntp::{self, ClockFilter, Exchange, Offset, Oscillator, Sample, Timestamp};
 
 use super::Report;
 

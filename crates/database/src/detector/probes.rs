@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use synod_machine::{Context, Mono, NodeId};
-use synod_protocols::consensus::raft::{Raft, Role};
+use synod_raft::{Raft, Role};
 
 use super::{Detector, DetectorFlaw, Notice, Peer};
 use crate::codec::{record, variants};

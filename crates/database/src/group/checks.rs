@@ -1,6 +1,6 @@
 //! Ends a member that finds out that it, or another member, has lost acknowledged data.
 
-use synod_protocols::consensus::raft::Contradiction;
+use synod_raft::Contradiction;
 
 use super::Group;
 use crate::level::exit_with;

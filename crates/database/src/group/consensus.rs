@@ -5,7 +5,7 @@
 //! of the last step.
 
 use synod_machine::{Context, Effects, Input, Machine, RequestId};
-use synod_protocols::consensus::raft::{self, Raft, Role};
+use synod_raft::{self as raft, Raft, Role};
 
 use super::scope::{RaftOutput, RaftScope};
 use super::{Fx, Group, RaftRequest};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_machine::{Context, Input, Mono, NodeId};
-use synod_protocols::consensus::raft::{self, Raft, Role};
+use synod_raft::{self as raft, Raft, Role};
 
 use super::{Fx, Group, RaftRequest};
 use crate::detector::{Detector, Link, Probe};

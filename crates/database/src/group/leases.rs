@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono, RequestId};
-use synod_protocols::consensus::raft;
+use synod_raft as raft;
 use synod_storage::mvcc::{LeaseId, Operation};
 
 use super::{ClientLeaseRequest, Fx, Group, RaftRequest};

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId};
-use synod_protocols::consensus::raft::{self, Progress};
+use synod_raft::{self as raft, Progress};
 
 use super::leases::internal;
 use super::{Fx, Group, RaftRequest};

@@ -37,7 +37,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use synod_machine::{Context, Input, Machine, Mono, NodeId, RequestId, View};
-use synod_protocols::consensus::raft::{self, Index, Raft, Role, Term};
+use synod_raft::{self as raft, Index, Raft, Role, Term};
 use synod_storage::mvcc::LeaseId;
 
 use crate::detector::Detector;

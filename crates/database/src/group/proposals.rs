@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Context, NodeId, RequestId};
-use synod_protocols::consensus::raft;
+use synod_raft as raft;
 use synod_storage::mvcc::Operation;
 
 use super::{Fx, Group, RaftRequest};

@@ -1,7 +1,7 @@
 //! Linearizable reads: a read index confirms that the state is current, then the replica answers.
 
 use synod_machine::{Context, RequestId};
-use synod_protocols::consensus::raft;
+use synod_raft as raft;
 
 use super::{Fx, Group, RaftRequest};
 use crate::Job;

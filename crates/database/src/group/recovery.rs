@@ -6,7 +6,7 @@
 //! the session table has the member's last boot, and the node continues with a later one.
 
 use synod_machine::{Context, NodeId};
-use synod_protocols::consensus::raft::{self, Raft, RecoveryFlaw, RecoveryMessage};
+use synod_raft::{self as raft, Raft, RecoveryFlaw, RecoveryMessage};
 
 use super::scope::RaftOutput;
 use super::{Fx, Group};

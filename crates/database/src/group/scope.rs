@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Deref, DerefMut};
 
 use synod_machine::{Effects, NodeId, RequestId, Scope, Ticket};
-use synod_protocols::consensus::raft::{self, Raft};
+use synod_raft::{self as raft, Raft};
 
 use super::flow_control::Backlog;
 use crate::level::PeerLevels;

@@ -9,7 +9,7 @@
 //!   for an old one, however late it comes.
 //! - A member whose store is ahead of its log keeps that log at a start.
 
-use synod_protocols::consensus::raft::{self, Index, Mode, SnapshotMeta};
+use synod_raft::{self as raft, Index, Mode, SnapshotMeta};
 
 use super::{Group, RaftRequest};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono};
-use synod_protocols::consensus::raft::{self, Role};
+use synod_raft::{self as raft, Role};
 use synod_storage::mvcc::{KeyRange, Operation, Step};
 
 use super::{Fx, Group, RaftRequest};

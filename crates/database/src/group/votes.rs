@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use synod_machine::{Context, Mono, NodeId};
-use synod_protocols::consensus::raft::{Index, Mode, Progress};
+use synod_raft::{Index, Mode, Progress};
 
 use super::{Fx, Group, RaftRequest};
 use crate::auth::{AuthChange, Caller};

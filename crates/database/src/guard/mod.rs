@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{EntryId, Index};
+use synod_raft::{EntryId, Index};
 
 use crate::codec::{Codec, decode, record, variants};
 use crate::lives::{Credentials, Lives, Mismatch, Sighting};

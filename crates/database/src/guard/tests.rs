@@ -1,7 +1,7 @@
 //! What the guard concludes from the greetings of peers, and what it keeps across restarts.
 
 use proptest::prelude::*;
-use synod_protocols::consensus::raft::Term;
+use synod_raft::Term;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_machine::Mono;
-use synod_protocols::consensus::raft::{Configuration, Index};
+use synod_raft::{Configuration, Index};
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, View};
 

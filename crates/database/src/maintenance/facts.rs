@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Configuration;
+use synod_raft::Configuration;
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::Revision;
 

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{self, Entry, EntryId, Index, Payload, Term};
+use synod_raft::{self as raft, Entry, EntryId, Index, Payload, Term};
 use synod_storage::kv::{Kv, Reader, Span};
 use synod_storage::mvcc::{StoreError, View};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use synod_machine::{NodeId, Output};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::Kv;
 
 use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};

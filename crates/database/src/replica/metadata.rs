@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::SnapshotMeta;
+use synod_raft::SnapshotMeta;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{StoreError, View};
 

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output, RequestId};
-use synod_protocols::consensus::raft::{self, Index, Payload, SnapshotMeta};
+use synod_raft::{self as raft, Index, Payload, SnapshotMeta};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{
     Event, Events, Installer, KeyRange, Operation, Outcome, RANGE_TOMBSTONE_KEYS_MIN, Revision, Store,

@@ -7,7 +7,7 @@
 //! change anything, clients have to wait for a leader.
 
 use synod_machine::Output;
-use synod_protocols::consensus::raft::{self, Entry, EntryId};
+use synod_raft::{self as raft, Entry, EntryId};
 use synod_storage::kv::Kv;
 
 use super::Replica;

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::{self, Index, SnapshotMeta, Term};
+use synod_raft::{self as raft, Index, SnapshotMeta, Term};
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{
     ClearCursor, CopyPage, Events, Importer, InPlace, Installer, KeyChange, LeaseId, Operation, Revision,

@@ -12,7 +12,7 @@
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output, RequestId};
-use synod_protocols::consensus::raft::{self, SnapshotMeta};
+use synod_raft::{self as raft, SnapshotMeta};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{Installer, SnapshotCursor, StoreError, View};
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{StoreError, View};
 

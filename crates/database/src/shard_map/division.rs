@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::mvcc::KeyChange;
 
 use super::placement::{self, Load, SAMPLES_PER_PIECE};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 
 use super::{Holders, Plan, ShardError, ShardMap};
 use crate::{MemberList, MembershipAction};

@@ -21,7 +21,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use synod_machine::NodeId;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{Operation, StoreError, View};
 

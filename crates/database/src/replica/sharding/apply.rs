@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Decision, Events, Operation, Part, StoreError};
 

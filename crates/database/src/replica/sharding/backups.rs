@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use synod_machine::{NodeId, Output, RequestId};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{CopyCursor, KeyValue, RangeResponse, Revision, StoreError};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::Kv;
 
 use super::messages::{CallName, Request, Response, ShardMessage, decode_all};

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output};
-use synod_protocols::consensus::raft::Entry;
+use synod_raft::Entry;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{CopyCursor, Revision};
 

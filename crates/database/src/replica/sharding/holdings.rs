@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use synod_machine::Output;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{CountCache, Kv, Reader, Span};
 use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, StoreError, Sweep, View};
 

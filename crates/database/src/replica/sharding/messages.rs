@@ -1,7 +1,7 @@
 //! The messages between the replicas of a divided keyspace.
 
 use bytes::Bytes;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
     CopyCursor, Event, EventCursor, EventKind, EventPage, KEY_BYTES_MAX, KeyRange, KeyValue, LeaseId,

@@ -33,7 +33,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_machine::{NodeId, Output};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{RangeRequest, StoreError};
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Output, RequestId};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{
     Decision, KeyRange, KeyValue, LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, Step,

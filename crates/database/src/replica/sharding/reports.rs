@@ -24,7 +24,7 @@ pub(super) struct Reports {
     /// When the leader may propose the next settlement.
     settles_at: Duration,
     /// The map's version in the last status; `None` if the status has to be computed again.
-    status_of: Option<synod_protocols::consensus::raft::Index>,
+    status_of: Option<synod_raft::Index>,
 }
 
 #[derive(Default)]

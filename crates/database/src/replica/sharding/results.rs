@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output, RequestId};
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Operation, Part, Revision, StoreError};
 

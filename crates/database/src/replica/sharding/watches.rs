@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use synod_machine::Output;
-use synod_protocols::consensus::raft::Index;
+use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Decision, Event, EventCursor, EventPage, KeyRange, Operation, Revision, Step};
 
