@@ -1,21 +1,14 @@
 //! The configuration of a member: a TOML file, or one flag per line. Every input gives a
 //! configuration or an error message.
-//!
-//! The program has no library to link, so its modules are compiled into this target.
 
 #![no_main]
-#![allow(dead_code)]
 
 use std::path::Path;
 
 use libfuzzer_sys::fuzz_target;
-
-#[path = "../../crates/synod/src/config/mod.rs"]
-mod config;
-#[path = "../../crates/synod/src/go_syntax/mod.rs"]
-mod go_syntax;
-
-use config::{ServeConfig, file, flags, settings::Settings};
+use synod_member::config::settings::{ConfigError, Settings};
+use synod_member::config::{ServeConfig, file, flags};
+use synod_process::go_syntax;
 
 fuzz_target!(
     init: synod_fuzz::plant(SEEDS),
@@ -41,7 +34,7 @@ fn exercise(input: &[u8]) {
 }
 
 /// Errors must have a message.
-fn understand(settings: Result<Settings, config::settings::ConfigError>) {
+fn understand(settings: Result<Settings, ConfigError>) {
     let complaint = match settings.and_then(|settings| ServeConfig::from_settings(&settings)) {
         Ok(_) => return,
         Err(error) => error.to_string(),

@@ -7,11 +7,11 @@ use std::ffi::{OsStr, OsString};
 
 use clap::FromArgMatches as _;
 use clap::error::{ContextKind, ErrorKind};
+use synod_ctl::cli::go_flags::{Line, Rules, SERVE};
+use synod_ctl::cli::{Program, hide_unused};
+use synod_process::{Exit, note};
 
-use crate::cli::go_flags::{Line, Rules, SERVE};
-use crate::cli::{Program, hide_unused};
 use crate::commands::{CommandLine, exit_codes};
-use crate::failure::Exit;
 
 /// The commands that the program has under the name `etcd`. All other words are flags of the first.
 const OF_ETCD: [&str; 3] = [SERVE, "gateway", "grpc-proxy"];

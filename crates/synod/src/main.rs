@@ -1,28 +1,14 @@
 //! The program `synod`.
 //!
-//! Each command has a module in [`commands`]. The others are shared: [`command_line`] parses the
-//! arguments, [`client`] connects to a cluster, [`format`] prints answers, [`failure`] has the exit
-//! codes, and [`serving`] runs members. Data goes to standard output; notes, prompts and errors go
-//! to standard error.
+//! [`command_line`] parses the arguments, and [`commands`] passes them to the crate that has the
+//! command. Data goes to standard output; notes, prompts and errors go to standard error.
 
-/// Formats a line and writes it to standard error with [`serving::log::note`].
-macro_rules! note {
-    ($($message:tt)*) => { $crate::serving::log::note(&format!($($message)*)) };
-}
-
-mod cli;
-mod client;
 mod command_line;
 mod commands;
-mod config;
-mod failure;
-mod format;
-mod go_syntax;
-mod key_range;
-mod pages;
-mod serving;
 
 use std::process::ExitCode;
+
+use synod_process::{log, note};
 
 /// Servers allocate many small objects on one thread and free them on another, which is slow with
 /// the system's allocator.
@@ -40,6 +26,6 @@ fn main() -> ExitCode {
         }
         failure.exit
     });
-    serving::log::flush();
+    log::flush();
     exit.into()
 }

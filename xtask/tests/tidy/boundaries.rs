@@ -27,6 +27,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("database", &["machine", "raft", "estimators", "storage"]),
     ("server", &["machine", "raft", "estimators", "storage", "transport", "grpc", "api", "database"]),
     ("lab", &["machine", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
+    ("process", &[]),
+    ("client", &["process", "api", "grpc", "transport"]),
+    ("ctl", &["process", "client", "api", "grpc", "check", "load", "database"]),
+    ("member", &["process", "client", "transport", "server"]),
+    ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
+    ("console", &["process", "client", "member", "api", "transport", "server", "web"]),
+    ("check-ui", &["process", "check", "web"]),
+    ("lab-ui", &["process", "check-ui", "lab", "sim", "web"]),
+    ("fake", &["api", "grpc", "server"]),
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
@@ -94,7 +103,7 @@ pub fn ours(table: &toml::Table) -> BTreeSet<String> {
 #[test]
 fn forbidden_dependencies_are_found() {
     let depending = |name: &str, table: &str| {
-        let text = format!("[package]\nname = \"x\"\n[{table}]\nsynod-server.workspace = true\n");
+        let text = format!("[package]\nname = \"x\"\n[{table}]\nsynod-torture.workspace = true\n");
         forbidden_dependencies(&Source::new(&manifest(name), &text)).len()
     };
     for (name, _) in MAY_USE {

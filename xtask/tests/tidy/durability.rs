@@ -10,7 +10,9 @@ const DURABLE: &[&str] = &[
     "crates/server/src/",
     "crates/storage/src/",
     "crates/transport/src/",
-    "crates/synod/src/serving",
+    "crates/process/src/log/",
+    "crates/member/src/serving",
+    "crates/ctl/src/commands/snapshot",
     "crates/synod/src/commands/snapshot",
 ];
 const CALLS: &[&str] = &["fs::write(", "fs::copy("];

@@ -12,13 +12,14 @@ const SERVING: &[&str] = &[
     "crates/server/src/",
     "crates/storage/src/",
     "crates/web/src/",
-    "crates/synod/src/serving",
-    "crates/synod/src/pages/",
+    "crates/process/src/log/",
+    "crates/member/src/serving",
+    "crates/console/src/",
+    "crates/check-ui/src/routes.rs",
+    "crates/lab-ui/src/routes/",
+    "crates/proxy/src/",
     "crates/synod/src/commands/serve.rs",
     "crates/synod/src/commands/dev.rs",
-    "crates/synod/src/commands/gateway.rs",
-    "crates/synod/src/commands/grpc_proxy",
-    "crates/synod/src/commands/forwarding.rs",
 ];
 const SPAWNS: &[&str] = &["spawn", "spawn_on", "spawn_blocking", "spawn_local", "spawn_scoped"];
 /// These block on a full pipe, and panic on a full disk.
@@ -52,17 +53,17 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("web/src/exchange.rs", 1, "the request fails"),
     ("web/src/run/store.rs", 1, "the request fails"),
     ("web/src/serve.rs", 1, "the connection is closed"),
-    ("synod/src/commands/forwarding.rs", 1, "the connection is closed"),
-    ("synod/src/commands/grpc_proxy.rs", 1, "the process exits"),
-    ("synod/src/pages/cluster/mod.rs", 1, "the request fails"),
-    ("synod/src/pages/laboratory/hunts.rs", 1, "the hunt ends"),
-    ("synod/src/pages/listen.rs", 1, "the process exits"),
-    ("synod/src/pages/recording/mod.rs", 2, "the recording ends"),
-    ("synod/src/serving.rs", 2, "the process exits"),
-    ("synod/src/serving/local.rs", 1, "the crashed member is started again"),
-    ("synod/src/serving/log/queue.rs", 1, "one line is dropped"),
-    ("synod/src/serving/rotating_file.rs", 1, "the next rotation tidies up"),
-    ("synod/src/serving/shutdown.rs", 1, "the process exits"),
+    ("proxy/src/forwarding.rs", 1, "the connection is closed"),
+    ("proxy/src/grpc_proxy.rs", 1, "the process exits"),
+    ("console/src/cluster/mod.rs", 1, "the request fails"),
+    ("lab-ui/src/routes/hunts.rs", 1, "the hunt ends"),
+    ("console/src/listen.rs", 1, "the process exits"),
+    ("console/src/recording/mod.rs", 2, "the recording ends"),
+    ("member/src/serving.rs", 2, "the process exits"),
+    ("member/src/serving/local.rs", 1, "the crashed member is started again"),
+    ("process/src/log/queue.rs", 1, "one line is dropped"),
+    ("process/src/log/rotating_file.rs", 1, "the next rotation tidies up"),
+    ("member/src/serving/shutdown.rs", 1, "the process exits"),
 ];
 
 /// Finds tasks and threads whose death nobody has thought about.
@@ -83,7 +84,7 @@ pub fn unwatched(source: &Source) -> Vec<Finding> {
 
 /// Finds output that bypasses the queues of the log.
 pub fn prints(source: &Source) -> Vec<Finding> {
-    let advice = "this can block or panic: use tracing, note! or serving::log::print";
+    let advice = "this can block or panic: use tracing, note! or synod_process::log::print";
     uses(source, PRINTS).map(|at| source.finding(at, advice)).collect()
 }
 

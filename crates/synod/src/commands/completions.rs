@@ -1,12 +1,12 @@
 //! `synod completions`: prints the completion script of a shell, with the flags of `serve`.
 
 use clap_complete::Shell;
+use synod_ctl::cli::Program;
+use synod_member::config::catalogue::{self, Kind};
+use synod_member::config::help;
+use synod_process::{Exit, Failure};
 
 use super::CommandLine;
-use crate::cli::Program;
-use crate::config::catalogue::{self, Kind};
-use crate::config::help;
-use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:

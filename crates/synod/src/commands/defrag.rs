@@ -1,18 +1,14 @@
-//! `synod defrag`: releases the disk space of compacted history.
+//! `synod defrag`: releases the disk space of compacted history, in running members or in the data
+//! directory of a stopped one.
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
 use rustix::fs::Mode;
+use synod_ctl::Context;
+use synod_ctl::cli::Program;
+use synod_process::progress::show_time;
+use synod_process::{Exit, Failure};
 use synod_server::engine::defragment_offline;
-use synod_server::proto::etcdserverpb::DefragmentRequest;
-
-use super::endpoint::{Missing, all_members};
-use super::progress::{show_time, show_while};
-use super::{Context, block_on};
-use crate::cli::Program;
-use crate::client::{self, Repeat};
-use crate::failure::{Exit, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,7 +28,6 @@ pub struct Arguments {
     data_dir: Option<PathBuf>,
 }
 
-/// Defragments one member after the other, and continues after a failure.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     if let Some(data_dir) = &arguments.data_dir {
         return offline(data_dir);
@@ -40,22 +35,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     if context.program == Program::Etcdutl {
         return Err(Failure::refused("required flag(s) \"data-dir\" not set"));
     }
-    let mut client = context.client()?;
-    if arguments.cluster {
-        client = block_on(all_members(context, &client))?;
-    }
-    let mut printer = context.printer();
-    let mut missing = Missing::default();
-    for (name, member) in client.each() {
-        let send = async |channel| client::maintenance(channel).defragment(DefragmentRequest {}).await;
-        let began = Instant::now();
-        let how_far = || format!("Defragmenting {name}: {:.0?}", began.elapsed());
-        match block_on(show_while(how_far, member.call_patiently(Repeat::Allowed, send))) {
-            Ok(_) => printer.line(format_args!("Finished defragmenting etcd member[{name}]"))?,
-            Err(failure) => missing.note("defragment", &format!("etcd member[{name}]"), failure),
-        }
-    }
-    Ok(missing.exit(&client))
+    synod_ctl::defrag::run(context, arguments.cluster)
 }
 
 /// Prints nothing unless it fails, as `etcdutl defrag`.

@@ -14,13 +14,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::config::serve::ServeConfig;
-use crate::config::settings::{ConfigError, Origin, Setting, Settings};
-use crate::config::urls;
-use crate::failure::{Exit, Failure};
-use crate::pages::listen::Port;
-use crate::serving::local::{self, Crasher, LocalMembers};
-use crate::serving::{self, Stop};
+use synod_console::Port;
+use synod_member::config::serve::ServeConfig;
+use synod_member::config::settings::{ConfigError, Origin, Setting, Settings};
+use synod_member::config::urls;
+use synod_member::serving::local::{self, Crasher, LocalMembers};
+use synod_member::serving::{self, Stop};
+use synod_process::{Exit, Failure, log, note};
+use synod_web::Site;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -80,7 +81,7 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
 /// Runs the cluster until the process receives a signal to stop.
 fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
     // The members' log lines about starting are not useful here.
-    serving::log::start_simply(tracing::Level::ERROR);
+    log::start_simply(tracing::Level::ERROR);
     let began = Instant::now();
     let threads = serving::Threads::new(config.members.len(), config.members.len())?;
     serving::run(threads, async |shutdown| {
@@ -97,9 +98,9 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
         let port = Port::below(listen).inspect_err(|error| note!("Note: there are no pages: {error}")).ok();
         if let Some(port) = &port {
             let invitation = "Open it in a browser to watch the cluster and to stop its leader.";
-            serving::log::print(&format!("{}\n{invitation}\n\n", port.url))?;
+            log::print(&format!("{}\n{invitation}\n\n", port.url))?;
         }
-        let pages = port.map(|port| port.serve_development(Arc::clone(&local), crasher));
+        let pages = port.map(|port| port.serve_development(Arc::clone(&local), crasher, mount_tools));
         // A member is ready when it answers a linearizable read, not when its ports are open.
         let stopped_early = tokio::select! {
             stop = serving::until_stopped(&members, shutdown) => Some(stop),
@@ -108,7 +109,7 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
         let stop = match stopped_early {
             Some(stop) => stop,
             None => {
-                serving::log::print(&welcome(&config, began.elapsed()))?;
+                log::print(&welcome(&config, began.elapsed()))?;
                 local::supervise(&config.members, threads, &mut members, &local, orders, shutdown).await
             }
         };
@@ -125,6 +126,13 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
             }
         }
     })
+}
+
+/// Adds the pages that need no cluster.
+fn mount_tools(site: Site) -> Site {
+    #[cfg(feature = "lab")]
+    let site = synod_lab_ui::mount(site);
+    synod_check_ui::mount(site)
 }
 
 /// The text that is printed when the cluster is ready.

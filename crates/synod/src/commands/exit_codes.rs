@@ -3,10 +3,10 @@
 //!
 //! They depend on the command as well as on the failure.
 
+use synod_process::{Exit, Failure};
 use synod_server::api::errors;
 
 use super::{Command, snapshot};
-use crate::failure::{Exit, Failure};
 
 pub const ERROR: u8 = 1;
 const BAD_CONNECTION: u8 = 2;

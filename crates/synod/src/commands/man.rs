@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
+use synod_ctl::cli::go_flags::HELP;
+use synod_ctl::cli::{example, hide_unused};
+use synod_process::{Exit, Failure};
 
 use super::completions::with_flags_of_serve;
-use crate::cli::go_flags::HELP;
-use crate::cli::{example, hide_unused};
-use crate::failure::{Exit, Failure};
 
 #[derive(Debug, clap::Args)]
 #[command(before_help = example("man ~/.local/share/man/man1 && man synod-serve"))]

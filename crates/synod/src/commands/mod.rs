@@ -1,66 +1,30 @@
-//! The commands. Each module has the arguments of one and runs it.
+//! The list of commands, and their dispatch. The modules here have the commands that are about the
+//! program itself, or that join several crates.
 
-/// Sends a request with a [`Client`]: `call!(client, Allowed, kv.range(request)).await`. The second
-/// argument is a [`client::Repeat`].
-macro_rules! call {
-    ($client:expr, $repeat:ident, $service:ident.$method:ident($request:expr)) => {
-        async {
-            let request = &$request;
-            let send = async |channel| $crate::client::$service(channel).$method(Clone::clone(request)).await;
-            $client.call($crate::client::Repeat::$repeat, send).await
-        }
-    };
-}
-
-mod alarm;
-mod auth;
-mod bench;
-pub mod check;
-mod compact;
+mod check;
 mod completions;
 mod defrag;
-mod del;
 mod dev;
-mod elect;
-mod endpoint;
 pub mod exit_codes;
-mod forwarding;
-mod gateway;
-mod get;
-mod grpc_proxy;
-#[cfg(feature = "lab")]
-mod lab;
-mod lease;
-mod lock;
-mod make_mirror;
 mod man;
-mod member;
-mod move_leader;
-mod progress;
-mod put;
-mod role;
 mod serve;
-mod session;
-pub mod shard;
 mod snapshot;
-pub mod status;
-mod txn;
-mod user;
 mod version;
-mod watch;
-
-use std::cell::OnceCell;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use rustix::fs::Mode;
 use rustix::process::umask;
+use synod_ctl::cli::go_flags::HELP;
+use synod_ctl::cli::{ETCD_VERSION, GlobalOptions, Program, TEMPLATE};
+use synod_ctl::{
+    Context, alarm, auth, bench, compact, del, elect, endpoint, get, lease, lock, make_mirror, member,
+    move_leader, put, role, shard, status, txn, user, watch,
+};
+#[cfg(feature = "lab")]
+use synod_lab_ui as lab;
+use synod_process::{Exit, Failure, log};
+use synod_proxy::{gateway, grpc_proxy};
 
-use crate::cli::go_flags::HELP;
-use crate::cli::{ETCD_VERSION, GlobalOptions, Program, TEMPLATE};
-use crate::client::{self, Client};
-use crate::config::dns;
-use crate::failure::{Exit, Failure};
-use crate::format::{Format, Printer};
 use exit_codes::ExitCodes;
 
 const EXAMPLES: &str = "\
@@ -197,16 +161,16 @@ pub enum Command {
 pub fn run(command_line: CommandLine) -> Result<Exit, Failure> {
     let CommandLine { global, command, program } = command_line;
     let codes = ExitCodes::of(&command, global.has_user());
-    let result = run_in(Context { global, program, options: OnceCell::new() }, command);
+    let result = run_in(Context::new(global, program), command);
     if program.is_etcds_tool() { codes.translate(result) } else { result }
 }
 
 fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
     if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Gateway(_) | Command::GrpcProxy(_)) {
-        crate::serving::log::use_queues()?;
+        log::use_queues()?;
     }
     if context.global.debug {
-        crate::serving::log::start_simply(tracing::Level::DEBUG);
+        log::start_simply(tracing::Level::DEBUG);
     }
     if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_)) {
         // Their files contain all keys and values. Only the owner may read them, as with etcd.
@@ -248,64 +212,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         )),
         Command::Completions(arguments) => completions::run(context.program, &arguments),
         Command::Man(arguments) => man::run(&arguments),
-        Command::Version(_) if context.is_etcds_tool() => {
-            context.printer().line(context.program.version()).map(|()| Exit::Fine)
-        }
+        Command::Version(_) if context.is_etcds_tool() => version::run_as_tool(context.program),
         Command::Version(arguments) => version::run(&arguments),
     }
-}
-
-/// The global options, with a client and a printer made from them.
-#[derive(Debug)]
-pub struct Context {
-    global: GlobalOptions,
-    program: Program,
-    /// Cached, so that the user is prompted for a password only once.
-    options: OnceCell<client::Options>,
-}
-
-impl Context {
-    /// Whether the program was started under the name `etcdctl` or `etcdutl`.
-    pub fn is_etcds_tool(&self) -> bool {
-        self.program.is_etcds_tool()
-    }
-
-    pub fn client(&self) -> Result<Client, Failure> {
-        Client::new(&self.client_options()?)
-    }
-
-    pub fn client_options(&self) -> Result<client::Options, Failure> {
-        if let Some(options) = self.options.get() {
-            return Ok(options.clone());
-        }
-        let mut options = self.global.client_options(self.program)?;
-        if let Some(discovery) = self.global.discovery(true) {
-            options = discovery.apply(options, &dns::name_servers())?;
-        }
-        Ok(self.options.get_or_init(|| options).clone())
-    }
-
-    /// A printer to standard output in the selected format.
-    pub fn printer(&self) -> Printer<'static> {
-        Printer::new(std::io::BufWriter::new(std::io::stdout()), self.global.write_out, self.global.style())
-    }
-
-    /// A printer for an answer that has no table. It refuses `-w table` before the request is sent.
-    pub fn printer_without_table(&self) -> Result<Printer<'static>, Failure> {
-        match self.global.write_out {
-            Format::Table => Err(Failure::unsupported_format("table")),
-            _ => Ok(self.printer()),
-        }
-    }
-}
-
-/// Runs the requests of a command on this thread. Background tasks, such as an unfinished read of
-/// standard input, do not delay the exit.
-pub fn block_on<T>(conversation: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|error| Failure::internal(format!("the runtime cannot be started: {error}")))?;
-    let result = runtime.block_on(conversation);
-    runtime.shutdown_background();
-    result
 }

@@ -4,18 +4,18 @@ use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use synod_console::Port;
+use synod_member::config::cluster::ClusterState;
+use synod_member::config::flags::{self, Question};
+use synod_member::config::settings::ConfigError;
+use synod_member::config::{self, Given, ServeConfig};
+use synod_member::serving::local::LocalMembers;
+use synod_member::serving::{self, Stop, notify, recovery, self_signed};
+use synod_process::{Exit, Failure, log, note};
 use synod_server::engine::{Membership, StartError};
 use synod_server::http::Listener;
 
 use super::version;
-use crate::config::cluster::ClusterState;
-use crate::config::flags::{self, Question};
-use crate::config::settings::ConfigError;
-use crate::config::{self, Given, ServeConfig};
-use crate::failure::{Exit, Failure};
-use crate::pages::listen::Port;
-use crate::serving::local::LocalMembers;
-use crate::serving::{self, Stop, notify, recovery, self_signed};
 
 /// The arguments, which [`config`] parses.
 #[derive(Debug, clap::Args)]
@@ -47,7 +47,7 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let given = read(&arguments.flags, is_etcd)?;
     let load = || given.load().map_err(failure);
     let mut loaded = load()?;
-    serving::log::start(&loaded.config.log)?;
+    log::start(&loaded.config.log)?;
     if recovery::set_diverged_aside(&loaded.config)? {
         loaded = load()?;
     }
@@ -92,7 +92,7 @@ fn read(flags: &[String], is_etcd: bool) -> Result<Given, Failure> {
     }
     let asks_for_json = || flags.join("=").contains("log-format=json");
     if given.as_ref().map_or_else(|_| asks_for_json(), Given::logs_json) {
-        serving::log::use_json();
+        log::use_json();
     }
     given.map_err(failure)
 }
@@ -193,28 +193,14 @@ fn check_files(config: &ServeConfig) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
-    // Guarantee (configuration): Damaged etcd data is rejected and left untouched.
-    #[test]
-    fn damaged_data_of_etcd_is_refused_and_stays() {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let file = directory.path().join("member/snap/db");
-        std::fs::create_dir_all(directory.path().join("member/snap")).expect("created");
-        std::fs::write(&file, b"nonsense").expect("written");
-        let flags = [format!("--data-dir={}", directory.path().display())];
-        let loaded = config::load(&flags, []).expect("valid");
-        let failure = serving::take_over_etcd(&loaded.config).expect_err("refused");
-        assert_eq!(failure.exit, Exit::Usage);
-        assert_eq!(std::fs::read(file).expect("it stays"), b"nonsense");
-    }
-
     #[test]
     fn a_missing_certificate_is_named() {
         let flags =
             ["--cert-file=/nonexistent/c.pem", "--key-file=k", "--listen-metrics-urls=https://[::1]:1"];
         let flags = flags.map(String::from);
-        let unused = config::load(&flags[..2], []).expect("valid");
+        let unused = config::load_flags(&flags[..2], []).expect("valid");
         assert_eq!(check_files(&unused.config), Ok(()), "no URL has TLS");
-        let loaded = config::load(&flags, []).expect("valid");
+        let loaded = config::load_flags(&flags, []).expect("valid");
         let failure = check_files(&loaded.config).expect_err("missing");
         assert!(failure.message.expect("said").starts_with("/nonexistent/c.pem: "));
     }

@@ -3,22 +3,13 @@
 
 mod restore;
 
-use std::cell::Cell;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use ring::digest;
+use synod_ctl::Context;
+use synod_ctl::cli::example;
+use synod_ctl::snapshot::{SaveArguments, SnapshotStatus, print_status, save};
+use synod_process::{Exit, Failure};
 use synod_server::engine::snapshot_status;
-use synod_server::proto::etcdserverpb::SnapshotRequest;
-use tonic::metadata::MetadataValue;
-
-use super::progress::show_while;
-use super::{Context, block_on};
-use crate::cli::example;
-use crate::client::{self, Client};
-use crate::failure::{Exit, Failure};
-use crate::format::cluster::size;
 
 const SAVE_EXAMPLES: &str = "\
 Examples:
@@ -71,23 +62,6 @@ pub enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-pub struct SaveArguments {
-    /// The file to write. An existing file is replaced only when the snapshot is complete
-    file: PathBuf,
-    /// The file format. etcd's tools can read only "etcd" [default: synod, or etcd if the program
-    /// is started as etcdctl]
-    #[arg(long, value_enum)]
-    format: Option<Form>,
-}
-
-/// The format of a snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Form {
-    Synod,
-    Etcd,
-}
-
-#[derive(Debug, clap::Args)]
 pub struct StatusArguments {
     /// The file that `synod snapshot save` or `etcdctl snapshot save` wrote
     file: PathBuf,
@@ -95,110 +69,18 @@ pub struct StatusArguments {
 
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     match command {
-        Command::Save(arguments) => {
-            let usual = if context.is_etcds_tool() { Form::Etcd } else { Form::Synod };
-            save(context, &arguments.file, arguments.format.unwrap_or(usual))
-        }
-        Command::Status(arguments) => {
-            let status = snapshot_status(&database_file(&arguments.file));
-            let status = status.map_err(|error| Failure::usage(error.to_string()))?;
-            context.printer().print(&status)?;
-            Ok(Exit::Fine)
-        }
+        Command::Save(arguments) => save(context, arguments),
+        Command::Status(arguments) => status(context, &arguments.file),
         Command::Restore(arguments) => restore::run(arguments, context.is_etcds_tool()),
     }
 }
 
-fn save(context: &Context, path: &Path, form: Form) -> Result<Exit, Failure> {
-    let client = context.client()?;
-    let part = part_of(path)?;
-    let failed = |error: io::Error| Failure::usage(format!("{}: {error}", part.display()));
-    // A file that an earlier attempt left may be readable by others.
-    let _ = fs::remove_file(&part);
-    let file = File::create_new(&part).map_err(failed)?;
-    let copied = block_on(async {
-        tokio::select! {
-            copied = copy(&client, &file, form, failed) => copied,
-            _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
-        }
-    });
-    let saved = copied.and_then(|()| file.sync_all().and_then(|()| fs::rename(&part, path)).map_err(failed));
-    if saved.is_err() {
-        // An incomplete copy is useless.
-        let _ = fs::remove_file(&part);
-    }
-    saved?;
-    context.printer().line(format_args!("Snapshot saved at {}", path.display()))?;
+fn status(context: &Context, path: &Path) -> Result<Exit, Failure> {
+    let read = snapshot_status(&database_file(path)).map_err(|error| Failure::usage(error.to_string()))?;
+    let status =
+        SnapshotStatus { hash: read.hash, revision: read.revision, entries: read.entries, bytes: read.bytes };
+    print_status(context, &status)?;
     Ok(Exit::Fine)
-}
-
-/// Writes a member's snapshot to the file. Its last bytes must be the SHA-256 of the others, as in
-/// etcd's snapshots.
-async fn copy(
-    client: &Client,
-    mut file: &File,
-    form: Form,
-    failed: impl Fn(io::Error) -> Failure,
-) -> Result<(), Failure> {
-    let (_, channel) = client.connect(0).await?;
-    let saved = Cell::new(0);
-    let copying = async {
-        let mut stub = client::maintenance(channel);
-        let mut request = tonic::Request::new(SnapshotRequest {});
-        let name = if form == Form::Etcd { "etcd" } else { "synod" };
-        request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
-        let pieces = stub.snapshot(request).await;
-        let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
-        let mut digest = Sha256Behind::default();
-        while let Some(piece) = pieces.message().await.map_err(|error| client::failure_of(&error))? {
-            if saved.get() == 0 && form == Form::Etcd && piece.blob.starts_with(b"synod snapshot") {
-                return Err(Failure::refused(
-                    "this member's version cannot write snapshots in etcd's format: upgrade the member",
-                ));
-            }
-            file.write_all(&piece.blob).map_err(&failed)?;
-            digest.update(&piece.blob);
-            saved.set(saved.get() + piece.blob.len() as u64);
-        }
-        let damaged = "the snapshot is damaged (its SHA-256 does not match); save it again";
-        if digest.fits() { Ok(()) } else { Err(Failure::unreachable(damaged)) }
-    };
-    show_while(|| format!("{} saved", size(saved.get() as i64)), copying).await
-}
-
-/// The SHA-256 of a stream without its last bytes, which should be that hash.
-struct Sha256Behind {
-    before: digest::Context,
-    end: Vec<u8>,
-}
-
-impl Default for Sha256Behind {
-    fn default() -> Self {
-        Self { before: digest::Context::new(&digest::SHA256), end: Vec::new() }
-    }
-}
-
-impl Sha256Behind {
-    fn update(&mut self, bytes: &[u8]) {
-        self.end.extend_from_slice(bytes);
-        let before = self.end.len().saturating_sub(digest::SHA256_OUTPUT_LEN);
-        self.before.update(&self.end[..before]);
-        self.end.drain(..before);
-    }
-
-    fn fits(self) -> bool {
-        self.before.finish().as_ref() == self.end
-    }
-}
-
-/// A temporary file beside the target, so that it can be renamed.
-fn part_of(path: &Path) -> Result<PathBuf, Failure> {
-    let Some(name) = path.file_name() else {
-        return Err(Failure::usage(format!("{}: expected the name of a file", path.display())));
-    };
-    let mut name = name.to_owned();
-    name.push(".part");
-    Ok(path.with_file_name(name))
 }
 
 /// The file itself, or the database file of a data directory.

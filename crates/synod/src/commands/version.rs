@@ -2,8 +2,8 @@
 
 use std::io::Write as _;
 
-use crate::cli::{ETCD_VERSION, example};
-use crate::failure::{Exit, Failure};
+use synod_ctl::cli::{ETCD_VERSION, Program, example};
+use synod_process::{Exit, Failure};
 
 #[derive(Debug, clap::Args)]
 #[command(before_help = example("version"))]
@@ -22,5 +22,11 @@ pub fn run(_: &Arguments) -> Result<Exit, Failure> {
 pub fn run_as_etcd() -> Result<Exit, Failure> {
     let version = env!("CARGO_PKG_VERSION");
     writeln!(std::io::stdout(), "etcd Version: {ETCD_VERSION}\nServed by: Synod {version}")?;
+    Ok(Exit::Fine)
+}
+
+/// Prints the version as etcdctl and etcdutl do.
+pub fn run_as_tool(program: Program) -> Result<Exit, Failure> {
+    writeln!(std::io::stdout(), "{}", program.version())?;
     Ok(Exit::Fine)
 }

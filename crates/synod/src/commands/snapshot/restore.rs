@@ -7,12 +7,11 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::path::PathBuf;
 
+use synod_member::{config, serving};
+use synod_process::{Exit, Failure, note};
 use synod_server::engine::{RestorePlan, has_data_of_etcd};
 
 use super::database_file;
-use crate::config;
-use crate::failure::{Exit, Failure};
-use crate::serving;
 
 /// The variables that concern a restore. A container's others must not stop it.
 const VARIABLES: &[&str] = &[
@@ -143,6 +142,7 @@ fn variables(
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use crate::command_line;
     use crate::commands::{Command, snapshot};

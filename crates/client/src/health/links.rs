@@ -1,0 +1,156 @@
+//! The links between the members, as their failure detectors measure them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_api::summary::Link;
+
+use crate::Summary;
+use crate::json::{self, Object};
+use crate::table::Table;
+
+/// A larger cluster shows only the links of its leader, and those that take a detour.
+const ALL_PAIRS_MEMBERS_MAX: usize = 5;
+/// A larger offset of two clocks gets a sentence.
+const OFFSET_SECONDS_MAX: f64 = 1.0;
+
+/// The measurements, by the member that has made them and the peer.
+#[derive(Debug, Default)]
+pub struct Links(BTreeMap<(u64, u64), Link>);
+
+impl Links {
+    pub fn add(&mut self, Summary { status, links, .. }: &Summary) {
+        let Some(header) = &status.header else { return };
+        self.0.extend(links.iter().map(|link| ((header.member_id, link.peer), *link)));
+    }
+
+    /// Whether some members reach each other only through a third.
+    pub fn has_detour(&self) -> bool {
+        self.0.values().any(|link| link.via != 0)
+    }
+
+    /// Each pair of members once, in the order of their names.
+    fn pairs(&self, name: &dyn Fn(u64) -> String) -> Vec<(u64, u64)> {
+        let named = |id: u64| (name(id), id);
+        let ordered = |&(from, to): &(u64, u64)| (named(from).min(named(to)), named(from).max(named(to)));
+        let pairs: BTreeSet<_> = self.0.keys().map(ordered).collect();
+        pairs.into_iter().map(|((_, one), (_, other))| (one, other)).collect()
+    }
+
+    /// A figure of a pair, from whichever end has it.
+    fn either<T>(&self, (one, other): (u64, u64), figure: impl Fn(&Link) -> Option<T>) -> Option<T> {
+        [(one, other), (other, one)].iter().find_map(|ends| figure(self.0.get(ends)?))
+    }
+
+    /// How far the second member's clock is ahead, in seconds.
+    fn offset(&self, (one, other): (u64, u64)) -> Option<f64> {
+        let measured = |ends| self.0.get(&ends).and_then(|link| link.clock_offset_seconds);
+        measured((one, other)).or_else(|| measured((other, one)).map(|seconds| -seconds))
+    }
+
+    fn via(&self, pair: (u64, u64)) -> Option<u64> {
+        self.either(pair, |link| Some(link.via).filter(|via| *via != 0))
+    }
+
+    /// Sentences about the first detour and the largest offset, each with a space before it.
+    pub fn complaints(&self, name: &dyn Fn(u64) -> String) -> String {
+        let pairs = self.pairs(name);
+        let detour = pairs.iter().find_map(|&(one, other)| {
+            let via = name(self.via((one, other))?);
+            Some(format!(" {} and {} reach each other only through {via}.", name(one), name(other)))
+        });
+        let offsets = pairs.iter().filter_map(|pair| Some((self.offset(*pair)?.abs(), *pair)));
+        let largest = offsets.max_by(|one, other| one.0.total_cmp(&other.0));
+        let clocks =
+            largest.filter(|(seconds, _)| *seconds > OFFSET_SECONDS_MAX).map(|(seconds, (one, other))| {
+                format!(" The clocks of {} and {} differ by {seconds:.1} s.", name(one), name(other))
+            });
+        detour.into_iter().chain(clocks).collect()
+    }
+
+    /// `None` if no member has reported a link.
+    pub fn table(&self, name: &dyn Fn(u64) -> String, leader: Option<u64>) -> Option<Table> {
+        let mut pairs = self.pairs(name);
+        if pairs.iter().flat_map(|(one, other)| [one, other]).collect::<BTreeSet<_>>().len()
+            > ALL_PAIRS_MEMBERS_MAX
+        {
+            let is_led = |(one, other): (u64, u64)| leader.is_some_and(|id| id == one || id == other);
+            pairs.retain(|pair| is_led(*pair) || self.via(*pair).is_some());
+        }
+        let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        let row = |&(one, other): &(u64, u64)| {
+            let sync = |ends| known(self.0.get(&ends).and_then(|link: &Link| link.sync_seconds).map(time));
+            let signed =
+                |seconds: f64| format!("{}{}", if seconds < 0.0 { '-' } else { '+' }, time(seconds.abs()));
+            let via = self.via((one, other)).map(|via| format!(" via {}", name(via)));
+            vec![
+                format!("{} - {}{}", name(one), name(other), via.unwrap_or_default()),
+                known(self.either((one, other), |link| link.round_trip_seconds).map(time)),
+                known(self.either((one, other), |link| link.phi).map(|phi| format!("{phi:.1}"))),
+                format!("{} / {}", sync((other, one)), sync((one, other))),
+                known(self.offset((one, other)).map(signed)),
+            ]
+        };
+        (!pairs.is_empty())
+            .then(|| Table::new("link,round trip,phi,syncs,clock offset", pairs.iter().map(row)))
+    }
+
+    /// The links that one member has measured; `None` if it reports none.
+    pub fn to_json(&self, member: u64) -> Option<String> {
+        let object = |(_, link): (&(u64, u64), &Link)| {
+            let figures = [
+                ("round_trip_seconds", link.round_trip_seconds),
+                ("phi", link.phi),
+                ("sync_seconds", link.sync_seconds),
+                ("clock_offset_seconds", link.clock_offset_seconds),
+            ];
+            let object = Object::new().text("peer", &format!("{:x}", link.peer));
+            let add = |object: Object, (name, figure): (&str, Option<f64>)| {
+                object.object(name, figure.filter(|it| it.is_finite()).map(|it| it.to_string()))
+            };
+            let via = (link.via != 0).then(|| json::string(&format!("{:x}", link.via)));
+            figures.into_iter().fold(object, add).object("via", via).finish()
+        };
+        let links: Vec<String> = self.0.range((member, 0)..=(member, u64::MAX)).map(object).collect();
+        (!links.is_empty()).then(|| json::list(links))
+    }
+}
+
+fn time(seconds: f64) -> String {
+    match seconds * 1e3 {
+        ..10.0 => format!("{:.1} ms", seconds * 1e3),
+        ..1_000.0 => format!("{:.0} ms", seconds * 1e3),
+        _ => format!("{seconds:.1} s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_two_ends_of_a_link_make_one_row_and_bad_links_a_sentence() {
+        let link = |peer, sync, phi, offset, via| {
+            let mut link = Link::default();
+            (link.peer, link.via, link.phi) = (peer, via, phi);
+            (link.round_trip_seconds, link.sync_seconds) = (Some(0.0004), Some(sync));
+            link.clock_offset_seconds = offset;
+            link
+        };
+        let links = Links(BTreeMap::from([
+            ((1, 2), link(2, 0.020, None, None, 0)),
+            ((2, 1), link(1, 1.5, Some(0.25), Some(3.0), 3)),
+        ]));
+        let name = |id| format!("n{id}");
+        let mut text = Vec::new();
+        links.table(&name, Some(1)).unwrap().write_simple(&mut text).unwrap();
+        assert_eq!(String::from_utf8(text).unwrap(), "n1 - n2 via n3, 0.4 ms, 0.2, 1.5 s / 20 ms, -3.0 s\n");
+        assert_eq!(
+            links.complaints(&name),
+            " n1 and n2 reach each other only through n3. The clocks of n1 and n2 differ by 3.0 s."
+        );
+        assert_eq!(
+            links.to_json(1).unwrap(),
+            r#"[{"peer":"2","round_trip_seconds":0.0004,"sync_seconds":0.02}]"#
+        );
+    }
+}

@@ -1,0 +1,280 @@
+//! The memory of the Cluster page: the rate of requests, recent events, and the last answer of each
+//! member. It learns from rounds of questions, which stop while no page is open.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use synod_client::health::MemberStatus;
+use synod_client::words::name;
+
+use super::round::Round;
+
+/// The time that the chart shows.
+const CHART_SPAN: Duration = Duration::from_secs(60);
+/// A shorter interval would give a rate that means little, so it joins the next one.
+const SAMPLE_SPAN_MIN: Duration = Duration::from_millis(900);
+const EVENTS_MAX: usize = 12;
+/// After a longer pause between two rounds, the time of a change is not known.
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub struct History {
+    members: BTreeMap<u64, Known>,
+    /// The newest term in which a leader was seen.
+    led_term: u64,
+    is_leaderless: bool,
+    /// When the button last reported the leader. A round that began earlier knows less.
+    told_at: Option<Instant>,
+    last_round: Option<Instant>,
+    /// The time of the last round with counters, and each member's answered requests then.
+    counted: Option<(Instant, BTreeMap<u64, u64>)>,
+    samples: VecDeque<Sample>,
+    /// Oldest first.
+    events: Vec<Event>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// The time of its last answer, with its role, its term and its commit index.
+    last: Option<(Instant, &'static str, u64, u64)>,
+    silence: Option<Moment>,
+    /// When its process started.
+    started: Option<Instant>,
+}
+
+/// The time of a change, or the time when it was noticed after a pause.
+#[derive(Clone, Copy)]
+struct Moment {
+    at: Instant,
+    is_exact: bool,
+}
+
+struct Sample {
+    from: Instant,
+    to: Instant,
+    requests: u64,
+}
+
+struct Event {
+    moment: Moment,
+    kind: &'static str,
+    /// A few words for the chart.
+    label: String,
+    text: String,
+}
+
+impl History {
+    pub fn observe(&mut self, round: &Round) {
+        let is_exact = self.last_round.is_some_and(|last| round.at.duration_since(last) <= PAUSE_MAX);
+        let moment = Moment { at: round.at, is_exact };
+        let is_listed = |id: &u64| round.report.members.iter().any(|member| member.member.id == *id);
+        self.members.retain(|id, _| is_listed(id));
+        for member in &round.report.members {
+            self.observe_member(round, member, moment);
+        }
+        if self.told_at.is_none_or(|told_at| told_at < round.at) {
+            self.observe_leader(round, moment);
+        }
+        self.count_requests(round);
+        self.last_round = Some(round.at);
+    }
+
+    fn observe_member(&mut self, round: &Round, member: &MemberStatus, moment: Moment) {
+        let (id, name) = (member.member.id, name(&member.member));
+        let known = self.members.entry(id).or_default();
+        let status = match &member.answer {
+            // The answer was on its way when the member was stopped.
+            Ok(_) if known.silence.is_some_and(|silence| silence.at > round.at) => return,
+            Ok(status) => status,
+            Err(_) if known.silence.is_some() => return,
+            Err(_) => {
+                known.silence = Some(moment);
+                let label = format!("{name} falls silent");
+                let text = match known.last {
+                    Some((_, "leader", ..)) => format!("{name}, the leader, falls silent"),
+                    _ => label.clone(),
+                };
+                return self.add(moment, "silent", label, text);
+            }
+        };
+        known.last = Some((round.at, round.report.role(member), status.raft_term, status.raft_index));
+        let was_silent = known.silence.take().is_some();
+        let started = round.uptime(id).and_then(|uptime| round.at.checked_sub(uptime));
+        // The answers take up to a second, so the computed start differs from round to round.
+        let is_new = |at: &Instant| known.started.is_none_or(|before| *at > before + Duration::from_secs(1));
+        if let Some(at) = started.filter(is_new) {
+            let verb = if known.started.replace(at).is_some() || was_silent { "restarts" } else { "starts" };
+            let text = format!("{name} {verb}");
+            self.add(Moment { at, is_exact: true }, verb, text.clone(), text);
+        } else if was_silent {
+            self.add(moment, "back", format!("{name} is back"), format!("{name} answers again"));
+        }
+    }
+
+    fn observe_leader(&mut self, round: &Round, moment: Moment) {
+        let report = &round.report;
+        let Some(leader) = report.leader() else {
+            if !std::mem::replace(&mut self.is_leaderless, true) {
+                self.add(moment, "leaderless", "no leader".into(), "No member leads".into());
+            }
+            return;
+        };
+        let statuses = report.members.iter().filter_map(|member| member.answer.as_ref().ok());
+        let term = statuses.filter(|status| status.leader == leader).map(|status| status.raft_term).max();
+        self.lead(&report.name_of(leader), term.unwrap_or(0), moment, "");
+    }
+
+    fn lead(&mut self, name: &str, term: u64, moment: Moment, addition: &str) {
+        // The leader of a term is told again after it was out of reach.
+        if term > self.led_term || self.is_leaderless && term == self.led_term {
+            (self.led_term, self.is_leaderless) = (term, false);
+            self.add(
+                moment,
+                "leader",
+                format!("{name} leads"),
+                format!("{name} leads term {term}{addition}"),
+            );
+        }
+    }
+
+    fn count_requests(&mut self, round: &Round) {
+        let counts =
+            round.details.iter().filter_map(|(id, details)| Some((*id, details["answered"].as_u64()?)));
+        let counts: BTreeMap<u64, u64> = counts.collect();
+        let is_early = self.counted.as_ref().is_some_and(|(at, _)| round.at < *at + SAMPLE_SPAN_MIN);
+        if counts.is_empty() || is_early {
+            return;
+        }
+        // Every counter is 0 at its member's start, which serves as a round before the first.
+        let youngest = counts.keys().filter_map(|id| round.uptime(*id)).min();
+        let at_start =
+            || Some((round.at.checked_sub(youngest?)?, counts.keys().map(|id| (*id, 0)).collect()));
+        if let Some((from, before)) = self.counted.take().or_else(at_start) {
+            let span = round.at.duration_since(from);
+            let requests = counts.iter().map(|(id, count)| match before.get(id) {
+                _ if round.uptime(*id).is_some_and(|uptime| uptime < span) => *count,
+                Some(before) => count.saturating_sub(*before),
+                None => 0,
+            });
+            let requests: u64 = requests.sum();
+            // A pause hides when its requests came, unless there were none.
+            if span <= PAUSE_MAX || requests == 0 && counts.keys().eq(before.keys()) {
+                self.samples.push_back(Sample { from, to: round.at, requests });
+            }
+        }
+        self.counted = Some((round.at, counts));
+        self.samples.retain(|sample| round.at.duration_since(sample.to) <= CHART_SPAN);
+    }
+
+    /// Notes that the button has stopped the leader.
+    pub fn stopped(&mut self, id: u64, name: &str, at: Instant) {
+        let moment = Moment { at, is_exact: true };
+        self.members.entry(id).or_default().silence = Some(moment);
+        (self.is_leaderless, self.told_at) = (true, Some(at));
+        let text = format!("{name}, the leader, is stopped by the button");
+        self.add(moment, "silent", format!("{name} is stopped"), text);
+    }
+
+    /// Notes an election that was watched more closely than rounds can.
+    pub fn elected(&mut self, name: &str, term: u64, at: Instant, gap: Duration) {
+        self.told_at = Some(at);
+        let addition = format!(", after {} without a leader", super::in_words(gap));
+        self.lead(name, term, Moment { at, is_exact: true }, &addition);
+    }
+
+    fn add(&mut self, moment: Moment, kind: &'static str, label: String, text: String) {
+        let index = self.events.partition_point(|event| event.moment.at <= moment.at);
+        self.events.insert(index, Event { moment, kind, label, text });
+        self.events.drain(..self.events.len().saturating_sub(EVENTS_MAX));
+    }
+
+    /// For how long a member has been silent, and its last answer; `null` if it answers.
+    pub fn silence(&self, id: u64, now: Instant) -> Value {
+        let Some(Known { silence: Some(silence), last, .. }) = self.members.get(&id) else {
+            return Value::Null;
+        };
+        let last = last.map(|(at, role, term, index)| {
+            json!({"ago_ms": age_ms(at, now), "role": role, "term": term, "index": index})
+        });
+        json!({"ms": age_ms(silence.at, now), "exact": silence.is_exact, "last": last})
+    }
+
+    /// The answered requests, by the interval between two rounds.
+    pub fn samples(&self, now: Instant) -> Value {
+        let sample = |Sample { from, to, requests }: &Sample| json!({"from_ms": age_ms(*from, now), "to_ms": age_ms(*to, now), "requests": requests});
+        self.samples.iter().map(sample).collect()
+    }
+
+    /// The events, newest first.
+    pub fn events(&self, now: Instant) -> Value {
+        let event = |Event { moment, kind, label, text }: &Event| {
+            let ago = age_ms(moment.at, now);
+            json!({"ago_ms": ago, "exact": moment.is_exact, "kind": kind, "label": label, "text": text})
+        };
+        self.events.iter().rev().map(event).collect()
+    }
+}
+
+/// The milliseconds from `at` to `now`.
+pub fn age_ms(at: Instant, now: Instant) -> u64 {
+    u64::try_from(now.duration_since(at).as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_api::etcdserverpb::{Member, StatusResponse};
+    use synod_client::health::Report;
+
+    use super::*;
+
+    /// A round after `seconds` in which `leader` leads the term of its own number. Each member that
+    /// answers has its uptime in seconds and its count of requests.
+    fn round(start: Instant, seconds: u64, leader: u64, members: [Option<(u64, u64)>; 2]) -> Round {
+        let status = StatusResponse { leader, raft_term: leader, raft_index: 9, ..StatusResponse::default() };
+        let member = |(answer, id): (&Option<_>, u64)| MemberStatus {
+            member: Member { id, name: format!("n{id}"), ..Member::default() },
+            answer: answer.map(|_| status.clone()).ok_or_else(|| "refused".to_owned()),
+        };
+        let details = members.iter().zip(1..).filter_map(|(answer, id)| {
+            answer.map(|(uptime, count)| (id, json!({"uptime_ms": uptime * 1000, "answered": count})))
+        });
+        Round {
+            at: start + Duration::from_secs(seconds),
+            report: Report::new(members.iter().zip(1..).map(member).collect(), Vec::new()),
+            details: details.collect(),
+            is_for_root: true,
+        }
+    }
+
+    fn column(rows: &Value, name: &str) -> Value {
+        rows.as_array().expect("a list").iter().map(|row| row[name].clone()).collect()
+    }
+
+    #[test]
+    fn a_crash_and_a_restart_are_told_once_and_keep_the_rate_right() {
+        let (start, mut history) = (Instant::now(), History::default());
+        history.observe(&round(start, 10, 1, [Some((10, 50)), Some((9, 5))]));
+        history.observe(&round(start, 11, 1, [Some((11, 60)), Some((10, 7))]));
+        history.observe(&round(start, 12, 2, [None, Some((11, 8))]));
+        history.observe(&round(start, 13, 2, [None, Some((12, 8))]));
+        let now = start + Duration::from_secs(15);
+        let last = json!({"ago_ms": 4000, "role": "leader", "term": 1, "index": 9});
+        assert_eq!(history.silence(1, now), json!({"ms": 3000, "exact": true, "last": last}));
+        history.observe(&round(start, 15, 2, [Some((1, 3)), Some((14, 9))]));
+        assert_eq!(history.silence(1, now), Value::Null);
+        assert_eq!(column(&history.samples(now), "requests"), json!([12, 1, 0, 4]));
+        let texts = ["n1 restarts", "n2 leads term 2", "n1, the leader, falls silent", "n1 leads term 1"];
+        assert_eq!(column(&history.events(now), "text").as_array().expect("a list")[..4], texts);
+    }
+
+    #[test]
+    fn a_pause_gives_no_rate_and_no_exact_time() {
+        let (start, mut history) = (Instant::now(), History::default());
+        history.observe(&round(start, 10, 1, [Some((10, 0)), Some((10, 0))]));
+        history.observe(&round(start, 40, 2, [Some((40, 70)), Some((40, 0))]));
+        let now = start + Duration::from_secs(40);
+        assert_eq!(history.samples(now), json!([{"from_ms": 40_000, "to_ms": 30_000, "requests": 0}]));
+        assert_eq!(history.events(now)[0]["exact"], false);
+    }
+}

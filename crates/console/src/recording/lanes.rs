@@ -1,0 +1,227 @@
+//! The events of each member in their order, on the common time line, and the fates of messages.
+
+use std::collections::HashMap;
+
+use synod_api::inspect::departure::Outcome;
+use synod_api::inspect::record::Event;
+use synod_api::inspect::{Call, Step};
+
+use super::clocks::{self, Clocks};
+use super::gathered::{Gathered, PartEnd, nanos};
+use super::messages::{Message, Messages};
+
+/// A part that is this many nanoseconds behind another is silent, and holds the trace back no more.
+const SILENT_AFTER: i64 = 1_000_000_000;
+
+/// The records with all that follows from them. Its times are on the clock of this process.
+pub struct Aligned<'a> {
+    pub gathered: &'a Gathered,
+    pub messages: Messages<'a>,
+    pub clocks: Clocks,
+    /// The end of the trace. Every part that is neither lost nor silent has its records up to here.
+    pub horizon: i64,
+    /// For each part, when its member went down, if it did.
+    crashes: Vec<Option<i64>>,
+}
+
+/// An event of a member.
+pub enum Entry<'a> {
+    /// A step of the node. The request that caused it and the answers that it allowed are drawn as
+    /// its input and its effects.
+    Step {
+        part: usize,
+        step: &'a Step,
+        request: Option<usize>,
+        answers: Vec<usize>,
+    },
+    /// A request that shares its step with others, or needs none.
+    Request(usize),
+    /// An answer reaches its client. `is_sent` if a step has sent it.
+    Answer {
+        request: usize,
+        is_sent: bool,
+    },
+    Crash,
+    Restart,
+    /// The records end, and the member runs on.
+    BreaksOff,
+}
+
+/// A client's request.
+pub struct Request<'a> {
+    pub member: usize,
+    pub time: i64,
+    pub call: &'a Call,
+    pub answer: Option<(i64, &'a Call)>,
+}
+
+/// The fate of a message whose arrival is not in the trace.
+pub enum Fate {
+    /// It arrived while its receiver did not record.
+    Delivered,
+    Dropped(&'static str),
+    InFlight,
+}
+
+impl<'a> Aligned<'a> {
+    pub fn of(gathered: &'a Gathered) -> Aligned<'a> {
+        let messages = Messages::of(gathered);
+        let clocks = clocks::align(gathered, messages.flights());
+        let mut aligned = Aligned { gathered, messages, clocks, horizon: 0, crashes: Vec::new() };
+        let parts = 0..gathered.parts.len();
+        aligned.crashes = parts.clone().map(|part| aligned.find_crash(part)).collect();
+        let ends = parts.clone().map(|part| aligned.crashes[part].unwrap_or(aligned.known_until(part)));
+        let newest = ends.max().unwrap_or(0);
+        let limits = parts.filter(|part| match gathered.parts[*part].end {
+            None => aligned.known_until(*part) >= newest - SILENT_AFTER,
+            Some(end) => !matches!(end, PartEnd::Lost(_)),
+        });
+        aligned.horizon = limits.map(|part| aligned.known_until(part)).min().unwrap_or(newest);
+        aligned
+    }
+
+    pub fn known_until(&self, part: usize) -> i64 {
+        self.clocks.offsets[part] + self.gathered.parts[part].known_until
+    }
+
+    /// The first time from `from` on at which a part that `sees` accepts has its link to `peer` go
+    /// up or down.
+    fn link_change(&self, peer: u64, is_up: bool, from: i64, sees: impl Fn(usize) -> bool) -> Option<i64> {
+        let changes = self.messages.link_changes.iter();
+        let changes =
+            changes.filter(|change| (change.peer, change.is_up) == (peer, is_up) && sees(change.part));
+        changes
+            .map(|change| self.clocks.offsets[change.part] + change.time)
+            .filter(|time| *time >= from)
+            .min()
+    }
+
+    /// A call also breaks off when only its connection fails. So a member counts as down if its
+    /// peers have lost it too, or if no peer can tell.
+    fn find_crash(&self, number: usize) -> Option<i64> {
+        let (parts, last) = (&self.gathered.parts, self.known_until(number));
+        let Some(PartEnd::Lost(lost)) = parts[number].end else { return None };
+        let peer = self.gathered.members[parts[number].member].id;
+        let noticed = self.link_change(peer, false, last - self.clocks.error, |_| true);
+        let next = (number + 1..parts.len()).find(|next| parts[*next].member == parts[number].member);
+        let noticed = noticed.filter(|time| next.is_none_or(|next| *time < self.clocks.offsets[next]));
+        let is_witness =
+            |other: usize| parts[other].member != parts[number].member && self.covers(other, lost);
+        match noticed {
+            Some(noticed) => Some(lost.min(noticed - 1).max(last)),
+            None => (!(0..parts.len()).any(is_witness)).then_some(lost.max(last)),
+        }
+    }
+
+    /// Whether a part records at this time, or may yet turn out to.
+    fn covers(&self, part: usize, time: i64) -> bool {
+        let is_open = self.gathered.parts[part].end.is_none();
+        self.clocks.offsets[part] <= time && (is_open || time <= self.known_until(part))
+    }
+
+    /// The events of a member up to the horizon. Its requests are added to `requests`.
+    pub fn lane(&self, member: usize, requests: &mut Vec<Request<'a>>) -> Vec<(i64, Entry<'a>)> {
+        let (mut lane, mut down_since) = (Vec::new(), None);
+        for (number, part) in self.gathered.parts_of(member) {
+            if let Some(crash) = down_since {
+                // Its peers may see a member before it records again.
+                let seen = self.link_change(self.gathered.members[member].id, true, crash, |_| true);
+                let began = self.clocks.offsets[number];
+                lane.push((seen.map_or(began, |seen| began.min(seen - 1)), Entry::Restart));
+            }
+            self.add_records(number, &mut lane, requests);
+            down_since = self.crashes[number];
+            if let Some(PartEnd::Lost(lost)) = part.end {
+                lane.push(down_since.map_or((lost, Entry::BreaksOff), |crash| (crash, Entry::Crash)));
+            }
+        }
+        lane.truncate(lane.iter().take_while(|(time, _)| *time <= self.horizon).count());
+        lane
+    }
+
+    fn add_records(&self, part: usize, lane: &mut Vec<(i64, Entry<'a>)>, requests: &mut Vec<Request<'a>>) {
+        let (member, mut open) = (self.gathered.parts[part].member, HashMap::new());
+        // The step that has applied entries, as long as only answers have followed it.
+        let mut applied = None;
+        for record in &self.gathered.parts[part].records {
+            let time = self.clocks.offsets[part] + nanos(record.time);
+            match &record.event {
+                _ if time > self.horizon => break,
+                Some(Event::Step(step)) => {
+                    let input = step.input.as_ref();
+                    let is_its_command = |call: &Call| {
+                        input.is_some_and(|input| {
+                            input.kind == "command"
+                                && (input.text == call.text || input.routine && call.kind == "range")
+                        })
+                    };
+                    let request = match lane.last() {
+                        Some((_, Entry::Request(last))) if is_its_command(requests[*last].call) => {
+                            Some(*last)
+                        }
+                        _ => None,
+                    };
+                    lane.truncate(lane.len() - usize::from(request.is_some()));
+                    applied = input.is_some_and(|input| input.kind == "done").then_some(lane.len());
+                    lane.push((time, Entry::Step { part, step, request, answers: Vec::new() }));
+                }
+                Some(Event::Request(call)) => {
+                    open.insert(call.id, requests.len());
+                    lane.push((time, Entry::Request(requests.len())));
+                    requests.push(Request { member, time, call, answer: None });
+                    applied = None;
+                }
+                Some(Event::Answer(call)) => {
+                    let Some(request) = open.remove(&call.id) else { continue };
+                    requests[request].answer = Some((time, call));
+                    let sender = applied.filter(|_| call.kind != "abandoned");
+                    if let Some((_, Entry::Step { answers, .. })) = sender.map(|step| &mut lane[step]) {
+                        answers.push(request);
+                    }
+                    lane.push((time, Entry::Answer { request, is_sent: sender.is_some() }));
+                }
+                Some(Event::Departure(_)) | None => {}
+            }
+        }
+    }
+
+    /// When a message left its sender, if it did.
+    pub fn left(&self, message: &Message<'_>) -> Option<i64> {
+        message.departure.map(|(time, _)| self.clocks.offsets[message.part] + time)
+    }
+
+    /// The fate of a message whose arrival is not in the trace, and the time of that fate.
+    pub fn fate(&self, message: &Message<'_>) -> (i64, Fate) {
+        let sender_crash = self.crashes[message.part].filter(|crash| *crash <= self.horizon);
+        let (Some(left), Some((_, outcome))) = (self.left(message), message.departure) else {
+            return sender_crash
+                .map_or((self.horizon, Fate::InFlight), |crash| (crash, Fate::Dropped("never left")));
+        };
+        let receiver = self.gathered.position(message.send.peer);
+        let parts = receiver.into_iter().flat_map(|member| self.gathered.parts_of(member));
+        let part = parts.map(|(part, _)| part).filter(|part| self.clocks.offsets[*part] <= left).last();
+        let receiver_crash = part.and_then(|part| self.crashes[part]);
+        let link_down = || self.link_change(message.send.peer, false, left, |part| part == message.part);
+        match outcome {
+            _ if left > self.horizon || message.arrival.is_some() => (self.horizon, Fate::InFlight),
+            Outcome::LinkDown => (left, Fate::Dropped("link down")),
+            Outcome::Overflow | Outcome::Replaced => (left, Fate::Dropped("overflow")),
+            Outcome::Sent if self.messages.has_arrived(message) => (left, Fate::Delivered),
+            Outcome::Sent => match (receiver_crash, link_down().or(sender_crash)) {
+                (Some(crash), Some(ended)) if crash <= ended => {
+                    (crash.max(left), Fate::Dropped("receiver down"))
+                }
+                _ if !part.is_some_and(|part| self.covers(part, left)) => (left, Fate::InFlight),
+                (_, Some(ended)) if part.is_some_and(|part| ended <= self.known_until(part)) => {
+                    (ended, Fate::Dropped("link down"))
+                }
+                _ => (self.horizon, Fate::InFlight),
+            },
+        }
+    }
+
+    /// Whether a member goes down within the trace.
+    pub fn has_crash(&self) -> bool {
+        self.crashes.iter().flatten().any(|crash| *crash <= self.horizon)
+    }
+}

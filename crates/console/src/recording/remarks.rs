@@ -1,0 +1,102 @@
+//! The sentences of a recording: its title, remarks on its limits, and notes on requests.
+
+use std::cmp::Reverse;
+
+use synod_api::inspect::departure::Outcome;
+
+use super::gathered::PartEnd;
+use super::lanes::{Aligned, Request};
+
+/// Up to this many requests each get a note. Of more, only the slowest do.
+const NOTED_REQUESTS_MAX: usize = 20;
+const SLOWEST_NOTED: usize = 3;
+/// A member that begins to record this many nanoseconds after the start is late.
+const LATE_AFTER: i64 = 1_000_000_000;
+
+pub fn title(aligned: &Aligned<'_>) -> String {
+    match aligned.gathered.members.len() {
+        1 => "A recording of one member".to_owned(),
+        members => format!("A recording of {members} members"),
+    }
+}
+
+pub fn remarks(aligned: &Aligned<'_>) -> Vec<String> {
+    let (gathered, mut remarks) = (aligned.gathered, Vec::new());
+    if gathered.parts.iter().any(|part| part.end == Some(PartEnd::Full)) {
+        remarks.push(format!("Recorded {}: the members are busy.", in_words(aligned.horizon)));
+    }
+    for (position, member) in gathered.members.iter().enumerate() {
+        let name = &member.name;
+        let Some(((first, _), (last, part))) =
+            gathered.parts_of(position).next().zip(gathered.parts_of(position).last())
+        else {
+            let reason = member.refusal.as_ref().map_or("it does not answer", |error| &error.message);
+            remarks
+                .push(format!("{name} is not recorded: {reason}. The fates of messages to it are unknown."));
+            continue;
+        };
+        if aligned.clocks.offsets[first] > LATE_AFTER {
+            remarks.push(format!(
+                "{name} is recorded only from {} on.",
+                in_words(aligned.clocks.offsets[first])
+            ));
+        }
+        if part.end.is_none() && aligned.known_until(last) < aligned.horizon {
+            remarks
+                .push(format!("{name} has sent no records since {}.", in_words(aligned.known_until(last))));
+        }
+    }
+    if let Some(error) = aligned.clocks.error_of_exchanges.map(in_words) {
+        remarks.push(format!("The clocks of members that exchange messages are aligned to within {error}."));
+    } else if gathered.parts.len() > 1 {
+        remarks.push(format!(
+            "The clocks of the members are aligned to within {}.",
+            in_words(aligned.clocks.error)
+        ));
+    }
+    if aligned.has_crash() {
+        remarks.push(
+            "A member's last 10 ms before a crash, and its first steps after it, may be missing.".to_owned(),
+        );
+    }
+    if aligned.messages.all.iter().any(|message| matches!(message.departure, Some((_, Outcome::Replaced)))) {
+        remarks
+            .push("Commit notices that a later message replaced before they left are not shown.".to_owned());
+    }
+    remarks
+}
+
+/// The caller's notes and those on requests, in the order of their times.
+pub fn notes(aligned: &Aligned<'_>, requests: &[Request<'_>]) -> Vec<(i64, String)> {
+    let mut answered: Vec<_> =
+        requests.iter().filter_map(|request| Some((request, request.answer?))).collect();
+    let are_many = requests.len() > NOTED_REQUESTS_MAX;
+    if are_many {
+        answered.sort_by_key(|(request, (time, _))| Reverse(time - request.time));
+        answered.truncate(SLOWEST_NOTED);
+    }
+    let mut notes = aligned.gathered.notes.clone();
+    notes.retain(|(time, _)| *time <= aligned.horizon);
+    notes.extend(answered.into_iter().map(|(request, (time, answer))| {
+        let (name, text) = (&aligned.gathered.members[request.member].name, &request.call.text);
+        let (took, result) = (in_words(time - request.time), &answer.text);
+        let note = match answer.kind.as_str() {
+            "abandoned" => format!("The client gives up “{text}” at {name} after {took}"),
+            _ => format!("{name} answers “{text}” after {took}: {result}"),
+        };
+        (time, if are_many { format!("{note} (one of the slowest requests)") } else { note })
+    }));
+    notes.sort_by_key(|(time, _)| *time);
+    notes
+}
+
+fn in_words(nanos: i64) -> String {
+    let millis = nanos as f64 / 1e6;
+    match millis {
+        ..0.01 => "0.01 ms".to_owned(),
+        ..1.0 => format!("{millis:.2} ms"),
+        ..10.0 => format!("{millis:.1} ms"),
+        ..1_000.0 => format!("{millis:.0} ms"),
+        _ => format!("{:.1} s", millis / 1e3),
+    }
+}

@@ -1,0 +1,89 @@
+//! The name under which the program was started. A link with the name of one of etcd's programs
+//! replaces that program in units, images and scripts.
+
+use std::ffi::OsStr;
+use std::path::Path;
+
+use super::go_flags::HELP;
+
+/// The etcd version whose behaviour Synod has.
+pub const ETCD_VERSION: &str = "3.5.16";
+
+/// The commands that etcdctl lacks. They are never abbreviated, so that the abbreviations of
+/// etcdctl stay unique.
+const BEYOND_ETCDCTL: [&str; 9] =
+    ["dev", "serve", "status", "shard", "gateway", "grpc-proxy", "bench", "lab", "man"];
+const OF_ETCDUTL: [&str; 5] = ["snapshot", "defrag", "completions", "version", HELP];
+
+const API_2: &str =
+    "it belongs to the etcd v2 API, which Synod does not have; use `get`, `put`, `del` and `watch`";
+
+/// The program that this process acts as.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Program {
+    /// Any name that is none of the others.
+    #[default]
+    Synod,
+    /// A server, a gateway or a proxy.
+    Etcd,
+    /// etcd's client.
+    Etcdctl,
+    /// etcd's tool for the files of a stopped member.
+    Etcdutl,
+}
+
+impl Program {
+    /// The program for the first word of a command line.
+    pub fn at(path: &OsStr) -> Self {
+        let name = Path::new(path).file_name().unwrap_or_default();
+        let mut links = [Self::Etcd, Self::Etcdctl, Self::Etcdutl].into_iter();
+        links.find(|program| name == program.name()).unwrap_or_default()
+    }
+
+    /// The file name that selects this program.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Synod => "synod",
+            Self::Etcd => "etcd",
+            Self::Etcdctl => "etcdctl",
+            Self::Etcdutl => "etcdutl",
+        }
+    }
+
+    /// Whether it is etcdctl or etcdutl, with their exit codes and version.
+    pub fn is_etcds_tool(self) -> bool {
+        matches!(self, Self::Etcdctl | Self::Etcdutl)
+    }
+
+    /// Whether the tool of etcd that this program replaces has the command.
+    pub fn shares(self, command: &str) -> bool {
+        match self {
+            Self::Etcdutl => OF_ETCDUTL.contains(&command),
+            _ => !BEYOND_ETCDCTL.contains(&command),
+        }
+    }
+
+    /// The output of `version` in etcdctl and etcdutl.
+    pub fn version(self) -> String {
+        let (api, _) = ETCD_VERSION.rsplit_once('.').unwrap_or_default();
+        format!("{} version: {ETCD_VERSION}\nAPI version: {api}", self.name())
+    }
+
+    /// Why a command of some version of etcd's programs is missing, and what to use instead.
+    pub fn missing(command: &str) -> Option<&'static str> {
+        Some(match command {
+            "backup" => "it copies the files of etcd 2; use `snapshot save` and `snapshot restore`",
+            "migrate" => {
+                "it converts etcd's files; a Synod member converts its files by itself when it starts"
+            }
+            "downgrade" => {
+                "it changes the format of etcd's files; to go back to etcd, restore a snapshot with etcd's \
+             tools"
+            }
+            "cluster-health" => "it belongs to the etcd v2 API; use `endpoint health --cluster`",
+            "ls" | "mk" | "mkdir" | "rm" | "rmdir" | "set" | "setdir" | "update" | "updatedir"
+            | "exec-watch" => API_2,
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,136 @@
+//! Asks for confirmation, sends a plan, and watches the cluster until it has carried the plan out.
+
+use std::io::{self, IsTerminal as _};
+use std::time::{Duration, Instant};
+
+use synod_client::survey::first_obstacle;
+use synod_client::survey::{Freshness, Survey, leavers};
+use synod_client::words::{counted, percent, size};
+use synod_client::{Client, Options, call};
+use synod_process::progress::ProgressLine;
+use synod_process::{Exit, Failure, Signals};
+
+use super::GOES_ON;
+use super::proposal::Proposal;
+
+/// The longest wait without any progress, unless the user sets another.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+/// The same if a member that shall get a shard is down. It is enough for a restart.
+const PATIENCE_WITH_ABSENT: Duration = Duration::from_secs(15);
+/// The pause between two surveys doubles from the first value to the second.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// Asks at the terminal whether to go on.
+pub fn confirm() -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::usage(
+            "there is no terminal to ask for confirmation: add --yes to go on, or --dry-run to only see \
+             the plan",
+        ));
+    }
+    eprint!("Go on? [y/N] ");
+    let mut answer = String::new();
+    // An answer that cannot be read is no consent.
+    let is_read = io::stdin().read_line(&mut answer).is_ok();
+    let is_yes = is_read && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
+    is_yes.then_some(()).ok_or_else(|| Failure::refused("not confirmed, so nothing was changed"))
+}
+
+/// Sends a plan. Returns a lower bound of `planned` for the maps that have it.
+pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, Failure> {
+    let (client, request) = (Client::new(options)?, proposal.request());
+    call!(client, Forbidden, shards.plan(request)).await?;
+    Ok(request.after + 1)
+}
+
+/// Shows progress until all shards of a map that is at least as new as `planned` are at their
+/// targets. Returns the time that this took.
+pub async fn watch(options: &Options, planned: u64, patience: Duration) -> Result<Duration, Failure> {
+    let (mut signals, mut line) = (Signals::listen()?, ProgressLine::new());
+    let reason = tokio::select! {
+        stalled = follow(options, planned, patience, &mut line) => stalled,
+        () = signals.next() => Some("interrupted".to_owned()),
+    };
+    line.clear();
+    match reason {
+        None => Ok(line.elapsed()),
+        Some(reason) => Err(Failure { exit: Exit::Partial, message: Some(format!("{reason}. {GOES_ON}")) }),
+    }
+}
+
+/// Returns the reason if it gives up.
+async fn follow(
+    options: &Options,
+    planned: u64,
+    patience: Duration,
+    line: &mut ProgressLine,
+) -> Option<String> {
+    let (mut last, mut moved, mut pause) = (Remainder::default(), Instant::now(), PAUSES.0);
+    let mut total = 0;
+    loop {
+        let (mut obstacle, mut patience) = (None, patience);
+        match Survey::take(options, Freshness::Any).await {
+            Ok(survey) if survey.map.planned < planned => {}
+            Ok(survey) if survey.is_settled() => return None,
+            Ok(survey) => {
+                let now = Remainder::of(&survey);
+                // Sizes grow with the clients' writes, which is no progress.
+                if (now.copies, now.drops) != (last.copies, last.drops) || now.arrived != last.arrived {
+                    moved = Instant::now();
+                }
+                (last, total) = (now, total.max(now.bytes));
+                if line.is_due() {
+                    line.show(&now.line(total));
+                }
+                if survey.pending().any(|(_, id)| !survey.is_up(id)) {
+                    patience = patience.min(PATIENCE_WITH_ABSENT);
+                }
+                obstacle = first_obstacle(&survey);
+            }
+            Err(failure) => obstacle = failure.message,
+        }
+        if moved.elapsed() >= patience {
+            let obstacle = obstacle.map(|obstacle| format!(" ({obstacle})")).unwrap_or_default();
+            return Some(format!("no progress for {} s{obstacle}", moved.elapsed().as_secs()));
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSES.1.min(2 * pause);
+    }
+}
+
+/// The work that a plan still needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Remainder {
+    copies: usize,
+    /// The replicas that have yet to go.
+    drops: usize,
+    /// The bytes that are still missing.
+    bytes: u64,
+    /// The bytes that the unfinished copies have received.
+    arrived: u64,
+}
+
+impl Remainder {
+    pub fn of(survey: &Survey) -> Remainder {
+        let drops = survey.map.shards.iter().flat_map(leavers).count();
+        let mut remainder = Remainder { drops, ..Remainder::default() };
+        for (rank, id) in survey.pending() {
+            let (arrived, bytes) = survey.copied(rank, id);
+            let is_held = survey.shard_at(id, rank).is_some_and(|own| own.held);
+            remainder.copies += 1;
+            remainder.bytes += bytes.saturating_sub(arrived);
+            remainder.arrived += if is_held { 0 } else { arrived };
+        }
+        remainder
+    }
+
+    /// The line of progress, if `total` bytes were missing at first.
+    pub fn line(&self, total: u64) -> String {
+        if self.copies == 0 {
+            return format!("Removing {}", counted(self.drops, "old replica"));
+        }
+        let done = total.saturating_sub(self.bytes);
+        let (share, left) = (percent(done, total), counted(self.copies, "replica"));
+        format!("Copied {} of {} ({share} %), {left} to go", size(done), size(total))
+    }
+}

@@ -1,0 +1,42 @@
+//! Creates a member's data directory from a snapshot.
+
+use std::path::Path;
+
+use synod_process::Failure;
+use synod_server::engine::{MemberConfig, PeerMember, RestorePlan, Restored, restore_as};
+
+use crate::config::cluster::InitialMember;
+use crate::config::{ServeConfig, restored_cluster_id};
+
+/// Creates a member's data directory from a snapshot. Also returns notes for the user.
+pub fn restore(
+    config: &ServeConfig,
+    file: &Path,
+    plan: &RestorePlan,
+) -> Result<(Restored, Vec<String>), Failure> {
+    let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
+    // Members with different revisions or shards must not form one cluster.
+    let founded = config.cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
+    let peer = |member: &InitialMember| PeerMember {
+        id: member.id,
+        name: member.name.clone(),
+        urls: member.peer_urls.iter().map(ToString::to_string).collect(),
+        addresses: Vec::new(),
+    };
+    // A restore opens no connection, so it needs neither addresses nor certificates.
+    let member = MemberConfig {
+        cluster_id: restored_cluster_id(founded, file).map_err(unreadable)?,
+        member_id: config.member_id,
+        data_dir: config.data_dir.clone(),
+        client_urls: Vec::new(),
+        listen_peers: Vec::new(),
+        peer_tls: None,
+        members: config.initial_cluster.iter().map(peer).collect(),
+        heartbeat: config.heartbeat_interval,
+        election: config.election_timeout,
+        snapshot_entries: config.snapshot_entries,
+        quota_bytes: config.quota_bytes.unwrap_or(0),
+        cache_bytes: 0,
+    };
+    restore_as(&member, file, plan).map_err(|error| Failure::usage(error.to_string()))
+}

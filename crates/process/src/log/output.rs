@@ -1,0 +1,66 @@
+//! The places that the log is written to.
+
+use std::fs::OpenOptions;
+use std::io::{self, ErrorKind, Write};
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+use std::sync::mpsc::Sender;
+
+use super::rotating_file::RotatingFile;
+use super::rotation::Rotation;
+
+/// Standard output or standard error, without the lock of the standard library. Whoever else takes
+/// that lock would wait for a write that blocks.
+pub struct Unlocked<S>(pub S);
+
+impl<S: AsFd> Write for Unlocked<S> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(rustix::io::write(&self.0, bytes)?)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A file of `--log-outputs`. It is opened when it is written to, until that succeeds.
+pub struct LogFile {
+    path: PathBuf,
+    rotation: Option<Rotation>,
+    file: Option<Box<dyn Write + Send>>,
+}
+
+impl LogFile {
+    pub fn new(path: PathBuf, rotation: Option<Rotation>) -> LogFile {
+        LogFile { path, rotation, file: None }
+    }
+
+    fn open(&mut self) -> io::Result<&mut Box<dyn Write + Send>> {
+        let file: Box<dyn Write + Send> = match (self.file.take(), self.rotation) {
+            (Some(file), _) => file,
+            (None, Some(rotation)) => Box::new(RotatingFile::open(&self.path, rotation)?),
+            (None, None) => Box::new(OpenOptions::new().create(true).append(true).open(&self.path)?),
+        };
+        Ok(self.file.insert(file))
+    }
+
+    /// Opens the file, which may hang, and sends whether its path is right. A full disk is no
+    /// mistake in the settings.
+    pub fn check(&mut self, result: &Sender<io::Result<()>>) {
+        let is_full =
+            |error: &io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        let opened = self.open().map(drop).or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) });
+        // The start may have gone on without the result.
+        let _ = result.send(opened);
+    }
+}
+
+impl Write for LogFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.open()?.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
