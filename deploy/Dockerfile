@@ -1,4 +1,4 @@
-# docker build --tag synod:0.1.0 --file deploy/Dockerfile .
+# docker build --tag synod:0.1.3 --file deploy/Dockerfile .
 FROM rust:1.95-bookworm AS build
 WORKDIR /synod
 COPY Cargo.toml Cargo.lock ./

@@ -84,7 +84,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: synod
-          image: synod:0.1.0
+          image: synod:0.1.3
           command: [synod, serve]
           env:
             - name: NAMESPACE

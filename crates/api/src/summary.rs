@@ -36,6 +36,21 @@ pub struct SummaryResponse {
     /// Its links to the other members.
     #[prost(message, repeated, tag = "1002")]
     pub links: Vec<Link>,
+    /// The release of Synod that it runs.
+    #[prost(message, optional, tag = "1003")]
+    pub release: Option<Release>,
+}
+
+/// A release of Synod. The version in a status is that of the etcd which the member behaves like.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct Release {
+    /// Synod's own version, such as `0.1.3`.
+    #[prost(string, tag = "1")]
+    pub version: String,
+    /// The highest format level that it reads.
+    #[prost(uint32, tag = "2")]
+    pub format_level: u32,
 }
 
 /// What a member's failure detector has measured of one peer. Unknown figures are absent.

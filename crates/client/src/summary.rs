@@ -2,7 +2,7 @@
 
 use synod_api::etcdserverpb::{MemberListRequest, MemberListResponse, StatusRequest, StatusResponse};
 use synod_api::observers::{ListRequest, ListResponse};
-use synod_api::summary::{Link, SummaryClient, SummaryRequest, SummaryResponse};
+use synod_api::summary::{Link, Release, SummaryClient, SummaryRequest, SummaryResponse};
 use synod_process::Failure;
 use tonic::{Response, Status};
 
@@ -18,21 +18,30 @@ pub struct Summary {
     pub list: Result<ListResponse, Status>,
     /// Empty for etcd and earlier versions.
     pub(crate) links: Vec<Link>,
+    /// `None` for etcd and for Synod before 0.1.3.
+    pub(crate) release: Option<Release>,
 }
 
 impl Summary {
     /// Asks in one request, or in two if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let response = SummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
-        if let SummaryResponse { status: Some(status), list: Some(list), links, .. } = response.into_inner() {
-            return Ok(Response::new(Summary { status, list: Ok(list), links }));
+        if let SummaryResponse { status: Some(status), list: Some(list), links, release, .. } =
+            response.into_inner()
+        {
+            return Ok(Response::new(Summary { status, list: Ok(list), links, release }));
         }
         // etcd and earlier versions have no summary.
         let (mut maintenance, mut observers) = (maintenance(channel.clone()), observers(channel));
         let request = ListRequest { linearizable: false, observers: true };
         let (status, list) =
             tokio::join!(maintenance.status(StatusRequest {}), observers.member_list(request));
-        Ok(status?.map(|status| Summary { status, list: list.map(Response::into_inner), links: Vec::new() }))
+        Ok(status?.map(|status| Summary {
+            status,
+            list: list.map(Response::into_inner),
+            links: Vec::new(),
+            release: None,
+        }))
     }
 
     /// Asks for the list alone.

@@ -23,6 +23,7 @@ mod references;
 mod settings;
 mod source;
 mod spawns;
+mod versions;
 mod wording;
 
 use source::{Finding, Source};
@@ -128,6 +129,11 @@ fn the_list_of_mechanisms_matches_the_essays() {
 #[test]
 fn the_diagram_of_crates_matches_the_manifests() {
     generated::check("ARCHITECTURE.md", source::repository(), crate_diagram::page);
+}
+
+#[test]
+fn each_release_has_a_version_of_its_own() {
+    judge(versions::ambiguous_versions(source::repository()));
 }
 
 #[test]

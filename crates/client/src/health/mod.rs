@@ -4,9 +4,11 @@ mod links;
 mod shards;
 mod split;
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use synod_api::etcdserverpb::{Member, StatusResponse};
+use synod_api::summary::Release;
 use synod_process::{Exit, size};
 
 use crate::Summary;
@@ -61,6 +63,8 @@ pub struct Report {
     /// What each member and endpoint takes for its cluster.
     pub views: Views,
     pub(crate) links: Links,
+    /// By id, for the members that report one.
+    releases: BTreeMap<u64, Release>,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -89,7 +93,14 @@ impl Verdict {
 impl Report {
     /// A report that knows nothing of shards, views and links yet.
     pub fn new(members: Vec<MemberStatus>, observers: Vec<u64>) -> Report {
-        Report { members, observers, shards: None, views: Views::default(), links: Links::default() }
+        Report {
+            members,
+            observers,
+            shards: None,
+            views: Views::default(),
+            links: Links::default(),
+            releases: BTreeMap::new(),
+        }
     }
 
     /// The report on members with their answers.
@@ -99,8 +110,11 @@ impl Report {
     ) -> Report {
         let mut report = Report::new(Vec::new(), observers);
         for (member, answer) in answers {
-            answer.iter().for_each(|summary| report.views.add(summary));
-            answer.iter().for_each(|summary| report.links.add(summary));
+            if let Ok(summary) = &answer {
+                report.views.add(summary);
+                report.links.add(summary);
+                report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
+            }
             report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
         }
         report
@@ -332,6 +346,7 @@ impl Report {
         let row = |member: &MemberStatus| {
             let endpoint = member.member.client_ur_ls.first().cloned().unwrap_or_default();
             let mut row = vec![name(&member.member), self.role(member).to_owned(), endpoint];
+            let release = self.releases.get(&member.member.id);
             match &member.answer {
                 Ok(status) => row.extend([
                     status.raft_term.to_string(),
@@ -339,17 +354,19 @@ impl Report {
                     self.newest_index().saturating_sub(status.raft_applied_index).to_string(),
                     size(status.db_size),
                     status.version.clone(),
+                    release.map_or("-".into(), |release| release.version.clone()),
+                    release.map_or("-".into(), |release| release.format_level.to_string()),
                     status.errors.join(", "),
                 ]),
                 Err(reason) => {
-                    row.extend(std::iter::repeat_n("-".to_owned(), 5));
+                    row.extend(std::iter::repeat_n("-".to_owned(), 7));
                     let kind = if self.is_observer(member) { "an observer; " } else { "" };
                     row.push(format!("{kind}{reason}"));
                 }
             }
             row
         };
-        let headings = "member,role,endpoint,term,applied,behind,size,version,note";
+        let headings = "member,role,endpoint,term,applied,behind,size,version,synod,level,note";
         Table::new(headings, self.members.iter().map(row))
     }
 
@@ -362,7 +379,7 @@ impl Report {
             .text("role", self.role(member));
         // A member that does not answer has no role.
         let fields = if self.is_observer(member) { fields.raw("observer", "true") } else { fields };
-        match &member.answer {
+        let fields = match &member.answer {
             Err(reason) => fields.text("reason", reason),
             Ok(status) => fields
                 .number_always("term", status.raft_term)
@@ -373,6 +390,12 @@ impl Report {
                 .text("version", &status.version)
                 .raw("errors", &strings(&status.errors))
                 .object("links", self.links.to_json(member.member.id)),
+        };
+        match self.releases.get(&member.member.id) {
+            Some(release) => {
+                fields.text("synod_version", &release.version).number("format_level", release.format_level)
+            }
+            None => fields,
         }
         .finish()
     }
@@ -542,7 +565,7 @@ mod tests {
             let status = StatusResponse { header, leader, raft_term, ..StatusResponse::default() };
             let members = listed.iter().map(|id| member(*id, silent()).member).collect();
             let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
-            (member(id, silent()).member, Ok(Summary { status, list, links: Vec::new() }))
+            (member(id, silent()).member, Ok(Summary { status, list, links: Vec::new(), release: None }))
         };
         Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
     }
@@ -593,12 +616,40 @@ mod tests {
             "\
 Degraded: 2 of 3 members answer, n1 leads; no more member may fail.
 
-MEMBER  ROLE       ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  NOTE
-n1      leader     http://10.0.0.1:2379  2     39       0       20 kB  3.5.16
-n2      follower   http://10.0.0.2:2379  2     38       1       20 kB  3.5.16
-n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        Connection refused
+MEMBER  ROLE       ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
+n1      leader     http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   -      -
+n2      follower   http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        -      -      Connection refused
 "
         );
+    }
+
+    #[test]
+    fn a_release_is_shown_for_the_members_that_report_one() {
+        let mut release = Release::default();
+        (release.version, release.format_level) = ("0.1.3".into(), 9);
+        let answer = |(id, release)| {
+            let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
+            (member(id, silent()).member, Ok(Summary { status, list, links: Vec::new(), release }))
+        };
+        let report =
+            Report::of_summaries([(1, Some(release)), (2, None)].into_iter().map(answer), Vec::new());
+        let mut out = Vec::new();
+        report.table().write_plain(&mut out).expect("written");
+        assert_eq!(
+            String::from_utf8(out).expect("text"),
+            "\
+MEMBER  ROLE      ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
+n1      leader    http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   0.1.3  9
+n2      follower  http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+"
+        );
+        let json = report.to_json();
+        assert!(
+            json.contains(r#""errors":[],"synod_version":"0.1.3","format_level":9},{"id":"2""#),
+            "{json}"
+        );
+        assert!(json.ends_with(r#""version":"3.5.16","errors":[]}]}"#), "{json}");
     }
 
     #[test]

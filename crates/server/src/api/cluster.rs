@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_database::PEER_URLS_MAX;
+use synod_database::{Level, PEER_URLS_MAX};
 use synod_machine::NodeId;
 use tonic::Status;
 
@@ -59,6 +59,9 @@ impl<B: Backend> ClusterService<B> {
         summary.status = Some(MaintenanceService(Arc::clone(&self.0)).status(pb::StatusRequest {}).await?);
         summary.list = Some(list);
         summary.links = self.0.backend.links();
+        let release = summary.release.get_or_insert_default();
+        super::VERSION.clone_into(&mut release.version);
+        release.format_level = Level::NEWEST.0.into();
         Ok(summary)
     }
 

@@ -1,8 +1,10 @@
-//! `synod version`: prints the version of Synod, and the etcd version that it is compatible with.
+//! `synod version`: prints the version of Synod, the etcd version that it is compatible with, and
+//! the highest format level that it reads.
 
 use std::io::Write as _;
 
 use synod_ctl::cli::{ETCD_VERSION, Program, example};
+use synod_database::Level;
 use synod_process::{Exit, Failure};
 
 #[derive(Debug, clap::Args)]
@@ -10,10 +12,10 @@ use synod_process::{Exit, Failure};
 pub struct Arguments {}
 
 pub fn run(_: &Arguments) -> Result<Exit, Failure> {
-    let version = env!("CARGO_PKG_VERSION");
+    let (version, level) = (env!("CARGO_PKG_VERSION"), Level::NEWEST.0);
     writeln!(
         std::io::stdout(),
-        "synod version: {version}\netcd behaviour: {ETCD_VERSION}\nAPI version: 3.5"
+        "synod version: {version}\netcd behaviour: {ETCD_VERSION}\nAPI version: 3.5\nformat level: {level}"
     )?;
     Ok(Exit::Fine)
 }

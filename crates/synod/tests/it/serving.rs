@@ -215,3 +215,18 @@ fn the_status_and_renewals_work_with_users() {
     wait_until(|| renewing.has_ended() || renewing.log().lines().count() > renewals + 1);
     assert!(!renewing.log().contains("token"), "{}", renewing.log());
 }
+
+#[test]
+fn the_program_and_its_member_name_the_same_release() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let (version, level) = (env!("CARGO_PKG_VERSION"), synod_database::Level::NEWEST.0);
+    assert_eq!(
+        machine.ok("synod version"),
+        format!(
+            "synod version: {version}\netcd behaviour: 3.5.16\nAPI version: 3.5\nformat level: {level}\n"
+        )
+    );
+    let status = machine.ok("synod status --json");
+    assert!(status.contains(&format!(r#""synod_version":"{version}","format_level":{level}"#)), "{status}");
+}
