@@ -1,8 +1,8 @@
 //! The checker's user interfaces: the command `synod check` and the routes of the Check page. This
 //! crate only serves the program `synod`, and offers no API.
 //!
-//! Both check whether a history is consistent, and explain why not. `synod_check` parses, checks and
-//! draws. This crate adds files, the clock, threads, the terminal and HTTP.
+//! Both check whether a history is consistent, and explain why not. `synod_check` parses, checks
+//! and draws. This crate adds files, the clock, threads, the terminal and HTTP.
 
 mod files;
 mod json;

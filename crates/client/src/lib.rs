@@ -1,7 +1,7 @@
 //! The etcd client of the program `synod`. This crate only serves that program, and offers no API.
 //!
-//! A [`Client`] fails over between endpoints and limits every wait. [`health`] and [`survey`] put the
-//! answers of all members together, for the commands and the web pages.
+//! A [`Client`] fails over between endpoints and limits every wait. [`health`] and [`survey`] put
+//! the answers of all members together, for the commands and the web pages.
 //!
 //! An endpoint that does not prove to speak HTTP/2 is skipped, whether it is down, refuses
 //! connections or hangs: a request that was never sent can go elsewhere. A request that was sent
