@@ -75,6 +75,7 @@ const STEPS: &[Step] = &[
     step("released", 1, "xtask released --commands-only --program <synod>", "all released flags exist"),
     step("interop", 8, "xtask interop --short --program <synod>", "public etcd clients work"),
     step("shards", 4, "xtask interop --short --shards --suites none --program <synod>", "also on ten shards"),
+    extra("manual", 1, "xtask new-cluster --program <synod>", "the manual's first cluster starts"),
     extra("etcdctl", 8, "xtask compare-cli <synod>", "flags and output match etcd's programs"),
     extra("torture", 5, "torture torture --short --program <synod>", "real faults lose no write"),
     extra("browser", 8, "xtask browser --program <synod>", "the web pages work in a browser"),

@@ -21,6 +21,7 @@ mod generate;
 mod interop;
 mod mermaid;
 mod model_tests;
+mod new_cluster;
 mod released;
 
 /// Commands for the developers of Synod
@@ -42,6 +43,7 @@ enum Command {
     Generate(generate::Generate),
     Interop(interop::Interop),
     Mermaid(mermaid::Mermaid),
+    NewCluster(new_cluster::NewCluster),
     Picture(browser::Picture),
     Released(released::Released),
     /// Measure how many more puts and gets six and nine members can take than three
@@ -74,6 +76,7 @@ fn main() -> anyhow::Result<()> {
         Command::Generate(command) => command.run(),
         Command::Interop(command) => command.run(),
         Command::Mermaid(command) => command.run(),
+        Command::NewCluster(command) => command.run(),
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
         Command::CompareEtcd(_)

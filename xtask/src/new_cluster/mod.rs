@@ -1,0 +1,127 @@
+//! `cargo xtask new-cluster`: follows `docs/new-cluster.md` on three machines and a workstation.
+//!
+//! The command starts itself again as the workstation, with a network, mounts and process ids of
+//! its own. So it changes nothing on the real machine, and the members end with it. A member's
+//! machine is a network namespace on a bridge, with its own `/etc` and `/var/lib`.
+
+mod page;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use synod_harness::command::{run, words};
+use synod_harness::{Program, READY_LINE, ServerKind, repository};
+
+use page::{Place, Step};
+
+const PAGE: &str = "docs/new-cluster.md";
+const STAND_INS: &str = include_str!("stand_ins.sh");
+/// The names and addresses of the page.
+const MEMBERS: [(&str, &str); 3] = [("n1", "10.0.0.1"), ("n2", "10.0.0.2"), ("n3", "10.0.0.3")];
+const WORKSTATION: &str = "10.0.0.254";
+/// The line that the reader adjusts for each machine.
+const OWN_VALUES: &str = "name=n1 address=10.0.0.1";
+/// Holds the program, and a folder for each address.
+const MACHINES: &str = "/run/machines";
+
+/// Run the commands of docs/new-cluster.md in network namespaces; needs root
+#[derive(clap::Args)]
+pub struct NewCluster {
+    /// The program; built from this tree if it is not named
+    #[arg(long, value_name = "PROGRAM")]
+    program: Option<PathBuf>,
+    /// This process is the workstation
+    #[arg(long, hide = true)]
+    inside: bool,
+}
+
+impl NewCluster {
+    /// Runs the command.
+    pub fn run(self) -> anyhow::Result<()> {
+        if !rustix::process::geteuid().is_root() {
+            println!("Left out: only root can run the members as the user synod.");
+            return Ok(());
+        }
+        let program = Program::find_or_build(ServerKind::Synod, self.program, "--no-default-features")?.path;
+        if !self.inside {
+            let mut again = words("unshare --net --mount --pid --fork --mount-proc --kill-child");
+            again.arg(std::env::current_exe()?).args(["new-cluster", "--inside", "--program"]);
+            return run(again.arg(program));
+        }
+        ensure!(std::process::id() == 1, "--inside would change the real machine's network and mounts");
+        set_up(&program)?;
+        let page = fs::read_to_string(repository::root().join(PAGE))?;
+        let steps = page::steps(&page)?;
+        for step in &steps {
+            perform(step).with_context(|| format!("{PAGE}:\n{}", step.commands))?;
+        }
+        println!("All {} steps of {PAGE} work.", steps.len());
+        Ok(())
+    }
+}
+
+/// Connects the machines, and gives each what the Debian package would.
+fn set_up(program: &Path) -> anyhow::Result<()> {
+    let all = |lines: &str| lines.lines().try_for_each(|line| run(&mut words(line)));
+    all(&format!(
+        "mount -t tmpfs -o mode=755 tmpfs /run
+         install -d {MACHINES} {MACHINES}/{WORKSTATION}/home
+         touch {MACHINES}/synod {MACHINES}/variables
+         ip link add name bridge up type bridge
+         ip address add {WORKSTATION}/24 dev bridge"
+    ))?;
+    // The members' user may have no access to the folder of the program.
+    run(words("mount --bind").arg(program).arg(format!("{MACHINES}/synod")))?;
+    for (name, address) in MEMBERS {
+        let folder = format!("{MACHINES}/{address}");
+        all(&format!(
+            "ip netns add {name}
+             ip link add {name} up master bridge type veth peer name eth0 netns {name}
+             ip -n {name} address add {address}/24 dev eth0
+             ip -n {name} link set eth0 up
+             ip -n {name} link set lo up
+             install -d {folder}/home {folder}/lib {folder}/etc {folder}/etc/default"
+        ))?;
+        fs::write(format!("{folder}/etc/passwd"), "synod:x:999:999::/var/lib/synod:\n")?;
+        fs::write(format!("{folder}/etc/group"), "synod:x:999:\n")?;
+        fs::copy(
+            repository::root().join("deploy/debian/synod.default"),
+            format!("{folder}/etc/default/synod"),
+        )?;
+    }
+    Ok(())
+}
+
+fn perform(step: &Step<'_>) -> anyhow::Result<()> {
+    let commands = step.commands;
+    if step.place == Place::Workstation {
+        // Exported variables last from step to step, as in one shell.
+        let script = format!(". {MACHINES}/variables\n{commands}\nexport -p >{MACHINES}/variables");
+        return shell(words("env"), WORKSTATION, &script, step);
+    }
+    // At the same time, because no member is ready before a second one has started.
+    std::thread::scope(|scope| {
+        let machines = MEMBERS.map(|(name, address)| {
+            let commands = commands.replace(OWN_VALUES, &format!("name={name} address={address}"));
+            let script = format!("mount --bind ../etc /etc\nmount --bind ../lib /var/lib\n{commands}");
+            scope.spawn(move || shell(words(&format!("ip netns exec {name}")), address, &script, step))
+        });
+        machines.into_iter().try_for_each(|machine| machine.join().expect("the thread does not panic"))
+    })
+}
+
+/// Runs a step's script in the home directory of a machine, which `enter` leads to.
+fn shell(mut enter: Command, address: &str, script: &str, step: &Step<'_>) -> anyhow::Result<()> {
+    let ended = enter
+        .args(["bash", "-ec", &format!("exec 2>&1\n{STAND_INS}\n{script}")])
+        .current_dir(format!("{MACHINES}/{address}/home"))
+        .env_clear()
+        .env("PATH", format!("{MACHINES}:{}", std::env::var("PATH")?))
+        .envs([("MACHINES", MACHINES), ("READY_LINE", READY_LINE)])
+        .env("UNIT", repository::root().join("deploy/debian/synod.service"))
+        .output()?;
+    let output = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    step.judge(ended.status.success(), &output).with_context(|| format!("at {address}"))
+}
