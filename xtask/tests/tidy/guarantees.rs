@@ -1,4 +1,4 @@
-//! Generates the tables of `docs/guarantees.md` from comments above tests.
+//! Generates the tables of `docs/reference/tests.md` from comments above tests.
 //!
 //! Such a comment begins with [`TAG`], a topic and `): `, and may continue on further lines. The
 //! page has a generated region for each topic.
@@ -40,7 +40,7 @@ fn row(source: &Source, at: usize) -> Option<(&str, String)> {
     let (test, _) = function
         .split_once('(')
         .filter(|_| attributes.contains("test]") || attributes.contains("::test("))?;
-    Some((topic, format!("| {sentence} | [`{test}`](../{}) |\n", source.path)))
+    Some((topic, format!("| {sentence} | [`{test}`](../../{}) |\n", source.path)))
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn tags_become_rows() {
     let of = |code: &str| page("<!-- generated: log -->\n<!-- end -->", &[Source::new("a.rs", code)]);
     let rows =
         of("\n// Guarantee (log): It\n// holds.\n// Guarantee (log): Too.\n#[test]\nfn proven() {}").unwrap();
-    assert!(rows.contains("| It holds. | [`proven`](../a.rs) |\n| Too. | [`proven`](../a.rs) |\n"), "{rows}");
+    assert!(rows.contains("| It holds. | [`proven`](../../a.rs) |\n| Too. | [`proven`](../../a.rs) |\n"), "{rows}");
     assert!(
         of("\n// Guarantee (log): It holds.\nfn shipped() {}").is_err_and(|error| error.contains("a.rs:2"))
     );

@@ -98,7 +98,7 @@ fn the_readme_promises_two_commands() {
 
 #[test]
 fn documents_point_to_what_exists() {
-    apply(&[references::dead_references, references::deprecated_names]);
+    apply(&[references::dead_references, references::missing_sections, references::deprecated_names]);
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn deployments_name_settings_that_exist() {
 }
 
 #[test]
-fn the_page_of_guarantees_matches_the_tests() {
-    generated::check("docs/guarantees.md", source::repository(), guarantees::page);
+fn the_index_of_tests_matches_their_comments() {
+    generated::check("docs/reference/tests.md", source::repository(), guarantees::page);
 }
 
 #[test]

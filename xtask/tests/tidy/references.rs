@@ -2,7 +2,8 @@
 //!
 //! In Markdown, a link to a file and a path in backticks must lead to something, and `path::name`
 //! names a function of that file. A Rust file that is named without its folder must be in a folder
-//! that the paragraph has named before, or anywhere if the paragraph has named none.
+//! that the paragraph has named before, or anywhere if the paragraph has named none. A link to a
+//! section must name a heading of its page.
 
 use crate::source::{Finding, Source, occurrences, repository, root};
 
@@ -13,6 +14,10 @@ const KEYWORDS: &[&str] = &["pub", "const", "fn", "type", "static", "mod", "stru
 
 pub fn dead_references(source: &Source) -> Vec<Finding> {
     dead(source, repository(), &|path| root().join(path).exists())
+}
+
+pub fn missing_sections(source: &Source) -> Vec<Finding> {
+    missing(source, repository())
 }
 
 pub fn deprecated_names(source: &Source) -> Vec<Finding> {
@@ -50,6 +55,35 @@ fn dead(source: &Source, sources: &[Source], exists: &dyn Fn(&str) -> bool) -> V
 fn has_function(sources: &[Source], path: &str, name: &str) -> bool {
     let mut files = sources.iter().filter(|file| file.path == path);
     files.any(|file| file.words(name).any(|at| file.code[..at].ends_with("fn ")))
+}
+
+fn missing(source: &Source, sources: &[Source]) -> Vec<Finding> {
+    let links = source.text.match_indices("](").filter(|_| source.is_markdown());
+    let findings = links.filter_map(|(at, _)| {
+        let (file, section) = source.text[at + 2..].split(')').next()?.split_once('#')?;
+        let path = resolved(&source.path, file);
+        let page = sources.iter().find(|page| page.path == path)?;
+        let mut headings = page.text.lines().filter(|line| line.starts_with('#'));
+        let advice = format!("{path} has no section #{section}: correct the link");
+        (!headings.any(|heading| anchor(heading) == section)).then(|| source.finding(at, advice))
+    });
+    findings.collect()
+}
+
+/// The path from the root of a file that a page links to. No file means the page itself.
+fn resolved(page: &str, file: &str) -> String {
+    let mut parts: Vec<&str> = page.split('/').collect();
+    if !file.is_empty() {
+        parts.pop();
+        file.split('/').for_each(|part| if part == ".." { _ = parts.pop() } else { parts.push(part) });
+    }
+    parts.join("/")
+}
+
+/// The name that GitHub gives to the section of a heading.
+fn anchor(heading: &str) -> String {
+    let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+    words.replace(|character: char| !character.is_alphanumeric() && !"-_".contains(character), "")
 }
 
 /// Finds deprecated names. A name that current code uses for something else, such as `View`, is
@@ -110,6 +144,17 @@ fn dead_references_are_found() {
     {
         assert_eq!((of("x.md", dead), of("x.rs", dead)), (1, 0), "{dead}");
     }
+}
+
+#[test]
+fn missing_sections_are_found() {
+    let of = |text: &str| {
+        let page = Source::new("docs/more/x.md", &format!("# Own\n{text}"));
+        let sources = [Source::new("docs/b.md", "## Synod's `log`, again"), page];
+        missing(&sources[1], &sources).len()
+    };
+    assert_eq!(of("[a](#own) [b](../b.md#synods-log-again) [c](../b.md)"), 0);
+    assert_eq!(of("[a](#gone) [b](../b.md#own)"), 2);
 }
 
 #[test]

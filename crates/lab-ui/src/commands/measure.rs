@@ -18,8 +18,8 @@ const EXAMPLES: &str = "\
 Examples:
   synod lab measure lamport-mutex-cost
   synod lab measure lamport-mutex-cost --set nodes=9 --runs 20 --seed 7 --json
-  synod lab measure --all --markdown docs/numbers.md
-  synod lab measure lost-writes --markdown docs/numbers.md
+  synod lab measure --all --markdown docs/reference/numbers.md
+  synod lab measure lost-writes --markdown docs/reference/numbers.md
   synod lab measure                            list the experiments
 
 Exit code: 0 if every result is as expected, 1 if not, 2 if the runs were cut

@@ -166,7 +166,7 @@ fn page(mut sections: Vec<(&str, String)>, measurements: &[Measurement]) -> Stri
     let head = format!(
         "{HEADING}\n\
          This page compares the laboratory's measurements with the numbers in the literature.\n\
-         `synod lab measure --all --markdown docs/numbers.md` generates it from a random seed.\n\
+         `synod lab measure --all --markdown docs/reference/numbers.md` generates it from a random seed.\n\
          With the name of an experiment in place of `--all`, the command renews only that section.\n\
          To repeat a measurement, use the parameters and the seed above its table.\n\
          *At most* and *at least* are bounds. Every other result must lie within its tolerance.\n\n\

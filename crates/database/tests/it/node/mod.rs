@@ -207,7 +207,7 @@ fn a_read_waits_for_what_was_committed_before_it() {
 }
 
 // Guarantee (node): A serializable read never waits, except [after a
-// crash](recovery.md#after-a-crash).
+// crash](../recovery.md#after-a-crash).
 #[test]
 fn a_serializable_read_waits_for_nothing() {
     let mut driver = Driver::new(&[ME, PEER]);
