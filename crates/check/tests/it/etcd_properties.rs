@@ -239,7 +239,7 @@ fn keys_go_with_their_lease() {
     );
 }
 
-// Guarantee (checkers): The etcd checker detects replicas that have diverged.
+// Guarantee (checkers): The etcd checker detects members whose data differs.
 #[test]
 fn replicas_hold_the_same_at_the_same_index() {
     let at = |node: &str, applied_index, hash| ReplicaHash { node: node.to_owned(), applied_index, hash };

@@ -284,7 +284,7 @@ mod tests {
     }
 
     proptest! {
-        // Guarantee (shards): The copies of a shard are in as many zones as possible.
+        // Guarantee (shards): The replicas of a shard are in as many zones as possible.
         #[test]
         fn copies_are_spread_over_zones_and_bytes_over_members(
             shards in loads(), zones in prop::collection::vec(0..4_u8, 1..10), copies in 1..5_usize,

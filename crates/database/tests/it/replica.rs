@@ -155,7 +155,7 @@ fn idle(replica: &mut Replica<MemoryKv>) -> Output<Node> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    // Guarantee (node): Batching and crashes do not affect the state of a replica.
+    // Guarantee (node): Batching and crashes do not affect the state of a store.
     #[test]
     fn batches_and_crashes_leave_no_trace(log in logs(50), cuts in prop::collection::vec((0..50usize, 0..4u8, 0..9usize), 0..9)) {
         let mut whole = replica(ME, MemoryKv::new());
@@ -182,8 +182,8 @@ proptest! {
         prop_assert_eq!(state(&parts), state(&whole));
     }
 
-    // Guarantee (node): Installing a snapshot has the same effect on keys, sessions, members,
-    // leases, users and watches as applying the entries that it replaces.
+    // Guarantee (node): Installing a snapshot has the same effect on keys, the session table,
+    // members, leases, users and watches as applying the entries that it replaces.
     #[test]
     fn a_snapshot_stands_for_the_entries_before_it(log in logs(60), behind in 0..30usize, at in 30..60usize) {
         let (mut a, mut b) = (replica(ME, MemoryKv::new()), replica(PEER, MemoryKv::new()));
@@ -298,7 +298,7 @@ fn a_first_piece_that_is_sent_again_is_of_the_same_snapshot() {
     assert_eq!(read(3, None).0.index, raft::Index(3), "a new snapshot has what was applied since");
 }
 
-// Guarantee (node): A damaged snapshot piece leaves the replica unchanged.
+// Guarantee (node): A damaged snapshot piece leaves the store unchanged.
 #[test]
 fn a_damaged_piece_replaces_nothing() {
     let mut b = replica(PEER, MemoryKv::new());

@@ -49,9 +49,9 @@ fn a_short_campaign_finds_nothing_and_exercises_everything() {
     assert!(changes > 20, "expected more than 20 changes of members, found {changes}");
 }
 
-// Guarantee (shards): Every answer of a divided keyspace is that of one store, while shards are
-// split, merged and moved and members fail. No revision is used twice.
-// Guarantee (shards): After the faults end, every shard has all its copies again within a minute.
+// Guarantee (shards): A divided keyspace answers like a single store, even while shards are split,
+// merged and moved and members fail. No revision is used twice.
+// Guarantee (shards): After the faults end, every shard has all its replicas again within a minute.
 #[test]
 fn a_short_campaign_with_shards_finds_nothing() {
     let settings = database().settings().with(&[("shards", "5")]);

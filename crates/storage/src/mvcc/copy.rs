@@ -373,7 +373,8 @@ mod tests {
     }
 
     proptest! {
-        // Guarantee (hostile): Arbitrary bytes in a page of a copy never cause a panic.
+        // Guarantee (hostile): Arbitrary bytes in a page of a shard that is being copied never
+        // cause a panic.
         /// This holds even if the checksum is right, and a refused page changes nothing.
         #[test]
         fn changed_pages_do_no_harm(changed in 0..2, at: prop::sample::Index, byte: u8, bytes: Vec<u8>) {

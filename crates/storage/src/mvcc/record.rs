@@ -498,7 +498,7 @@ mod tests {
             prop_assert_eq!(Lease::decode(lease.encode()), Ok(lease));
         }
 
-        // Guarantee (hostile): Arbitrary bytes in a record of the store never cause a panic.
+        // Guarantee (hostile): Arbitrary bytes in a stored value never cause a panic.
         #[test]
         fn arbitrary_bytes_do_no_harm(bytes: Vec<u8>) {
             let bytes = Bytes::from(bytes);

@@ -78,7 +78,8 @@ fn only_the_first_division_is_announced() {
     assert!(text.ends_with("a member.\nThere is nothing to do."), "{text}");
 }
 
-// Guarantee (shards): Neither a split nor a rebalance without spare members divides the keyspace.
+// Guarantee (shards): A split does not divide the keyspace. Nor does a rebalance, unless there are
+// more members than copies.
 #[test]
 fn the_keyspace_is_not_divided_in_vain() {
     let mut whole = survey(WHOLE, &[]);

@@ -75,7 +75,7 @@ impl World {
     }
 }
 
-// Guarantee (observers): A cluster of up to five members keeps its format level and its formats.
+// Guarantee (observers): A cluster of up to five members never needs the format level of observers.
 #[test]
 fn five_members_write_nothing_new() {
     let mut world = World::of(3);
@@ -101,7 +101,7 @@ fn members_beyond_five_are_observers_and_answer_clients() {
     world.settle(&ids(1..=7));
 }
 
-// Guarantee (observers): Until every member knows observers, each new member votes.
+// Guarantee (observers): Until every member runs a version with observers, each new member votes.
 #[test]
 fn a_sixth_member_votes_while_an_older_program_is_left() {
     let mut world = World::of(5);
@@ -129,8 +129,8 @@ fn a_learner_that_is_promoted_beside_five_voters_is_an_observer() {
     assert_eq!(world.change(NodeId(1), Promote(NodeId(6))), refused(MembershipRefusal::NotLearner));
 }
 
-// Guarantee (observers): A voter gives up its vote only after a leader has not heard it for the
-// whole time, and gets the next free one.
+// Guarantee (observers): A voter loses its vote only when a leader has not heard from it for all of
+// `--replace-voter-after`. If it returns, it gets the next free vote.
 #[test]
 fn a_silent_voter_is_replaced_in_time_and_votes_again_later() {
     let mut world = World::with_observers(6);
@@ -165,7 +165,7 @@ fn a_silent_voter_is_replaced_in_time_and_votes_again_later() {
     assert_eq!(world.voters().len(), VOTERS_MAX);
 }
 
-// Guarantee (observers): Only an observer that is in touch and has the log gets a vote.
+// Guarantee (observers): An observer gets a vote only if it answers and has caught up with the log.
 #[test]
 fn a_free_vote_waits_for_an_observer_with_the_log() {
     let mut world = World::with_observers(6);
@@ -250,7 +250,8 @@ fn a_cluster_grows_to_the_limit() {
     assert_eq!(world.group(leader).raft().configuration().learners, ids(6..=most));
 }
 
-// Guarantee (observers): An observer whose keys differ from those of the voters gets the alarm.
+// Guarantee (observers): An observer whose keys differ from those of the voters gets the alarm
+// `CORRUPT`.
 #[test]
 fn observers_are_compared_with_the_voters() {
     let mut world = World::with_observers(6);

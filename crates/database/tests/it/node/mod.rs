@@ -95,7 +95,7 @@ fn a_change_is_answered_when_it_is_durable_and_applied() {
     assert_waiting(&driver, 0);
 }
 
-// Guarantee (node): A replica always receives entries in log order.
+// Guarantee (node): A member always applies entries in log order.
 #[test]
 fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_off() {
     // With this flaw a proposal is committed in the same step.

@@ -165,7 +165,7 @@ fn a_change_that_was_held_back_for_half_its_time_is_refused() {
     }
 }
 
-// Guarantee (node): A member whose disk or replica is far behind takes no more entries.
+// Guarantee (node): A member whose disk or store is far behind takes no more entries.
 #[test]
 fn a_follower_takes_no_entries_while_it_is_backlogged() {
     let stages: [fn(&mut Driver); 2] = [|driver| _ = driver.sync(), Driver::work];

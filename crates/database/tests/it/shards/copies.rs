@@ -75,7 +75,8 @@ impl World {
     }
 }
 
-// Guarantee (shards): A shard moves with its history, and its former replica clears it away.
+// Guarantee (shards): A shard moves with its history, and the member that gives it up removes its
+// keys.
 #[test]
 fn a_shard_moves_with_its_history() {
     let mut world = World::divided(1, SPREAD, |config| config.page_bytes = 100);
@@ -114,14 +115,16 @@ fn move_under_load(flaw: Option<ShardFlaw>) {
     assert_eq!(world.stored_keys(5), 400);
 }
 
-// Guarantee (shards): A copy finishes although its keys are changed and compacted all the time.
+// Guarantee (shards): Copying a shard finishes although its keys are changed and compacted all the
+// time.
 #[test]
 fn a_copy_finishes_under_writes_and_compactions() {
     move_under_load(None);
     assert!(std::panic::catch_unwind(|| move_under_load(Some(ShardFlaw::CopyTooNew))).is_err());
 }
 
-// Guarantee (shards): A member that waits for the end of a copy goes on when its source fails.
+// Guarantee (shards): A member pauses its store for the last pages of a shard that it copies. It
+// resumes if their sender fails.
 #[test]
 fn a_pause_ends_when_the_source_fails() {
     let mut world = World::divided(11, &[("", &[1]), ("c", &[2, 3, 4])], |_| ());
@@ -183,7 +186,7 @@ fn a_copy_keeps_to_its_rate_and_shows_its_progress() {
     assert!(world.replica(1).shard_map().shards[0].replicas.contains(&NodeId(1)), "it stays until the end");
 }
 
-// Guarantee (shards): A copy continues after a crash of its receiver or of its source.
+// Guarantee (shards): Copying a shard continues after a crash of the receiver or of the sender.
 #[test]
 fn a_copy_survives_crashes_at_both_sides() {
     let mut world = World::copying(4);
@@ -255,7 +258,7 @@ fn nothing_is_copied_from_a_corrupt_member() {
     assert_eq!((world.stored_keys(1), world.stored_keys(2)), (0, 3));
 }
 
-// Guarantee (shards): A shard that has lost most of its replicas is mended by a plan.
+// Guarantee (shards): A plan can copy a shard from its last replica.
 #[test]
 fn a_plan_mends_a_shard_from_its_last_replica() {
     let mut world = World::divided(9, &[("", &[1, 2, 3])], |_| ());
@@ -272,7 +275,7 @@ fn a_plan_mends_a_shard_from_its_last_replica() {
     assert_eq!(world.stored_keys(5), 11);
 }
 
-// Guarantee (shards): A replica gives a shard up only when its successors have it on disk.
+// Guarantee (shards): A member drops a shard only when the new replicas are on disk.
 #[test]
 fn a_replica_stays_until_its_successor_has_the_shard() {
     for (flaw, left) in [(None, 4), (Some(ShardFlaw::GivenUpUnchecked), 0)] {
@@ -326,8 +329,8 @@ impl World {
     }
 }
 
-// Guarantee (shards): After a link has become too slow for whole pages, the first lists may fail.
-// Later lists and copies finish.
+// Guarantee (shards): When a link becomes too slow for whole pages, the first lists may fail. The
+// pages then shrink, so that later lists succeed and shards can be copied.
 #[test]
 fn pages_shrink_to_fit_a_slow_link() {
     let mut world = World::divided(1, SPREAD, |_| ());

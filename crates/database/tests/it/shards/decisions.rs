@@ -55,8 +55,8 @@ fn outdated_decisions(late_millis: u64) -> u64 {
     world.cluster.notes.get("decision outdated").copied().unwrap_or(0)
 }
 
-// Guarantee (shards): A transaction over several shards keeps its place among the changes of its
-// keys. If its decision is late, it still finishes although these keys change all the time.
+// Guarantee (shards): Later changes to its keys do not overtake a transaction over several shards.
+// Even if it is decided late, constant changes to these keys do not starve it.
 #[test]
 fn a_decision_about_a_busy_key_does_not_starve() {
     // A reservation ends with the first heartbeat after its 250 ms.
@@ -75,8 +75,8 @@ fn a_decision_without_replicas_fails_and_holds_nothing_up() {
     assert_eq!(world.list(5, KeyRange::key("d")).count, 0);
 }
 
-// Guarantee (shards): A user ends a lease, or attaches a key to it, only with permission for its
-// keys in all shards.
+// Guarantee (shards): A user can revoke a lease, or attach a key to it, only with permission for
+// its keys in all shards.
 #[test]
 fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     let mut world = World::divided(4, SPREAD, |_| ());
@@ -109,8 +109,8 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     assert!(world.cluster.now.since(began) < Duration::from_millis(100));
 }
 
-// Guarantee (shards): A transaction of the largest size gets through, although its decision repeats
-// the keys that it compares.
+// Guarantee (shards): A transaction of the largest size works over several shards, although the
+// decision in its second entry repeats the compared keys.
 #[test]
 fn a_decision_that_no_entry_holds_rests_on_all_keys() {
     let mut world = World::divided(5, SPREAD, |_| ());

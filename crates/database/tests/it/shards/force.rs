@@ -38,8 +38,8 @@ impl World {
     }
 }
 
-// Guarantee (shards): After `--force-new-cluster` the members that are left have all keys, get
-// votes, and copy the shards of the lost ones.
+// Guarantee (shards): After `--force-new-cluster`, the remaining members keep all keys, get votes,
+// and copy the shards of the lost members.
 #[test]
 fn the_survivors_stay_and_heal_the_cluster() {
     for seed in 0..5 {
@@ -56,8 +56,8 @@ fn the_survivors_stay_and_heal_the_cluster() {
     }
 }
 
-// Guarantee (shards): A member is not forced if that would lose keys or changes that another member
-// has, or if the others can elect a leader.
+// Guarantee (shards): A member refuses `--force-new-cluster` if that would lose keys or changes
+// that another member has, or if the others can elect a leader.
 #[test]
 fn a_member_is_not_forced_at_the_cost_of_keys() {
     let mut world = World::divided(1, SPREAD, |_| ());

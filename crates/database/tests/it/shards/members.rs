@@ -105,7 +105,7 @@ fn the_last_replica_that_runs_is_not_removed() {
     }
 }
 
-// Guarantee (shards): A member that has lost its disk does not count as a replica until it has
+// Guarantee (shards): After a member has lost its disk, its replica does not count until it has
 // copied the shard again.
 #[test]
 fn a_replica_that_has_lost_its_disk_does_not_stand_in_for_a_removed_one() {

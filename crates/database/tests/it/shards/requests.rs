@@ -119,7 +119,7 @@ fn every_member_answers_as_a_store_of_all_keys() {
     }
 }
 
-// Guarantee (shards): Revisions stay dense as long as every member holds every shard.
+// Guarantee (shards): Revisions skip no numbers as long as every member holds every shard.
 #[test]
 fn a_split_alone_leaves_the_keyspace_whole() {
     let mut world = World::divided(1, &[("", &[]), ("c", &[1, 2, 3, 4, 5])], |_| ());
@@ -144,8 +144,8 @@ fn a_plan_that_does_not_fit_is_refused() {
     assert_eq!(again, refused(ShardError::MapChanged));
 }
 
-// Guarantee (shards): A shard that has lost most replicas refuses changes and is still read, and
-// other shards notice nothing.
+// Guarantee (shards): A shard that has lost most replicas refuses changes but serves reads. Other
+// shards are not affected.
 #[test]
 fn a_shard_without_most_replicas_refuses_changes() {
     let mut world = World::divided(2, &[("", &[1, 2, 3]), ("c", &[3, 4, 5]), ("f", &[1])], |_| ());
@@ -215,7 +215,8 @@ fn a_count_at_an_old_revision_stays_right_when_neighbouring_keys_move_away() {
     assert_eq!(count_from(&mut world, "c"), 1);
 }
 
-// Guarantee (shards): No call to a replica is larger than a frame, whatever the bounds of a range.
+// Guarantee (shards): A call to a replica fits into one frame, however long the start and the end
+// of its range are.
 #[test]
 fn the_bounds_of_a_range_are_cut_for_a_call() {
     let mut world = World::divided(1, SPREAD, |_| ());

@@ -99,8 +99,8 @@ fn a_cluster_at_rest_writes_no_entries() {
     assert_eq!(world.replica(1).point().index, last);
 }
 
-// Guarantee (shards): While one replica of a shard is left, the other shards go on for any time,
-// because the leader replaces the lost replicas before the log is full.
+// Guarantee (shards): If one replica of a shard is left, the leader replaces the lost ones before
+// the log is full, so the other shards never stop.
 #[test]
 fn lost_replicas_are_replaced_before_the_log_is_full() {
     let mut world = World::divided(3, THREE_COPIES, |config| config.log_bytes_max = 20_000);
@@ -185,7 +185,8 @@ fn a_member_that_was_away_at_the_division_keeps_only_its_shards() {
     assert_eq!((world.snapshots(), world.stored_keys(1)), (1, 14));
 }
 
-// Guarantee (shards): A member that has got a snapshot still gets the entries that replicas need.
+// Guarantee (shards): A member that installs a snapshot also receives the entries that lagging
+// replicas need, and can pass them on as a leader.
 /// It crashes while its store is ahead of its log, before or after the log's new base is durable.
 #[test]
 fn a_leader_that_got_a_snapshot_has_the_entries_for_an_only_replica() {

@@ -221,8 +221,8 @@ fn a_watch_goes_on_when_the_keyspace_is_divided() {
     client.expect(&mut world, 1, "g a d");
 }
 
-// Guarantee (shards): A watch that no entry concerns costs no message, reports progress, and
-// survives compactions.
+// Guarantee (shards): A watch whose keys do not change causes no messages between members. It still
+// reports progress and survives compactions.
 #[test]
 fn an_idle_watch_needs_no_other_member() {
     let (mut world, client) = (World::divided(1, SPREAD, |_| ()), Client::at(5));
@@ -240,7 +240,7 @@ fn an_idle_watch_needs_no_other_member() {
     client.expect(&mut world, 0, "d");
 }
 
-// Guarantee (shards): All watches of a shard share one call.
+// Guarantee (shards): A member fetches the events for all its watches of a shard with one call.
 #[test]
 fn the_end_of_a_lease_costs_one_call_for_each_shard() {
     let (mut world, client) = (World::divided(1, SPREAD, |_| ()), Client::at(5));
@@ -271,8 +271,8 @@ fn keys_that_nobody_watches_are_not_fetched() {
     assert_eq!([0, 1].map(|id| client.seen(&world, id)), ["a", "b"]);
 }
 
-// Guarantee (shards): A revision of any size travels between members in pages, and reaches its
-// watch as one output.
+// Guarantee (shards): The events of a large revision are fetched in pages, but reach the watch
+// together.
 #[test]
 fn a_large_revision_travels_in_pages() {
     let (mut world, client) = (World::divided(1, SPREAD, |it| it.page_bytes = 1_000), Client::at(5));
@@ -356,8 +356,8 @@ fn a_watch_goes_to_another_replica_when_one_is_silent() {
     }
 }
 
-// Guarantee (shards): A shard whose replicas are all away stalls only the watches of its keys, and
-// they go on when it is back.
+// Guarantee (shards): While all replicas of a shard are down, only the watches of its keys wait.
+// They go on when a replica is back.
 #[test]
 fn a_shard_that_is_away_stalls_only_its_own_watches() {
     let (mut world, client) = (World::divided(2, &[("", &[1]), ("c", &[2, 3, 4])], |_| ()), Client::at(5));

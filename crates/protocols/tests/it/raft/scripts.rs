@@ -175,10 +175,10 @@ fn campaign(cluster: &mut Cluster, id: NodeId) -> Outcome<()> {
 // `snapshot_of_two_leaders`).
 // Guarantee (raft): A follower that can catch up from the log is not sent a snapshot (script
 // `snapshot_needless`).
-// Guarantee (observers): A round for reads goes to a bare majority of the voters, and to all of
-// them when one is silent (script `read_rounds`).
-// Guarantee (observers): Entries wait on their way to an observer only while nobody waits there
-// (script `learner_delay`).
+// Guarantee (observers): To confirm a read, the leader of a large cluster asks only a majority of
+// the voters. It asks all of them if one is silent (script `read_rounds`).
+// Guarantee (observers): The leader delays entries for an observer only while no client of that
+// observer is waiting for them (script `learner_delay`).
 #[test]
 fn scripts_read_as_they_did() {
     run_scripts::<Raft, Replicas>("raft/scripts", 15);

@@ -41,7 +41,8 @@ async fn role(cluster: &Cluster, member: usize) -> String {
     serde_json::from_str::<serde_json::Value>(&details).unwrap()["role"].as_str().unwrap().to_owned()
 }
 
-// Guarantee (observers): Each member of a cluster of nine answers the whole API, and five vote.
+// Guarantee (observers): In a cluster of nine, every member answers the whole API, and five members
+// vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nine_members_answer_everything_and_five_vote() {
     let mut cluster = Cluster::down(9);
@@ -136,7 +137,7 @@ async fn an_observer_notices_that_the_voters_are_gone() {
     wait_until("no leader", async || backend.position().leader.is_none()).await;
 }
 
-// Guarantee (observers): A cluster that an older version has founded keeps all its votes.
+// Guarantee (observers): A cluster that an older version has created keeps all its voters.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_cluster_that_this_program_has_founded_gives_up_votes() {
     let mut cluster = Cluster::down(6);

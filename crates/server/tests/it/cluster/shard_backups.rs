@@ -96,7 +96,7 @@ async fn stopped() -> Cluster {
     cluster
 }
 
-// Guarantee (shards): The members that are left give a snapshot without a leader.
+// Guarantee (shards): A minority that holds all shards can save a snapshot without a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_minority_with_all_keys_gives_a_snapshot() {
     let mut cluster = stopped().await;
@@ -113,7 +113,8 @@ async fn force(cluster: &Cluster, member: usize) -> Result<bool, String> {
     forcing.await.unwrap().map_err(|error| error.to_string())
 }
 
-// Guarantee (shards): A forced member keeps the members that run, and with them all keys.
+// Guarantee (shards): `--force-new-cluster` keeps the running members in the cluster, so no key is
+// lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forced_member_keeps_the_members_that_have_the_other_keys() {
     let mut cluster = stopped().await;

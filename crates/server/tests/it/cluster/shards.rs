@@ -256,7 +256,8 @@ async fn a_dead_shard_lets_no_lease_of_a_user_expire() {
     }
 }
 
-// Guarantee (shards): Permissions count for the keys of other members, also for those of a lease.
+// Guarantee (shards): Permissions are also checked for keys in other members' shards, including the
+// keys of a lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn permissions_count_for_the_keys_of_other_members() {
     let cluster = Cluster::start(3).await;
@@ -376,7 +377,7 @@ async fn shards_move_while_they_serve_and_all_members_give_one_hash() {
     }
 }
 
-// Guarantee (shards): The alarm `NOSPACE` of a member refuses growth in its shards only.
+// Guarantee (shards): The alarm `NOSPACE` of a member rejects only puts to its shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_member_refuses_growth_in_its_shards_only() {
     let mut cluster = Cluster::down(3);

@@ -46,7 +46,8 @@ impl Pair {
     }
 }
 
-// Guarantee (shards): A copy finishes however often the history is compacted meanwhile.
+// Guarantee (shards): Copying a range of keys finishes however often the history is compacted
+// meanwhile.
 #[test]
 fn a_copy_outlasts_compactions_only_if_the_source_holds_its_sweep() {
     for holds in [true, false] {

@@ -305,8 +305,8 @@ fn run<K: Kv>(seed: u64, engines: Vec<K>, crash: impl Fn(K, &mut Random) -> K) -
     world.finish()
 }
 
-// Guarantee (shards): A span that was copied, even across compactions and crashes, cannot be told
-// from one that was applied, and a span that was cleared leaves nothing behind.
+// Guarantee (shards): A copied range of keys is the same as if the store had applied its changes
+// itself, despite compactions and crashes. A dropped range leaves nothing behind.
 #[test]
 fn stores_with_changing_spans_equal_one_that_applies_everything() {
     let crash = |mut engine: MemoryKv, random: &mut Random| {
