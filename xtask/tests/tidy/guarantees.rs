@@ -48,7 +48,10 @@ fn tags_become_rows() {
     let of = |code: &str| page("<!-- generated: log -->\n<!-- end -->", &[Source::new("a.rs", code)]);
     let rows =
         of("\n// Guarantee (log): It\n// holds.\n// Guarantee (log): Too.\n#[test]\nfn proven() {}").unwrap();
-    assert!(rows.contains("| It holds. | [`proven`](../../a.rs) |\n| Too. | [`proven`](../../a.rs) |\n"), "{rows}");
+    assert!(
+        rows.contains("| It holds. | [`proven`](../../a.rs) |\n| Too. | [`proven`](../../a.rs) |\n"),
+        "{rows}"
+    );
     assert!(
         of("\n// Guarantee (log): It holds.\nfn shipped() {}").is_err_and(|error| error.contains("a.rs:2"))
     );
