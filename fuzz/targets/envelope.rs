@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use synod_database::Attributes;
-use synod_database::proposal::{Change, Envelope};
+use synod_database::{Attributes};
+use synod_database::change::{Change, Envelope};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{Operation, PutRequest};
 

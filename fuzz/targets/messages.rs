@@ -10,7 +10,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
 use synod_database::raft::{self, Chunk, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
-use synod_database::{GroupId, LeaseTime, Message, Write, wire};
+use synod_database::node::{Message, Write};
+use synod_database::{LeaseTime};
 use synod_machine::{NodeId, RequestId};
 
 const MESSAGE: u8 = 0;
@@ -25,25 +26,25 @@ fn exercise(input: &[u8]) {
     let Some((kind, rest)) = input.split_first() else { return };
     let bytes = Bytes::copy_from_slice(rest);
     if kind % 2 == MESSAGE {
-        let Some(message) = wire::decode_message(bytes) else { return };
+        let Some(message) = Message::decode(bytes) else { return };
         let again = encoded(&message);
-        assert_eq!(wire::decode_message(again), Some(message), "a message survives its own encoding");
+        assert_eq!(Message::decode(again), Some(message), "a message survives its own encoding");
     } else {
-        let Some(write) = wire::decode_write(bytes) else { return };
-        let again = wire::record_of(&write);
-        assert_eq!(wire::decode_write(again), Some(write), "a write survives its own encoding");
+        let Some(write) = Write::decode(bytes) else { return };
+        let again = write.to_record();
+        assert_eq!(Write::decode(again), Some(write), "a write survives its own encoding");
     }
 }
 
 fn encoded(message: &Message) -> Bytes {
     let mut out = BytesMut::new();
-    wire::encode_message(message, &mut out);
+    message.encode(&mut out);
     out.freeze()
 }
 
 fn seeds() -> Vec<Vec<u8>> {
     let messages = messages().into_iter().map(|message| (MESSAGE, encoded(&message)));
-    let writes = writes().into_iter().map(|write| (WRITE, wire::record_of(&write)));
+    let writes = writes().into_iter().map(|write| (WRITE, write.to_record()));
     messages.chain(writes).map(|(kind, bytes)| [&[kind], &bytes[..]].concat()).collect()
 }
 
@@ -63,12 +64,12 @@ fn messages() -> Vec<Message> {
     ];
     let time = Some(LeaseTime { granted: Duration::from_secs(60), remaining: Duration::from_secs(1) });
     let mut messages = vec![
-        Message::Forward { group, envelopes: vec!["one".into(), "two".into()] },
-        Message::Lease { group, boot: 3, id: RequestId(1), lease: 7, renew: true },
-        Message::LeaseAnswer { group, boot: 3, id: RequestId(1), lease: 7, time },
-        Message::LeaseRefused { group, boot: 3, id: RequestId(1) },
+        Message::Forward(vec!["one".into(), "two".into()]),
+        Message::Lease { boot: 3, id: RequestId(1), lease: 7, renew: true },
+        Message::LeaseAnswer { boot: 3, id: RequestId(1), lease: 7, time },
+        Message::LeaseRefused { boot: 3, id: RequestId(1) },
     ];
-    messages.extend(of_raft.into_iter().map(|message| Message::Raft { group, message }));
+    messages.extend(of_raft.into_iter().map(|message| Message::Raft(message)));
     messages
 }
 
@@ -81,7 +82,7 @@ fn writes() -> Vec<Write> {
         raft::Write::Reset(point()),
     ];
     let mut writes = vec![Write::Boot { number: 2 }];
-    writes.extend(of_raft.into_iter().map(|write| Write::Raft { group, write }));
+    writes.extend(of_raft.into_iter().map(|write| Write::Raft(write)));
     writes
 }
 

@@ -148,6 +148,9 @@ forms! {
     <A, B> for (A, B):
         |(first, second), out| { first.encode(out); second.encode(out) },
         |bytes| Some((decode(bytes)?, decode(bytes)?));
+    <A, B, C> for (A, B, C):
+        |(first, second, third), out| { first.encode(out); second.encode(out); third.encode(out) },
+        |bytes| Some((decode(bytes)?, decode(bytes)?, decode(bytes)?));
     <T> for Option<T>:
         |option, out| { option.is_some().encode(out); present::encode(option, out) },
         |bytes| if decode(bytes)? { present::decode(bytes) } else { Some(None) };

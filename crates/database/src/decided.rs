@@ -11,7 +11,7 @@
 //!    It proposes the operation again under the same name, with the decision and that index.
 //! 3. The leader looks through the entries after that index. If one of them may have changed what
 //!    was read, it marks the decision as outdated, and rules 1 and 2 apply again
-//!    (`group/validation.rs`).
+//!    (`node/group/reservations.rs`).
 //!
 //! An entry is committed only with the entries that its leader had before it. So a decision that
 //! counts is the one that a store of all keys would make at that entry, and no replica ever waits
@@ -25,9 +25,8 @@ use std::collections::BTreeSet;
 use synod_raft::Index;
 use synod_storage::mvcc::{Decision, KeyRange, LeaseId, Operation, Step};
 
-use crate::auth::{AuthChange, Caller};
+use crate::auth::Caller;
 use crate::codec::record;
-use crate::proposal::Change;
 
 /// An operation with the decision about it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -67,16 +66,16 @@ impl Decided {
         }
     }
 
-    /// Whether a later change may make this decision of `caller`'s wrong.
-    pub(crate) fn conflicts_with(&self, caller: &Caller, later: &Change) -> bool {
-        let (writer, path) = match later {
-            Change::Auth(_, AuthChange::Decided(other)) if other.is_outdated => return false,
-            Change::Auth(writer, AuthChange::Decided(other)) => (writer, Some(&other.decision.path[..])),
-            Change::Auth(_, change) => return change.may_change_rights(),
-            Change::Guarded(writer, _) => (writer, None),
-            _ => (&Caller::Nobody, None),
-        };
-        let Some(operation) = later.operation() else { return false };
+    /// Whether a later operation of `writer`, with its own decision if it has one, may make this
+    /// decision of `caller` wrong.
+    pub(crate) fn is_outdated_by(
+        &self,
+        caller: &Caller,
+        writer: &Caller,
+        operation: &Operation,
+        decision: Option<&Decision>,
+    ) -> bool {
+        let path = decision.map(|decision| &decision.path[..]);
         if let Operation::LeaseRevoke { id } = operation {
             return self.leases.contains(id);
         }

@@ -29,3 +29,54 @@ pub struct Flaws {
     /// not answered since its election.
     pub silence_counts_as_absence: bool,
 }
+
+/// A known bug of a divided keyspace. Tests switch one on and require the simulator to find it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ShardFlaw {
+    /// The leader takes a decision without a look at the entries since its reads.
+    DecisionUnchecked,
+    /// A second decision about an operation counts like the first.
+    LastDecisionCounts,
+    /// A decision rests on the users as of the reads, and is not checked again when it is applied.
+    DecisionKeepsPermission,
+    /// A replica answers a read from the state that it has, without waiting for the caller's index.
+    ReadSkipsReplica,
+    /// The origin answers a change from the keys that it holds, before it has the other results.
+    ResultTooEarly,
+    /// The log lets committed entries go, whatever the replicas have.
+    LogForgetsWhatVotersHave,
+    /// The log lets entries go that one replica of each shard has.
+    LogForgetsWhatOneReplicaHas,
+    /// Members that have given a shard up still count for the entries that may leave the log.
+    LogForgetsWhatFormerReplicaHad,
+    /// A member that gets a snapshot keeps its shards, although it has skipped their changes.
+    ReturnKeepsShards,
+    /// A copy has the source's newest changes, which its receiver applies again.
+    CopyTooNew,
+    /// Replicas give a shard up without a look at those that remain.
+    GivenUpUnchecked,
+    /// A snapshot of the shared state leaves the receiver with its old sessions.
+    SharedStateLacksSessions,
+    /// A watch over several shards gets its events up to the revision of the fastest one.
+    WatchFollowsFastestPart,
+    /// A member is removed on the word of replicas that have been silent since.
+    AbsentReplicasCount,
+}
+
+/// A known bug of the maintenance. Tests switch one on and require the simulator to find it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MaintenanceFlaw {
+    /// The quota counts all that the engine stores.
+    DeadDataCounts,
+    /// The store is measured only when its revision has changed.
+    MeasuresOnlyAfterWrites,
+    /// A member ignores the `NoSpace` alarms of the others.
+    AlarmBindsOnlyItsMember,
+    /// A leader takes its full store for a fault.
+    FullLeaderHandsOver,
+    /// A member hashes its keys although it has compacted since the comparison began.
+    HashIgnoresCompaction,
+}

@@ -28,11 +28,18 @@ use std::time::Duration;
 use synod_machine::Mono;
 use synod_storage::mvcc::LeaseId;
 
-use crate::LeaseTime;
-
 /// The longest time to live, in seconds. Some clocks cannot count further, and the API does not
 /// allow more either.
 pub const LEASE_SECONDS_MAX: i64 = 9_000_000_000;
+
+/// The time of a lease.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct LeaseTime {
+    /// Its full time to live.
+    pub granted: Duration,
+    /// The time until it expires, on the leader's clock when it answered.
+    pub remaining: Duration,
+}
 
 /// The pause after a full batch of checkpoints. All leases are due together five minutes after a
 /// change of the leader, and clients' changes must not wait for a million of them.
@@ -121,12 +128,6 @@ impl Lessor {
         self.proposed.remove(&id);
         self.deadlines.remove(id);
         self.checkpoints.remove(id);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to revoke")]
-    pub fn end(&mut self, id: LeaseId) {
-        self.revoke(id);
     }
 
     /// Applies a record of the log: the remaining time of a lease, or `None` for a renewal.
@@ -233,12 +234,6 @@ impl Lessor {
                 self.deadlines.order.insert((at, *id));
             }
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to retry_revoke")]
-    pub fn again(&mut self, ids: &[LeaseId], at: Mono) {
-        self.retry_revoke(ids, at);
     }
 
     /// When the next lease is due for a checkpoint.

@@ -4,27 +4,25 @@
 //!          commands (from clients)                 messages (from peers)
 //!                     |                                         |
 //!             +-------v-----------------------------------------v-------+
-//!             | Node          routes to groups, truncates the log        |
-//!             |   Group       pending proposals and reads, leases        |
-//!             |     Raft      the order of changes                       |
+//!             | Node        pending proposals and reads, leases, members |
+//!             |   Raft      the order of changes                         |
 //!             +-----+----------------------+--------------------+-------+
 //!             writes | tickets back         | jobs   done back   | replies
 //!             +------v-----+         +------v-------------------v-------+
-//!             | log on disk|         | Replicas                          |
-//!             +------------+         |   Replica   store, sessions       |
-//!                                    |     Hub     watches               |
+//!             | log on disk|         | Replica   store, sessions, shards |
+//!             +------------+         |   Hub     watches                 |
 //!                                    +-----------------------------------+
 //! ```
 //!
-//! [`Node`] is a [`Machine`](synod_machine::Machine): it takes decisions. [`Replicas`] is its
-//! [`Worker`](synod_machine::Worker): it holds the stores, applies committed entries in order,
-//! reads, and notifies watches. The simulator and the server run the same compiled code of both,
-//! and neither reads a clock, a file or a socket. A slow read or a huge range keeps the worker
-//! busy, but never delays a heartbeat.
+//! [`node::Node`] is a [`Machine`](synod_machine::Machine): it takes decisions.
+//! [`replica::Replica`] is its [`Worker`](synod_machine::Worker): it holds the store, applies
+//! committed entries in order, reads, and notifies watches. The simulator and the server run the
+//! same compiled code of both, and neither reads a clock, a file or a socket. A slow read or a huge
+//! range keeps the worker busy, but never delays a heartbeat.
 //!
 //! # The life of a change
-//! A client's operation gets an [`Envelope`](proposal::Envelope) with the node's session and a
-//! sequence number, and is sent to the group's leader. It is sent again if the leader changes or a
+//! A client's operation gets an [`Envelope`](change::Envelope) with the node's session and a
+//! sequence number, and is sent to the leader. It is sent again if the leader changes or a
 //! message is lost. The session table is replicated with the store and lets only the first copy
 //! take effect. The node where the client waits answers when its own replica has applied the
 //! operation.
@@ -57,18 +55,22 @@
 //! votes of founders, and asks it whether a change has room (see [`maintenance`]).
 //!
 //! # Before there is a leader
-//! A driver brings a replica up to its log with [`Replica::replay`], keeps links to the members
-//! that [`peers`] names, and admits only those that the [`guard`] lets pass.
+//! A driver brings a replica up to its log with [`replica::Replica::replay`], keeps links to the
+//! members that [`peers`] names, and admits only those that the [`guard`] lets pass.
+//!
+//! # Programs written for 0.1.2 or earlier
+//! The deprecated types at the root of the crate, such as [`Node`] and [`Replica`], still work.
+//! They are adapters over those in [`node`] and [`replica`], and convert to them with [`From`].
 
+mod attributes;
 pub mod auth;
 pub mod backup;
+pub mod change;
 mod cluster;
 pub mod codec;
-mod debug;
 pub mod decided;
 pub mod detector;
 mod flaws;
-mod group;
 pub mod guard;
 pub mod lessor;
 pub mod level;
@@ -76,49 +78,35 @@ pub mod limits;
 pub mod lives;
 pub mod maintenance;
 mod membership;
-mod node;
+mod metadata;
+pub mod node;
 pub mod peers;
-mod pending_proposals;
-mod pending_reads;
-pub mod proposal;
 pub mod query;
-mod replica;
-mod replicas;
-pub mod routing;
+mod quota;
+mod released;
+pub mod replica;
 mod session;
 pub mod shard_map;
-mod types;
+mod shard_messages;
 pub mod votes;
 pub mod watch;
-pub mod wire;
 
+pub use attributes::Attributes;
 pub use cluster::{Alarm, AlarmKind, ClusterState, Comparison, MemberChange};
-pub use flaws::Flaws;
-pub use group::{Group, GroupBoot, GroupConfig};
+pub use flaws::{Flaws, ShardFlaw};
+pub use lessor::LeaseTime;
 pub use level::Level;
 pub use membership::{
     ListedMember, MEMBERS_MAX, MemberList, MembershipAction, MembershipChange, MembershipRefusal, Observed,
-    PEER_URLS_MAX,
+    PEER_URLS_MAX, VOTERS_MAX,
 };
-pub use node::{Node, NodeConfig};
+pub use metadata::{held_keys_of, member_list_of, members_of};
+pub use node::{Applied, GroupConfig, MemberMessage};
+pub use query::{Answer, Consistency, Query};
+#[allow(deprecated)]
+pub use released::root::*;
 pub use replica::{
-    ForceRefusal, Founding, Importing, Remembered, Replayed, Replica, ReplicaConfig, Restored, Restoring,
-    ShardFlaw, ShardingConfig, Survivor, Tally, held_keys_of, member_list_of, members_of,
+    ForceRefusal, Founding, Importing, Replayed, Restored, Restoring, ShardingConfig, Survivor, Tally,
 };
-pub use replicas::Replicas;
 pub use synod_raft as raft;
-pub use types::*;
-pub use votes::{VOTERS_MAX, VoteChange, VoteConfig};
-
-/// The former name of [`Group`].
-#[deprecated(note = "renamed to Group")]
-pub type Shard = Group;
-/// The former name of [`GroupBoot`].
-#[deprecated(note = "renamed to GroupBoot")]
-pub type ShardBoot = GroupBoot;
-/// The former name of [`GroupConfig`].
-#[deprecated(note = "renamed to GroupConfig")]
-pub type ShardConfig = GroupConfig;
-/// The former name of [`GroupTimer`].
-#[deprecated(note = "renamed to GroupTimer")]
-pub type ShardTimer = GroupTimer;
+pub use votes::{VoteChange, VoteConfig};

@@ -27,9 +27,11 @@ use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 use synod_raft::{self as raft, Index};
 
+use crate::Level;
 use crate::codec::{Codec, decode, record, urls, variants};
-use crate::{Level, VOTERS_MAX};
 
+/// The number of votes that a cluster gives out.
+pub const VOTERS_MAX: usize = 5;
 /// The most members, learners included. Consensus has the same limit.
 pub const MEMBERS_MAX: usize = 64;
 /// The most learners, as in etcd.

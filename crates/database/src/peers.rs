@@ -12,9 +12,10 @@ use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 use synod_raft::{self as raft, Index};
 
+use crate::change::{Change, Envelope, command_of};
 use crate::codec::{Codec, decode, put_all, urls};
-use crate::proposal::{Change, Envelope, command_of};
-use crate::{Attributes, MemberList, MembershipAction, Write};
+use crate::node::Write;
+use crate::{Attributes, MemberList, MembershipAction};
 
 /// The members of a cluster at one entry of its log, as members send them to each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,7 +70,7 @@ impl Codec for Roster {
 
 impl Peers {
     /// The peers at a start, by the roster of the data directory and the content of the log.
-    pub fn new(me: NodeId, roster: Roster, saved: &[Write]) -> Peers {
+    pub fn at_start(me: NodeId, roster: Roster, saved: &[Write]) -> Peers {
         let mut peers = Peers {
             me,
             urls: roster.members.clone(),
@@ -85,7 +86,7 @@ impl Peers {
 
     fn read_log(&mut self, saved: &[Write]) {
         let entries = saved.iter().filter_map(|write| match write {
-            Write::Raft { write: raft::Write::Append(entries), .. } => Some(entries),
+            Write::Raft(raft::Write::Append(entries)) => Some(entries),
             _ => None,
         });
         let (mut added, mut configured) = (BTreeSet::new(), BTreeSet::new());
@@ -227,7 +228,7 @@ mod tests {
     // changes.
     #[test]
     fn a_member_that_joins_keeps_the_peers_it_was_told_while_it_replays_old_lists() {
-        let mut peers = Peers::new(NodeId(6), roster(900, &[4, 5, 6]), &[]);
+        let mut peers = Peers::at_start(NodeId(6), roster(900, &[4, 5, 6]), &[]);
         apply(&mut peers, &list(10, &[1, 2, 3]), &[1, 2, 3]);
         assert_eq!(peers.members(), roster(0, &[4, 5, 6]).members);
         apply(&mut peers, &list(950, &[5, 6, 7]), &[5, 6, 7]);
@@ -236,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_removed_member_stays_a_peer_at_its_address_while_consensus_needs_it() {
-        let mut peers = Peers::new(NodeId(1), roster(0, &[1]), &[]);
+        let mut peers = Peers::at_start(NodeId(1), roster(0, &[1]), &[]);
         apply(&mut peers, &list(10, &[1, 2]), &[1, 2]);
         let without = MemberList { removed: [NodeId(2)].into(), ..list(20, &[1]) };
         apply(&mut peers, &without, &[1, 2]);
@@ -248,7 +249,7 @@ mod tests {
     // Guarantee (recovery): A member that was down learns the current addresses of its peers.
     #[test]
     fn a_newer_roster_is_learned_unless_it_is_of_members_that_were_given_up() {
-        let mut peers = Peers::new(NodeId(1), roster(5, &[1, 2, 3]), &[]);
+        let mut peers = Peers::at_start(NodeId(1), roster(5, &[1, 2, 3]), &[]);
         let mut moved = roster(9, &[1, 2, 3]);
         moved.members.insert(NodeId(2), urls(20));
         assert!(peers.learn(Roster::from_bytes(moved.to_bytes()).unwrap()));
@@ -261,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_forced_member_gives_up_peers_that_it_knows_from_a_roster_ahead_of_its_log() {
-        let mut peers = Peers::new(NodeId(1), roster(900, &[1, 2, 4]), &[]);
+        let mut peers = Peers::at_start(NodeId(1), roster(900, &[1, 2, 4]), &[]);
         apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1]) }, &[1]);
         assert!(!peers.learn(roster(950, &[1, 2, 4])));
         assert_eq!(peers.members(), roster(0, &[1]).members);
@@ -269,7 +270,7 @@ mod tests {
 
     #[test]
     fn members_that_were_given_up_are_ignored_while_the_store_is_behind_the_saved_roster() {
-        let mut peers = Peers::new(NodeId(1), roster(900, &[1, 4, 5]), &[]);
+        let mut peers = Peers::at_start(NodeId(1), roster(900, &[1, 4, 5]), &[]);
         apply(&mut peers, &MemberList { lost: [NodeId(2), NodeId(3)].into(), ..list(20, &[1, 4]) }, &[1, 4]);
         assert!(!peers.learn(roster(950, &[1, 2, 3])));
         assert_eq!(peers.members(), roster(0, &[1, 4, 5]).members);
@@ -281,8 +282,8 @@ mod tests {
         let bytes = Envelope { origin: NodeId(3), boot: 1, sequence: 1, floor: 1, change }.encode();
         let entry =
             raft::Entry { term: raft::Term(1), index: Index(2), payload: raft::Payload::Command(bytes) };
-        let saved = [Write::Raft { group: GroupId::default(), write: raft::Write::Append(vec![entry]) }];
-        let peers = Peers::new(NodeId(1), roster(0, &[1, 2, 3]), &saved);
+        let saved = [Write::Raft(raft::Write::Append(vec![entry]))];
+        let peers = Peers::at_start(NodeId(1), roster(0, &[1, 2, 3]), &saved);
         assert_eq!((peers.directory(NodeId(3)), peers.directory(NodeId(2))), (Some(77), None));
     }
 }

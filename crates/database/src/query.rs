@@ -1,11 +1,73 @@
-//! Answers queries from a view of a replica's store.
+//! Queries, and their answers from a view of a replica's store.
 
+use bytes::Bytes;
 use synod_storage::kv::{Reader, Span};
-use synod_storage::mvcc::{RequestOp, Revision, StoreError, TxnRequest, View};
+use synod_storage::mvcc::{
+    LeaseId, RangeRequest, RangeResponse, RequestOp, Revision, StoreError, TxnRequest, TxnResponse, View,
+};
 
-use crate::replica::metadata::members_of;
+use crate::Attributes;
+use crate::metadata::members_of;
 use crate::shard_map::SpanSet;
-use crate::{Answer, Query};
+
+/// A read.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Query {
+    /// Keys.
+    Range(RangeRequest),
+    /// A transaction that only reads.
+    Txn(TxnRequest),
+    /// The attributes that members have published, by ascending id.
+    Members,
+    /// Every lease.
+    Leases,
+    /// The keys of one lease.
+    LeaseKeys(LeaseId),
+    /// Only the current revision.
+    Revision,
+    /// A hash of all keys at a revision, 0 for the newest.
+    HashKv(Revision),
+    /// A hash of the whole store.
+    Hash,
+}
+
+/// The consistency of a read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Consistency {
+    /// The read sees every write that was acknowledged before it began.
+    #[default]
+    Linearizable,
+    /// The read sees what this member has applied.
+    Serializable,
+}
+
+/// The answer to a [`Query`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Answer {
+    /// The answer to [`Query::Range`].
+    Range(RangeResponse),
+    /// The answer to [`Query::Txn`].
+    Txn(TxnResponse),
+    /// The members by ascending id, without those that have never started.
+    Members(Vec<Attributes>),
+    /// The leases by ascending id.
+    Leases(Vec<LeaseId>),
+    /// The keys of the lease, in order.
+    LeaseKeys(Vec<Bytes>),
+    /// The answer to [`Query::Revision`]; the revision is in the reply.
+    Revision,
+    /// Equal at all replicas with the same revision and compacted revision.
+    HashKv {
+        /// The hash of all versions from `compacted` up to `revision`.
+        hash: u64,
+        /// The newest revision in the hash.
+        revision: Revision,
+        /// The compacted revision.
+        compacted: Revision,
+    },
+    /// The hash of the whole store, leases included.
+    Hash(u64),
+}
 
 /// Answers a query from a view, on any thread. Also returns the view's revision.
 pub fn answer<S: Reader>(view: &View<S>, query: &Query) -> (Revision, Result<Answer, StoreError>) {

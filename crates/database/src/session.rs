@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 
+use crate::change::Envelope;
 use crate::codec::{Codec, decode, record};
-use crate::proposal::Envelope;
 
 /// The origin of changes that a group itself proposes, once and in its own term, such as revoking a
 /// lease. They need no session.
@@ -64,7 +64,7 @@ impl Session {
 impl Sessions {
     /// Returns whether a change may take effect, and records it: it is the first copy, and its
     /// origin may still wait for it.
-    pub fn admit(&mut self, envelope: &Envelope) -> bool {
+    pub(crate) fn record(&mut self, envelope: &Envelope) -> bool {
         if envelope.origin == INTERNAL {
             return true;
         }
@@ -84,7 +84,7 @@ impl Sessions {
         true
     }
 
-    /// Whether [`Sessions::admit`] would let a change take effect.
+    /// Whether [`Sessions::record`] would let a change take effect.
     pub(crate) fn is_new(&self, envelope: &Envelope) -> bool {
         self.sessions.get(&envelope.origin).is_none_or(|session| {
             let is_new_in_boot = session.place_of(envelope.sequence).is_some();
@@ -129,7 +129,7 @@ mod tests {
 
     use super::*;
     use crate::Attributes;
-    use crate::proposal::Change;
+    use crate::change::Change;
 
     fn envelope(origin: u64, boot: u64, sequence: u64, floor: u64) -> Envelope {
         let change = Change::Publish(Attributes::default());
@@ -194,7 +194,7 @@ mod tests {
                         let floor = session.filter(|s| s.boot == copy.boot).map_or(0, |s| s.floor);
                         let is_first = !admitted.contains(&name);
                         let expected = is_first && copy.boot >= newest_boot && copy.sequence >= floor;
-                        prop_assert_eq!(sessions.admit(copy), expected, "{:?}", copy);
+                        prop_assert_eq!(sessions.record(copy), expected, "{:?}", copy);
                         if expected {
                             admitted.insert(name);
                         }
@@ -221,20 +221,20 @@ mod tests {
     fn the_table_holds_what_is_at_or_above_the_floor_and_nothing_of_earlier_lives() {
         let mut sessions = Sessions::default();
         for sequence in 0..10_000 {
-            assert!(sessions.admit(&envelope(1, 1, sequence, sequence.saturating_sub(10))));
+            assert!(sessions.record(&envelope(1, 1, sequence, sequence.saturating_sub(10))));
             assert!(sessions.sessions[&NodeId(1)].applied.len() <= 11);
         }
-        assert!(!sessions.admit(&envelope(1, 1, 5, 0)), "below the floor, whatever floor the old copy has");
-        assert!(sessions.admit(&envelope(1, 2, 0, 0)));
+        assert!(!sessions.record(&envelope(1, 1, 5, 0)), "below the floor, whatever floor the old copy has");
+        assert!(sessions.record(&envelope(1, 2, 0, 0)));
         assert_eq!(sessions.sessions[&NodeId(1)].applied.len(), 1);
-        assert!(!sessions.admit(&envelope(1, 1, 10_000, 0)), "of an earlier boot");
+        assert!(!sessions.record(&envelope(1, 1, 10_000, 0)), "of an earlier boot");
     }
 
     #[test]
     fn what_a_group_proposes_by_itself_has_no_session() {
         let mut sessions = Sessions::default();
         let internal = envelope(INTERNAL.0, 0, 0, 0);
-        assert!(sessions.admit(&internal) && sessions.admit(&internal));
+        assert!(sessions.record(&internal) && sessions.record(&internal));
         assert_eq!(sessions, Sessions::default());
     }
 

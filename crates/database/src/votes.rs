@@ -26,8 +26,7 @@ use synod_raft::Index;
 use crate::codec::variants;
 use crate::{ListedMember, MemberList};
 
-/// The number of votes that a cluster gives out.
-pub const VOTERS_MAX: usize = 5;
+pub use crate::membership::VOTERS_MAX;
 
 /// The settings of a leader's care for the votes. Begin with the default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,3 +9,4 @@ extern crate alloc;
 pub mod local_health;
 pub mod ntp;
 pub mod phi_accrual;
+mod released;

@@ -27,12 +27,6 @@ impl LocalHealth {
         self.score
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to score")]
-    pub fn doubts(self) -> u32 {
-        self.score
-    }
-
     /// Raises the score by the number of bad signs.
     pub fn worsen(&mut self, signs: u32) {
         self.score = self.score.saturating_add(signs).min(self.most);
@@ -41,12 +35,6 @@ impl LocalHealth {
     /// Lowers the score after a good sign.
     pub fn improve(&mut self) {
         self.score = self.score.saturating_sub(1);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to scale")]
-    pub fn stretch(self, duration: Duration) -> Duration {
-        self.scale(duration)
     }
 
     /// Multiplies a duration by the score plus one.

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use synod_lab::entry::Entry;
-use synod_lab::mechanism::database::{DatabaseEntry, planted};
+use synod_lab::mechanism::database::{DatabaseMechanism, planted};
 use synod_sim::{Seconds, World, parse_duration};
 
 /// The number of lines before the result.
@@ -20,7 +20,7 @@ fn main() {
     let seed = arguments.next().map_or(1, |seed| seed.parse().expect("a seed is a whole number"));
     let bug = arguments.next().map(|name| planted::named(&name).expect("a known weakness of the database"));
 
-    let entry: &dyn Entry = &DatabaseEntry;
+    let entry: &dyn Entry = &DatabaseMechanism;
     let mut settings = entry.settings();
     settings.put("length", &length).expect("a length is a duration such as 1h");
     if let Some(bug) = bug {
@@ -34,7 +34,7 @@ fn main() {
         "time", "operations", "revisions", "windows", "held", "resident"
     );
     let mut world =
-        World::new(plan.clone(), DatabaseEntry::database(&plan, bug)).expect("a drawn plan can be run");
+        World::new(plan.clone(), DatabaseMechanism::database(&plan, bug)).expect("a drawn plan can be run");
     for line in 1..=LINES {
         world.run_until(length * line / LINES);
         show(&world.report());

@@ -12,6 +12,9 @@ use crate::suggest;
 
 pub use notation::notation;
 
+#[allow(deprecated)]
+pub use crate::released::SURVEY;
+
 /// All entries, ordered by topic. This is a static, because every crate that uses a constant would
 /// compile all mechanisms again, each with the simulator and the explorer.
 pub static ENTRIES: &[&dyn Entry] = &[
@@ -50,7 +53,7 @@ pub static ENTRIES: &[&dyn Entry] = &[
     &rpc::lightweight::Lightweight,
     &kerberos::exchanges::Exchanges,
     &gossip::Rumor,
-    &database::DatabaseEntry,
+    &database::DatabaseMechanism,
 ];
 
 /// The entry of that name, of one of its [`aliases`], or of a figure's number. Case, separators and
@@ -227,10 +230,6 @@ const fn row(
 ) -> Row {
     Row { chapter, family, name, shown_by }
 }
-
-/// The former name of [`TOPICS`].
-#[deprecated(note = "renamed to TOPICS")]
-pub const SURVEY: &[Row] = TOPICS;
 
 /// All topics, in the order of their numbers.
 pub const TOPICS: &[Row] = &[

@@ -33,14 +33,11 @@ use synod_check::format::{Datum, Kind, Object};
 use synod_machine::RequestId;
 use synod_sim::{Fault, Plan};
 
+#[allow(deprecated)]
+pub use crate::released::{Chronicle, LANES_APART};
+
 /// The distance between the numbers of one client's processes.
 pub const PROCESSES_APART: u64 = 1_000;
-#[doc(hidden)]
-#[deprecated(note = "renamed to PROCESSES_APART")]
-pub const LANES_APART: u64 = PROCESSES_APART;
-#[doc(hidden)]
-#[deprecated(note = "renamed to ClientHistory")]
-pub type Chronicle = ClientHistory;
 
 /// The operations of a run's clients, in order.
 #[derive(Clone, Debug)]

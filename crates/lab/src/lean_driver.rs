@@ -19,6 +19,9 @@ use synod_machine::{
 };
 use synod_sim::{Delay, Odds, Stream};
 
+#[allow(deprecated)]
+pub use crate::released::Crowd;
+
 /// Observes a run, and can end it.
 #[allow(unused_variables, reason = "the defaults do nothing")]
 pub trait Monitor<M: Machine> {
@@ -505,9 +508,6 @@ fn rounded(time: Duration, tick: Duration) -> Duration {
 
 #[doc(hidden)]
 pub use Monitor as Watch;
-#[doc(hidden)]
-#[deprecated(note = "renamed to LeanDriver")]
-pub type Crowd<M> = LeanDriver<M>;
 
 fn index_of(node: NodeId) -> usize {
     (node.0 as usize).saturating_sub(1)

@@ -30,6 +30,7 @@ pub mod lesson;
 pub mod measure;
 pub mod mechanism;
 pub mod recipe;
+mod released;
 pub mod replay;
 pub mod report;
 pub mod scenario;

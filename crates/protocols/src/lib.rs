@@ -18,6 +18,7 @@ pub mod kerberos;
 pub mod merkle;
 pub mod mutex;
 pub mod position;
+mod released;
 pub mod replication;
 pub mod retry;
 pub mod role;
@@ -33,9 +34,8 @@ pub use synod_raft::{credible, quorum};
 
 use synod_machine::config_error;
 
-/// The former name of [`BrokenInvariant`].
-#[deprecated(note = "renamed to BrokenInvariant")]
-pub type Broken = BrokenInvariant;
+#[allow(deprecated)]
+pub use crate::released::Broken;
 
 /// Turns the sentence of a failed check into the violation of `property`.
 fn broken(property: &'static str) -> impl Fn(alloc::string::String) -> BrokenInvariant {

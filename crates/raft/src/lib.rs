@@ -157,6 +157,7 @@ pub mod quorum;
 mod read;
 mod read_rounds;
 mod recovery;
+mod released;
 pub mod replicated_log;
 mod replication;
 mod restore;

@@ -220,24 +220,6 @@ impl Log {
         self.base
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to base_meta")]
-    pub fn base_point(&self) -> SnapshotMeta {
-        self.base_meta()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to find_conflict_by_term")]
-    pub fn agree_before(&self, id: EntryId) -> EntryId {
-        self.find_conflict_by_term(id)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to free_compacted")]
-    pub fn tidy(&mut self) {
-        self.free_compacted();
-    }
-
     /// Appends entries, which must follow the last one.
     pub fn append(&mut self, entries: &[Entry]) {
         for entry in entries {

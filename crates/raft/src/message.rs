@@ -175,12 +175,6 @@ impl Message {
         )
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to is_from_leader")]
-    pub fn is_leaders(&self) -> bool {
-        self.is_from_leader()
-    }
-
     /// The name of its kind in traces and counters.
     pub fn name(&self) -> &'static str {
         match self {

@@ -6,6 +6,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_machine::NodeId;
 
+#[allow(deprecated)]
+pub use crate::released::{Place, SnapshotPoint};
+
 /// Number of a term, in which at most one node leads.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term(pub u64);
@@ -60,10 +63,6 @@ pub struct Configuration {
     pub learners: BTreeSet<NodeId>,
 }
 
-/// The former name of [`EntryId`].
-#[deprecated(note = "renamed to EntryId")]
-pub type Place = EntryId;
-
 /// The metadata of a snapshot: the last entry that it includes, and the configuration.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct SnapshotMeta {
@@ -74,10 +73,6 @@ pub struct SnapshotMeta {
     /// The configuration as of that entry.
     pub configuration: Configuration,
 }
-
-/// The former name of [`SnapshotMeta`].
-#[deprecated(note = "renamed to SnapshotMeta")]
-pub type SnapshotPoint = SnapshotMeta;
 
 /// A part of a snapshot. A cursor is a position in the snapshot, in a format of the worker that
 /// reads it. It is empty at the beginning.
@@ -311,24 +306,12 @@ impl SnapshotMeta {
     pub fn last_included(&self) -> EntryId {
         EntryId { term: self.term, index: self.index }
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to last_included")]
-    pub fn place(&self) -> EntryId {
-        self.last_included()
-    }
 }
 
 impl Entry {
     /// Its index and term.
     pub fn id(&self) -> EntryId {
         EntryId { term: self.term, index: self.index }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to id")]
-    pub fn place(&self) -> EntryId {
-        self.id()
     }
 
     /// Its size for all limits in bytes: the payload, and a fixed share for the rest.

@@ -39,7 +39,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use synod_database::auth::{AuthChange, AuthError, AuthState};
+use synod_database::auth::{AuthError, AuthState, UserChange};
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{
     KeyRange, LeaseId, Operation, Outcome, RangeCursor, RangePage, RangeRequest, RangeResponse, RangeTotal,
@@ -318,7 +318,7 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Changes users or roles, if the caller may.
-    fn change_users(&self, change: AuthChange) -> impl Future<Output = Result<(), BackendError>> + Send {
+    fn change_users(&self, change: UserChange) -> impl Future<Output = Result<(), BackendError>> + Send {
         async { Err(BackendError::Unsupported("a change of users")) }
     }
 
@@ -655,5 +655,12 @@ impl fmt::Display for AlarmKind {
             AlarmKind::NoSpace => "NOSPACE",
             AlarmKind::Corrupt => "CORRUPT",
         })
+    }
+}
+
+#[allow(deprecated)]
+impl From<shard_map::ShardError> for BackendError {
+    fn from(error: shard_map::ShardError) -> BackendError {
+        BackendError::Auth(AuthError::Shards(error))
     }
 }

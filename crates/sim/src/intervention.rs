@@ -60,4 +60,16 @@ impl<W> SavedLog<W> {
         self.writes.push(write);
         self.records += 1;
     }
+
+    /// Lends the log to a subject that this one wraps, whose machine has other writes.
+    pub fn translated<V: From<W>, T>(&mut self, act: impl FnOnce(&mut SavedLog<V>) -> T) -> T
+    where
+        W: From<V>,
+    {
+        let mut inner =
+            SavedLog { writes: self.writes.drain(..).map(V::from).collect(), records: self.records };
+        let result = act(&mut inner);
+        *self = SavedLog { writes: inner.writes.into_iter().map(W::from).collect(), records: inner.records };
+        result
+    }
 }

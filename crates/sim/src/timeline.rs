@@ -96,12 +96,6 @@ impl Timeline {
         let same = mine.iter().zip(theirs).take_while(|(mine, theirs)| mine == theirs).count();
         (same < mine.len().max(theirs.len())).then_some(same)
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to first_difference")]
-    pub fn parting(&self, other: &Timeline) -> Option<usize> {
-        self.first_difference(other)
-    }
 }
 
 impl TimelineEvent {

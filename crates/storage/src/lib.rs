@@ -6,6 +6,7 @@ pub mod bbolt;
 pub mod kv;
 pub mod mvcc;
 mod progress;
+mod released;
 pub mod wal;
 
 pub use progress::Progress;

@@ -81,6 +81,7 @@ mod peer;
 mod queue;
 mod random;
 mod receive;
+mod released;
 mod reloadable;
 mod restrictions;
 mod resumption;
@@ -108,9 +109,9 @@ pub use introduction::{NotIntroduced, ask_introduction};
 pub use link::{FrameId, LinkState};
 pub use queue::{Credit, NotSent, Payload};
 pub use random::{random, random_fraction};
+#[allow(deprecated)]
+pub use released::Renewed;
 pub use reloadable::Reloadable;
-#[allow(deprecated, reason = "kept for users of the former name")]
-pub use reloadable::Renewed;
 pub use restrictions::{Restrictions, Revoked, common_name};
 pub use resumption::{disable_client_resumption, disable_server_resumption};
 pub use socket::{FileListener, ListenOptions, SocketOptions, bind_tcp};

@@ -15,10 +15,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tracing::{info, warn};
 
-/// The former name of [`Reloadable`].
-#[deprecated(note = "renamed to Reloadable")]
-pub type Renewed<T> = Reloadable<T>;
-
 /// A value that is reloaded when its files change.
 pub struct Reloadable<T> {
     files: Vec<PathBuf>,

@@ -4,14 +4,10 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use synod_raft::Index;
 use synod_storage::mvcc::KeyRange;
 
 use super::{Access, AuthError, AuthState, Caller, Login, ROOT, Role, User};
 use crate::codec::{Codec, variants};
-use crate::decided::Decided;
-use crate::shard_map::ShardChange;
-use crate::{MemberChange, MembershipChange, VoteChange};
 
 /// The most bytes of all users and roles. The state is one record of the store, which snapshots
 /// send in one message.
@@ -21,10 +17,10 @@ const RESTORE_REVISION_GAP: u64 = 1_000_000_000;
 /// Tokens have their revision as a number of JSON, which is exact up to 2^53.
 const IMPORTED_REVISION_MAX: u64 = 1 << 52;
 
-/// A change of the users and roles, or another one that needs the role [`ROOT`].
+/// A change of the users and roles, or a login. All but a login need the role [`ROOT`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum AuthChange {
+pub enum UserChange {
     /// From now on requests need a user. There must be a user [`ROOT`] with the role [`ROOT`].
     Enable,
     /// Requests need no user any more.
@@ -88,39 +84,10 @@ pub enum AuthChange {
         /// The range, as it was granted.
         range: KeyRange,
     },
-    /// Change the cluster's members. Answered like
-    /// [`Command::Membership`](crate::Command::Membership), if the caller may.
-    Membership(MembershipChange),
-    /// Raise or lower an alarm.
-    Alarm(MemberChange),
-    /// Change the shard map.
-    Shards(ShardChange),
-    /// Change keys by a decision. It needs the permissions of its operation, not the role root. A
-    /// node makes it from a client's proposal.
-    Decided(Box<Decided>),
-    /// Change which members vote.
-    Votes(VoteChange),
-    /// This member's part in a [`ShardComparison`](crate::shard_map::ShardComparison).
-    Compared {
-        /// The entry that requested the comparison.
-        at: Index,
-        /// The ranks of shards, each with [`View::span_sum`](synod_storage::mvcc::View::span_sum).
-        sums: Vec<(u32, u64)>,
-    },
 }
 
-impl AuthChange {
-    /// Whether it may change what some caller is permitted.
-    pub(crate) fn may_change_rights(&self) -> bool {
-        use AuthChange::{Alarm, Compared, Decided, Login, Membership, Shards, Votes};
-        !matches!(
-            self,
-            Login { .. } | Membership(_) | Alarm(_) | Shards(_) | Decided(_) | Votes(_) | Compared { .. }
-        )
-    }
-}
-
-variants!(AuthChange {
+// The tags from 13 to 20 belong to other changes: see `Change::encode`.
+variants!(UserChange {
     0 => Enable,
     1 => Disable,
     2 => Login { token, user, checked },
@@ -134,18 +101,12 @@ variants!(AuthChange {
     10 => DeleteRole(name),
     11 => GrantPermission { role, range, access },
     12 => RevokePermission { role, range },
-    13 => Membership(change),
-    14 => Alarm(change),
-    15 => Shards(change),
-    16 => Decided(decided),
-    17 => Votes(change),
-    20 => Compared { at, sums },
 });
 
 impl AuthState {
     /// Applies a change by `caller`. Returns the login, if it is one.
-    pub(crate) fn change(&mut self, caller: &Caller, change: AuthChange) -> Result<Option<Login>, AuthError> {
-        if let AuthChange::Login { token, user, checked } = change {
+    pub(crate) fn change(&mut self, caller: &Caller, change: UserChange) -> Result<Option<Login>, AuthError> {
+        if let UserChange::Login { token, user, checked } = change {
             return self.log_in(token, user, checked).map(Some);
         }
         self.rights(caller)?.all()?;
@@ -154,26 +115,20 @@ impl AuthState {
             return Err(AuthError::TooLarge);
         }
         match change {
-            AuthChange::Login { .. }
-            | AuthChange::Membership(_)
-            | AuthChange::Alarm(_)
-            | AuthChange::Votes(_)
-            | AuthChange::Compared { .. }
-            | AuthChange::Shards(_)
-            | AuthChange::Decided(_) => return Ok(None),
-            AuthChange::Enable => return self.enable().map(|()| None),
-            AuthChange::Disable if !self.version.enabled => return Ok(None),
-            AuthChange::Disable => {
+            UserChange::Login { .. } => unreachable!("a login has returned above"),
+            UserChange::Enable => return self.enable().map(|()| None),
+            UserChange::Disable if !self.version.enabled => return Ok(None),
+            UserChange::Disable => {
                 self.version.enabled = false;
                 self.logins_since = self.version.revision + 1;
             }
-            AuthChange::AddUser { name, password } => self.add_user(name, password)?,
-            AuthChange::DeleteUser(name) => {
+            UserChange::AddUser { name, password } => self.add_user(name, password)?,
+            UserChange::DeleteUser(name) => {
                 self.keep_root(&name)?;
                 self.users.remove(&name).ok_or(AuthError::UserNotFound)?;
                 self.allow(&name);
             }
-            AuthChange::ChangePassword { name, password } => {
+            UserChange::ChangePassword { name, password } => {
                 let since = self.version.revision + 1;
                 let user = self.users.get_mut(&name).ok_or(AuthError::UserNotFound)?;
                 user.password_since = since;
@@ -181,7 +136,7 @@ impl AuthState {
                     user.password = password;
                 }
             }
-            AuthChange::GrantRole { user: name, role } => {
+            UserChange::GrantRole { user: name, role } => {
                 let user = self.users.get_mut(&name).ok_or(AuthError::UserNotFound)?;
                 if role != ROOT && !self.roles.contains_key(&role) {
                     return Err(AuthError::RoleNotFound);
@@ -191,7 +146,7 @@ impl AuthState {
                 }
                 self.allow(&name);
             }
-            AuthChange::RevokeRole { user: name, role } => {
+            UserChange::RevokeRole { user: name, role } => {
                 if role == ROOT {
                     self.keep_root(&name)?;
                 }
@@ -201,13 +156,13 @@ impl AuthState {
                 }
                 self.allow(&name);
             }
-            AuthChange::AddRole(name) => match self.roles.entry(name) {
+            UserChange::AddRole(name) => match self.roles.entry(name) {
                 Entry::Vacant(vacant) if vacant.key().is_empty() => return Err(AuthError::EmptyRole),
                 Entry::Vacant(vacant) => drop(vacant.insert(Role::default())),
                 Entry::Occupied(_) => return Err(AuthError::RoleExists),
             },
-            AuthChange::DeleteRole(name) => self.delete_role(&name)?,
-            AuthChange::GrantPermission { role, range, access } => {
+            UserChange::DeleteRole(name) => self.delete_role(&name)?,
+            UserChange::GrantPermission { role, range, access } => {
                 if !may_be_granted(&range) {
                     return Err(AuthError::InvalidManagement);
                 }
@@ -215,7 +170,7 @@ impl AuthState {
                 permissions.insert((range.key, range.end), access);
                 self.allow_again(&role);
             }
-            AuthChange::RevokePermission { role, range } => {
+            UserChange::RevokePermission { role, range } => {
                 let removed = self.permissions(&role)?.remove(&(range.key, range.end));
                 removed.ok_or(AuthError::PermissionNotGranted)?;
                 self.allow_again(&role);

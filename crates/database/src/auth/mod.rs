@@ -15,12 +15,11 @@
 //!
 //! # Logins
 //! A client exchanges its password for a token, and may use that at any member. So a login is an
-//! entry of the log too ([`AuthChange::Login`]). The tokens are not part of the state: each member
+//! entry of the log too ([`UserChange::Login`]). The tokens are not part of the state: each member
 //! forgets those that are not used for long ([`Login`]), and a client then logs in again. A token
 //! is invalid once its user's password has changed ([`AuthState::accepts`]).
 
 mod change;
-
 mod ranges;
 mod rights;
 #[cfg(test)]
@@ -32,8 +31,11 @@ use bytes::Bytes;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyRange, StoreError, View};
 
-pub use change::AuthChange;
+pub use change::UserChange;
 pub use rights::Rights;
+
+#[allow(deprecated)]
+pub use crate::released::AuthChange;
 
 use crate::codec::{decode_stored, record, variants};
 use ranges::KeySet;
@@ -193,10 +195,9 @@ pub enum AuthError {
     InvalidManagement,
     #[error("there are too many users and roles")]
     TooLarge,
+    #[deprecated(note = "only the adapters of released types return this; see `node::Reply::ShardError`")]
     #[error(transparent)]
     Shards(crate::shard_map::ShardError),
-    #[error("the change is larger than an entry of the log can be")]
-    ChangeTooLarge,
 }
 
 record!(AuthState { version, logins_since, users, roles, allowed as skipped });

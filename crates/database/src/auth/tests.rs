@@ -17,20 +17,20 @@ fn range(key: &'static str, end: &'static str) -> KeyRange {
     KeyRange { key: key.into(), end: end.into() }
 }
 
-fn add_user(name: &str) -> AuthChange {
-    AuthChange::AddUser { name: name.to_owned(), password: Some("hash".into()) }
+fn add_user(name: &str) -> UserChange {
+    UserChange::AddUser { name: name.to_owned(), password: Some("hash".into()) }
 }
 
-fn grant_role(user: &str, role: &str) -> AuthChange {
-    AuthChange::GrantRole { user: user.to_owned(), role: role.to_owned() }
+fn grant_role(user: &str, role: &str) -> UserChange {
+    UserChange::GrantRole { user: user.to_owned(), role: role.to_owned() }
 }
 
-fn revoke_role(user: &str, role: &str) -> AuthChange {
-    AuthChange::RevokeRole { user: user.to_owned(), role: role.to_owned() }
+fn revoke_role(user: &str, role: &str) -> UserChange {
+    UserChange::RevokeRole { user: user.to_owned(), role: role.to_owned() }
 }
 
-fn grant(role: &str, range: KeyRange, access: Access) -> AuthChange {
-    AuthChange::GrantPermission { role: role.to_owned(), range, access }
+fn grant(role: &str, range: KeyRange, access: Access) -> UserChange {
+    UserChange::GrantPermission { role: role.to_owned(), range, access }
 }
 
 fn user(name: &str, revision: u64) -> Caller {
@@ -38,7 +38,7 @@ fn user(name: &str, revision: u64) -> Caller {
 }
 
 /// Applies changes without a caller, which must succeed.
-fn state(changes: impl IntoIterator<Item = AuthChange>) -> AuthState {
+fn state(changes: impl IntoIterator<Item = UserChange>) -> AuthState {
     let mut state = AuthState::default();
     for change in changes {
         let described = format!("{change:?}");
@@ -57,10 +57,10 @@ fn guarded() -> AuthState {
     ];
     let mut changes = vec![add_user(ROOT), grant_role(ROOT, ROOT)];
     for (name, range, access) in roles {
-        changes.extend([add_user(name), AuthChange::AddRole(name.to_owned())]);
+        changes.extend([add_user(name), UserChange::AddRole(name.to_owned())]);
         changes.extend([grant(name, range, access), grant_role(name, name)]);
     }
-    changes.push(AuthChange::Enable);
+    changes.push(UserChange::Enable);
     state(changes)
 }
 
@@ -69,15 +69,15 @@ fn guarded() -> AuthState {
 fn changes_are_refused_as_by_etcd_and_raise_the_revision_alike() {
     use AuthError::*;
     let name = |name: &str| name.to_owned();
-    let no_password = AuthChange::AddUser { name: name("np"), password: None };
+    let no_password = UserChange::AddUser { name: name("np"), password: None };
     let change_password =
-        |user: &str| AuthChange::ChangePassword { name: name(user), password: "other".into() };
-    let revoke = |key, end| AuthChange::RevokePermission { role: name("r"), range: range(key, end) };
+        |user: &str| UserChange::ChangePassword { name: name(user), password: "other".into() };
+    let revoke = |key, end| UserChange::RevokePermission { role: name("r"), range: range(key, end) };
     let steps = [
-        (AuthChange::Enable, Err(NoRootUser), 1),
+        (UserChange::Enable, Err(NoRootUser), 1),
         (add_user(""), Err(NoUser), 1),
         (add_user(ROOT), Ok(None), 2),
-        (AuthChange::Enable, Err(NoRootRole), 2),
+        (UserChange::Enable, Err(NoRootRole), 2),
         (add_user(ROOT), Err(UserExists), 2),
         (no_password, Ok(None), 3),
         (change_password("np"), Ok(None), 4),
@@ -86,9 +86,9 @@ fn changes_are_refused_as_by_etcd_and_raise_the_revision_alike() {
         (grant_role(ROOT, ROOT), Ok(None), 5),
         (grant_role(ROOT, "nothing"), Err(RoleNotFound), 5),
         (grant_role("nobody", "nothing"), Err(UserNotFound), 5),
-        (AuthChange::AddRole(name("")), Err(EmptyRole), 5),
-        (AuthChange::AddRole(name("r")), Ok(None), 6),
-        (AuthChange::AddRole(name("r")), Err(RoleExists), 6),
+        (UserChange::AddRole(name("")), Err(EmptyRole), 5),
+        (UserChange::AddRole(name("r")), Ok(None), 6),
+        (UserChange::AddRole(name("r")), Err(RoleExists), 6),
         (grant("r", range("b", "a"), Access::Read), Err(InvalidManagement), 6),
         (grant("r", range("b", "b"), Access::Read), Err(InvalidManagement), 6),
         (grant("r", range("", "b"), Access::Read), Err(InvalidManagement), 6),
@@ -100,17 +100,17 @@ fn changes_are_refused_as_by_etcd_and_raise_the_revision_alike() {
         (revoke_role("np", "r"), Err(RoleNotGranted), 9),
         (revoke_role(ROOT, ROOT), Ok(None), 10),
         (grant_role(ROOT, ROOT), Ok(None), 11),
-        (AuthChange::Disable, Ok(None), 11),
-        (AuthChange::Enable, Ok(None), 11),
-        (AuthChange::DeleteUser(name(ROOT)), Err(InvalidManagement), 11),
-        (AuthChange::DeleteRole(name(ROOT)), Err(InvalidManagement), 11),
+        (UserChange::Disable, Ok(None), 11),
+        (UserChange::Enable, Ok(None), 11),
+        (UserChange::DeleteUser(name(ROOT)), Err(InvalidManagement), 11),
+        (UserChange::DeleteRole(name(ROOT)), Err(InvalidManagement), 11),
         (revoke_role(ROOT, ROOT), Err(InvalidManagement), 11),
-        (AuthChange::DeleteRole(name("nothing")), Err(RoleNotFound), 11),
-        (AuthChange::DeleteRole(name("r")), Ok(None), 12),
-        (AuthChange::DeleteUser(name("nobody")), Err(UserNotFound), 12),
-        (AuthChange::DeleteUser(name("np")), Ok(None), 13),
-        (AuthChange::Disable, Ok(None), 14),
-        (AuthChange::DeleteUser(name(ROOT)), Ok(None), 15),
+        (UserChange::DeleteRole(name("nothing")), Err(RoleNotFound), 11),
+        (UserChange::DeleteRole(name("r")), Ok(None), 12),
+        (UserChange::DeleteUser(name("nobody")), Err(UserNotFound), 12),
+        (UserChange::DeleteUser(name("np")), Ok(None), 13),
+        (UserChange::Disable, Ok(None), 14),
+        (UserChange::DeleteUser(name(ROOT)), Ok(None), 15),
     ];
     let mut state = AuthState::default();
     for (change, expected, revision) in steps {
@@ -191,7 +191,7 @@ fn each_part_of_a_change_needs_its_permission() {
 fn a_login_counts_until_the_password_changes_or_users_do_not_count_any_more() {
     let mut state = guarded();
     let log_in = |state: &mut AuthState, name: &str, checked| {
-        let change = AuthChange::Login { token: "t".into(), user: name.to_owned(), checked };
+        let change = UserChange::Login { token: "t".into(), user: name.to_owned(), checked };
         state.change(&Caller::Member, change)
     };
     let checked = state.version().revision;
@@ -199,17 +199,17 @@ fn a_login_counts_until_the_password_changes_or_users_do_not_count_any_more() {
     assert!(state.accepts("both", login.revision));
     state.change(&Caller::Member, revoke_role("both", "both")).unwrap();
     assert!(state.accepts("both", login.revision), "permissions are looked up with each request");
-    let change = AuthChange::ChangePassword { name: "both".to_owned(), password: "new".into() };
+    let change = UserChange::ChangePassword { name: "both".to_owned(), password: "new".into() };
     state.change(&Caller::Member, change).unwrap();
     assert!(!state.accepts("both", login.revision));
     assert_eq!(state.rights(&user("both", login.revision)).unwrap_err(), AuthError::OldRevision);
     assert_eq!(log_in(&mut state, "both", checked), Err(AuthError::WrongPassword), "it was the old one");
     let again = state.version().revision;
     assert!(log_in(&mut state, "both", again).is_ok());
-    state.change(&Caller::Member, AuthChange::Disable).unwrap();
+    state.change(&Caller::Member, UserChange::Disable).unwrap();
     assert_eq!(log_in(&mut state, "both", again), Err(AuthError::NotEnabled));
     assert!(state.rights(&Caller::Nobody).unwrap().all().is_ok());
-    state.change(&Caller::Member, AuthChange::Enable).unwrap();
+    state.change(&Caller::Member, UserChange::Enable).unwrap();
     assert!(!state.accepts("both", again), "disabling ends all logins");
 }
 
@@ -217,7 +217,7 @@ fn a_login_counts_until_the_password_changes_or_users_do_not_count_any_more() {
 fn a_user_who_is_added_again_is_another_one() {
     let mut state = guarded();
     let before = state.version().revision;
-    state.change(&Caller::Member, AuthChange::DeleteUser("both".to_owned())).unwrap();
+    state.change(&Caller::Member, UserChange::DeleteUser("both".to_owned())).unwrap();
     assert!(!state.accepts("both", before));
     state.change(&Caller::Member, add_user("both")).unwrap();
     assert!(!state.accepts("both", before));
@@ -272,8 +272,8 @@ proptest! {
         if let Some(state) = AuthState::from_bytes(bytes.clone().into()) {
             prop_assert_eq!(AuthState::from_bytes(state.to_bytes()), Some(state));
         }
-        if let Some(change) = AuthChange::from_bytes(bytes.into()) {
-            prop_assert_eq!(AuthChange::from_bytes(change.to_bytes()), Some(change));
+        if let Some(change) = UserChange::from_bytes(bytes.into()) {
+            prop_assert_eq!(UserChange::from_bytes(change.to_bytes()), Some(change));
         }
     }
 }

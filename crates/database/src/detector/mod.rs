@@ -27,6 +27,7 @@ mod notice;
 mod own;
 mod peer;
 mod probes;
+mod report;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -42,8 +43,9 @@ pub use self::notice::{Cause, Motive, Notice};
 use self::own::Own;
 pub use self::peer::Link;
 use self::peer::Peer;
-pub use self::probes::{Probe, Report, Stamp};
-use crate::group::Fx;
+pub(crate) use self::probes::Outlet;
+pub use self::probes::{Probe, Stamp};
+pub use self::report::Report;
 
 /// The most notices that wait for the driver. Older ones are dropped.
 const NOTICES_MAX: usize = 64;
@@ -218,7 +220,7 @@ impl Detector {
 
     /// Sends the probes that are due, and draws the conclusions. Returns the member to hand over
     /// to, if this node leads and should not.
-    pub(crate) fn review(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut Fx<'_, '_>) -> Option<NodeId> {
+    pub(crate) fn review(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut impl Outlet) -> Option<NodeId> {
         self.next_review = cx.now + raft.config().heartbeat / 2;
         self.own.unfit_since = self.own.is_unfit.then(|| self.own.unfit_since.unwrap_or(cx.now));
         self.follow_members(raft, fx);
@@ -232,11 +234,11 @@ impl Detector {
         self.review_leadership(cx.now, raft)
     }
 
-    fn follow_members(&mut self, raft: &Raft, fx: &Fx<'_, '_>) {
+    fn follow_members(&mut self, raft: &Raft, fx: &impl Outlet) {
         let configuration = raft.configuration();
         self.peers.retain(|id, _| configuration.is_voter(*id) || configuration.learners.contains(id));
         for id in configuration.members().filter(|id| *id != self.me) {
-            self.peers.entry(id).or_default().set_readable(fx.peers.reads(id, crate::Level::PROBES));
+            self.peers.entry(id).or_default().set_readable(fx.peers().reads(id, crate::Level::PROBES));
         }
     }
 

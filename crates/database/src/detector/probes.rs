@@ -9,10 +9,21 @@ use std::time::Duration;
 use synod_machine::{Context, Mono, NodeId};
 use synod_raft::{Raft, Role};
 
+use super::report::Report;
 use super::{Detector, DetectorFlaw, Notice, Peer};
 use crate::codec::{record, variants};
-use crate::group::Fx;
-use crate::{MemberMessage, Message};
+use crate::level::PeerLevels;
+
+/// The detector's access to its node.
+pub(crate) trait Outlet {
+    /// The links to the peers, and the formats that they read.
+    fn peers(&self) -> &PeerLevels;
+    fn send_probe(&mut self, to: NodeId, probe: Probe);
+    /// Counts a detour round a bad link.
+    fn note_detour(&mut self);
+    /// Chooses at random which of so many helpers is asked first.
+    fn choose_helper(&mut self, helpers: u32) -> u32;
+}
 
 /// The election timeouts between two pings of a member that does not lead.
 const FOLLOWER_ELECTIONS: u32 = 4;
@@ -66,20 +77,6 @@ pub struct Stamp {
     sent: Duration,
 }
 
-/// A member's measurements of itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Report {
-    pub(super) sync: Duration,
-    /// The time that it would add to each write as the leader, beside the syncs. `None` if it does
-    /// not reach a majority.
-    pub(super) delay: Option<Duration>,
-    pub(super) is_stalled: bool,
-    /// Its score of local health.
-    pub(super) health: u32,
-    pub(super) heartbeat: Duration,
-    pub(super) heartbeat_at_rest: Duration,
-}
-
 variants!(Probe {
     0 => Ping { stamp, report, compares },
     1 => Ack { stamp, report, clock, transit },
@@ -89,10 +86,9 @@ variants!(Probe {
     5 => Reached(target),
 });
 record!(Stamp { life, sent });
-record!(Report { sync, delay, is_stalled, health, heartbeat, heartbeat_at_rest });
 
 impl Detector {
-    pub(super) fn send_probes(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut Fx<'_, '_>) {
+    pub(super) fn send_probes(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut impl Outlet) {
         let (now, unit, compares) = (cx.now, self.unit, self.handover.is_comparing());
         let usual = match raft.role() {
             Role::Leader => unit,
@@ -106,12 +102,12 @@ impl Detector {
             let interval = if is_urgent || peer.is_hurried { unit / 4 } else { usual };
             if !peer.is_readable {
                 // The program of a peer that was never connected is not known, but others know it.
-                let is_connected = fx.peers.is_connected(id);
+                let is_connected = fx.peers().is_connected(id);
                 let peer = self.peer(id);
                 peer.unanswered = peer.unanswered.or(Some(now)).filter(|_| !is_connected);
             } else if peer.pinged.is_none_or(|at| now.since(at) >= interval) {
                 let stamp = Stamp { life: self.life, sent: now.since_start() };
-                send(id, Probe::Ping { stamp, report: self.report(now, raft), compares }, fx);
+                fx.send_probe(id, Probe::Ping { stamp, report: self.report(now, raft), compares });
                 let peer = self.peer(id);
                 (peer.pinged, peer.is_hurried) = (Some(now), false);
                 peer.unanswered.get_or_insert(now);
@@ -122,14 +118,14 @@ impl Detector {
         }
     }
 
-    fn look_for_detour(&mut self, now: Mono, target: NodeId, interval: Duration, fx: &mut Fx<'_, '_>) {
+    fn look_for_detour(&mut self, now: Mono, target: NodeId, interval: Duration, fx: &mut impl Outlet) {
         let unit = self.unit;
         let peer = self.peer(target);
         // A member that was paused answers all pings at once, in any order.
         if let Some((via, _)) = peer.helper.take_if(|(_, known)| now.since(*known) >= unit / 10) {
             if peer.detour.is_none_or(|(_, at)| now.since(at) >= unit * DETOUR_ELECTIONS) {
                 peer.detour = Some((via, now));
-                fx.note("detour", 1);
+                fx.note_detour();
                 self.notify(Notice::Detour { peer: target, via });
             }
             return;
@@ -143,10 +139,13 @@ impl Detector {
         let mut helpers: Vec<NodeId> =
             self.peers.iter().filter(|it| can_help(it.1)).map(|it| *it.0).collect();
         if helpers.len() > HELPERS_MAX {
-            let first = fx.choose("helpers", helpers.len() as u32);
+            let first = fx.choose_helper(helpers.len() as u32);
             helpers.rotate_left(first as usize);
         }
-        helpers.into_iter().take(HELPERS_MAX).for_each(|helper| send(helper, Probe::PingRequest(target), fx));
+        helpers
+            .into_iter()
+            .take(HELPERS_MAX)
+            .for_each(|helper| fx.send_probe(helper, Probe::PingRequest(target)));
     }
 
     pub(crate) fn receive(
@@ -154,14 +153,14 @@ impl Detector {
         cx: &Context<'_>,
         (from, probe): (NodeId, Probe),
         raft: &Raft,
-        fx: &mut Fx<'_, '_>,
+        fx: &mut impl Outlet,
     ) {
         let now = cx.now;
         let is_readable = |id| self.peers.get(&id).is_some_and(|peer| peer.is_readable);
         match probe {
             Probe::Ping { stamp, report, compares } => {
                 let (clock, transit) = (cx.wall.since_epoch, cx.credit.transit(from));
-                send(from, Probe::Ack { stamp, report: self.report(now, raft), clock, transit }, fx);
+                fx.send_probe(from, Probe::Ack { stamp, report: self.report(now, raft), clock, transit });
                 self.peers.entry(from).and_modify(|peer| peer.report = Some((now, report)));
                 if compares {
                     self.peers.values_mut().for_each(Peer::hurry);
@@ -182,11 +181,13 @@ impl Detector {
                         .for_each(|offset| self.notify(Notice::ClockOffset { peer: from, offset }));
                 }
             }
-            Probe::PingRequest(target) if is_readable(target) => send(target, Probe::IndirectPing(from), fx),
-            Probe::IndirectAck(origin) if is_readable(origin) => send(origin, Probe::Reached(from), fx),
+            Probe::PingRequest(target) if is_readable(target) => {
+                fx.send_probe(target, Probe::IndirectPing(from))
+            }
+            Probe::IndirectAck(origin) if is_readable(origin) => fx.send_probe(origin, Probe::Reached(from)),
             Probe::PingRequest(_) | Probe::IndirectAck(_) => {}
             Probe::IndirectPing(origin) => {
-                send(from, Probe::IndirectAck(origin), fx);
+                fx.send_probe(from, Probe::IndirectAck(origin));
                 // This node's own link to that member is probably bad too.
                 self.peers.entry(origin).and_modify(Peer::hurry);
             }
@@ -213,8 +214,4 @@ impl Detector {
     fn peer(&mut self, id: NodeId) -> &mut Peer {
         self.peers.entry(id).or_default()
     }
-}
-
-fn send(to: NodeId, probe: Probe, fx: &mut Fx<'_, '_>) {
-    fx.send(to, Message::Member(MemberMessage::Probe(probe)));
 }

@@ -8,9 +8,11 @@ use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, View};
 
 use super::{Action, Facts, Maintenance, MaintenanceFlaw, Purpose, Usage};
-use crate::auth::{AuthChange, Caller};
+use crate::auth::Caller;
+use crate::change::Change;
+use crate::node::Command;
 use crate::shard_map::ShardComparison;
-use crate::{Command, Comparison, Level, MemberChange, held_keys_of};
+use crate::{Comparison, Level, MemberChange, held_keys_of};
 
 /// How often replicas are compared by default.
 pub const COMPARE_EVERY: Duration = Duration::from_secs(600);
@@ -65,12 +67,15 @@ impl HashJob {
         }
         let Some(held) = held_keys_of(view).ok()? else {
             let hash = view.hash_kv(revision).ok()?.hash;
-            return Some(Hashes { at, command: Command::Member(MemberChange::Compared { at, hash }) });
+            return Some(Hashes {
+                at,
+                command: Command::Propose(Change::Cluster(None, MemberChange::Compared { at, hash })),
+            });
         };
         let comparison = ShardComparison::of(view, at).ok()??;
         let sum = |(rank, span)| Some((rank, view.span_sum(span, compacted, revision).ok()?));
         let sums = comparison.spans().filter(|(_, span)| held.covers(span)).filter_map(sum).collect();
-        Some(Hashes { at, command: Command::Auth(Caller::Member, AuthChange::Compared { at, sums }) })
+        Some(Hashes { at, command: Command::Propose(Change::Compared { caller: Caller::Member, at, sums }) })
     }
 }
 
@@ -126,7 +131,7 @@ impl Maintenance {
             comparisons.wanted_since = Some(now);
         }
         if is_wanted || (is_regular && leads) {
-            requests.send(Purpose::Compare, Command::Member(MemberChange::Compare));
+            requests.send(Purpose::Compare, Command::Propose(Change::Cluster(None, MemberChange::Compare)));
         }
         // A longer interval may be beyond the clock.
         requests.wake_at(now + (every - now.since(comparisons.compared_at)).min(FIRST_COMPARISON_AFTER));

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use synod_machine::NodeId;
 use synod_raft::Configuration;
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::Revision;
 
-use super::{MaintenanceFlaw, Quota};
+use super::MaintenanceFlaw;
+use crate::quota::Quota;
+use crate::replica::Replica;
 use crate::shard_map::ShardMap;
-use crate::{Alarm, AlarmKind, ClusterState, MemberList, Replica};
+use crate::{Alarm, AlarmKind, ClusterState, MemberList};
 
 /// A copy of the part of a replica's state that seldom changes: alarms, members and shards. Other
 /// threads can decide by it while the replica goes on.
@@ -22,18 +23,6 @@ pub struct Facts {
     pub(super) configuration: Configuration,
     pub(super) map: ShardMap,
     members_changed: u64,
-}
-
-/// The part of a replica's state that changes with each write.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Usage {
-    /// The size of the store that the quota counts.
-    pub bytes: u64,
-    /// The newest revision.
-    pub revision: Revision,
-    /// The compacted revision.
-    pub compacted: Revision,
 }
 
 impl Facts {
@@ -96,12 +85,5 @@ impl Facts {
 
     pub(super) fn has(&self, flaw: MaintenanceFlaw) -> bool {
         self.quota.flaw == Some(flaw)
-    }
-}
-
-impl Usage {
-    /// The usage of a store, from the numbers that [`Replica::usage`] has given.
-    pub fn new(bytes: u64, revision: Revision, compacted: Revision) -> Usage {
-        Usage { bytes, revision, compacted }
     }
 }

@@ -26,23 +26,25 @@
 
 mod comparisons;
 mod facts;
-mod quota;
+mod room;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId};
 
-use crate::auth::{AuthChange, Caller};
-use crate::{
-    Alarm, AlarmKind, Command, Consistency, ListedMember, MemberChange, Query, VOTERS_MAX, VoteChange,
-};
+use crate::auth::Caller;
+use crate::change::Change;
+use crate::node::Command;
+use crate::{Alarm, AlarmKind, Consistency, ListedMember, MemberChange, Query, VOTERS_MAX, VoteChange};
 
 use self::comparisons::Comparisons;
 pub use self::comparisons::{COMPARE_EVERY, HashJob, Hashes};
-pub use self::facts::{Facts, Usage};
-pub(crate) use self::quota::Quota;
-pub use self::quota::{Verdict, fits};
+pub use self::facts::Facts;
+pub use self::room::{Verdict, fits};
+#[doc(hidden)]
+pub use crate::flaws::MaintenanceFlaw;
+pub use crate::quota::Usage;
 
 /// The pause before a command that has failed is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -80,23 +82,6 @@ impl Default for MaintenanceConfig {
             founders: Vec::new(),
         }
     }
-}
-
-/// A known bug of the maintenance. Tests switch one on and require the simulator to find it.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum MaintenanceFlaw {
-    /// The quota counts all that the engine stores.
-    DeadDataCounts,
-    /// The store is measured only when its revision has changed.
-    MeasuresOnlyAfterWrites,
-    /// A member ignores the `NoSpace` alarms of the others.
-    AlarmBindsOnlyItsMember,
-    /// A leader takes its full store for a fault.
-    FullLeaderHandsOver,
-    /// A member hashes its keys although it has compacted since the comparison began.
-    HashIgnoresCompaction,
 }
 
 /// What a driver does for the maintenance.
@@ -261,15 +246,22 @@ impl Maintenance {
         let owes_alarm = std::mem::take(&mut self.owes_alarm);
         if has_no_space {
             if self.has_caught_up && !self.is_raising() && facts.quota.has_room_again(usage, self.full) {
-                self.requests.send(Purpose::Lower, Command::Member(MemberChange::Lower(alarm)));
+                self.requests.send(
+                    Purpose::Lower,
+                    Command::Propose(Change::Cluster(None, MemberChange::Lower(alarm))),
+                );
             }
         } else if facts.is_former() {
             // Nobody would lower the alarm of a removed member.
         } else if owes_alarm {
-            self.requests.send_now(Purpose::Raise, Command::Member(MemberChange::Raise(alarm)));
+            self.requests.send_now(
+                Purpose::Raise,
+                Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))),
+            );
         } else if self.has_caught_up && facts.quota.is_reached(usage.bytes) {
             self.full = Some(usage);
-            self.requests.send(Purpose::Raise, Command::Member(MemberChange::Raise(alarm)));
+            self.requests
+                .send(Purpose::Raise, Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));
         }
         // The store changes its size without any change of the facts.
         if has_no_space || facts.quota.limit_bytes > 0 {
@@ -305,7 +297,7 @@ impl Maintenance {
         voters.sort_by_key(|id| (*id != facts.me, rank(id)));
         let voters = voters.into_iter().take(VOTERS_MAX).collect();
         let limit = VoteChange::Limit { founders: founders.iter().cloned().collect(), voters };
-        self.requests.send(Purpose::LimitVotes, Command::Auth(Caller::Member, AuthChange::Votes(limit)));
+        self.requests.send(Purpose::LimitVotes, Command::Propose(Change::Votes(Caller::Member, limit)));
     }
 }
 

@@ -12,14 +12,16 @@ use synod_raft::{self as raft, Entry, EntryId, Index, Payload, Term};
 use synod_storage::kv::{Kv, Reader, Span};
 use synod_storage::mvcc::{StoreError, View};
 
-use super::metadata::{self, META_POINT};
-use super::{Replica, held_keys_of};
-use crate::auth::{AuthChange, Caller};
+use super::replay::entries_after;
+use super::state::State;
+use crate::auth::Caller;
+use crate::change::{Change, Envelope};
 use crate::codec::{Codec, record};
-use crate::proposal::{Change, Envelope};
+use crate::metadata::{self, META_POINT, held_keys_of};
+use crate::node::Write;
 use crate::session::INTERNAL;
 use crate::shard_map::{Shard, ShardMap, SpanSet};
-use crate::{Level, ListedMember, MemberList, MembershipAction, MembershipChange, Observed, Write};
+use crate::{Level, ListedMember, MemberList, MembershipAction, MembershipChange, Observed};
 
 /// The state of a member of a divided keyspace that runs without a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,123 +83,103 @@ pub enum ForceRefusal {
     },
 }
 
-/// The writes for the log, and their last entry, which counts as committed.
-type Forced = (Vec<Write>, EntryId);
-
-impl<K: Kv> Replica<K> {
-    /// The writes that make this member the only one of its cluster, when they are appended to its
-    /// log `saved` while it is down. Also returns their last entry, which counts as committed.
-    /// `members` are the members that it knows, itself included.
-    ///
-    /// All entries of the log stay, committed or not, so that nothing is lost which this member
-    /// has. If the keyspace may be divided, use [`Replica::force_with`].
-    pub fn force(&self, saved: &[Write], members: BTreeMap<NodeId, ListedMember>) -> (Vec<Write>, EntryId) {
-        self.forcing_writes(saved, members, &BTreeMap::new())
+/// Checks that no keys and no committed changes would be lost, and that no second cluster can arise.
+pub(super) fn check<K: Kv>(
+    state: &State<K>,
+    saved: &[Write],
+    members: &BTreeSet<NodeId>,
+    survivors: &BTreeMap<NodeId, Survivor>,
+) -> Result<(), ForceRefusal> {
+    let tail = entries_after(state.point.index, saved);
+    let voters = &state.point.configuration.voters;
+    if voters.iter().filter(|voter| survivors.contains_key(voter)).count() > voters.len() / 2 {
+        return Err(ForceRefusal::MajorityRuns);
     }
-
-    /// The same, but the `survivors` of a divided keyspace stay as observers.
-    ///
-    /// # Errors
-    /// When keys or committed changes would be lost, or when two clusters could arise.
-    pub fn force_with(
-        &self,
-        saved: &[Write],
-        members: BTreeMap<NodeId, ListedMember>,
-        survivors: &BTreeMap<NodeId, Survivor>,
-    ) -> Result<Forced, ForceRefusal> {
-        let tail = self.entries_behind_store(saved);
-        let voters = &self.point.configuration.voters;
-        if voters.iter().filter(|voter| survivors.contains_key(voter)).count() > voters.len() / 2 {
-            return Err(ForceRefusal::MajorityRuns);
-        }
-        let has = |id: EntryId| id.index <= self.point.index || tail.iter().any(|entry| entry.id() == id);
-        let ahead = survivors.iter().filter(|(_, survivor)| !has(survivor.committed));
-        if let Some((id, _)) = ahead.max_by_key(|(_, survivor)| survivor.committed.index) {
-            return Err(ForceRefusal::Behind(*id));
-        }
-        let map = self.map_after(&tail, &members.keys().copied().collect());
-        // A replica that lacks entries which have left the log can only copy them from another.
-        let base = if self.is_ahead_of(self.log_end(saved).0) { self.point.index } else { map.truncation };
-        let holds = |member: &NodeId, span: &Span| match survivors.get(member) {
-            Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
-            None => *member == self.config.me && self.held_keys().covers(span),
-        };
-        let is_missing = |(span, shard): (Span, &Shard)| !shard.replicas.iter().any(|id| holds(id, &span));
-        match map.iter().position(is_missing).filter(|_| map.is_divided()) {
-            Some(rank) => Err(ForceRefusal::ShardMissing {
-                shard: rank + 1,
-                replicas: map.shards[rank].replicas.clone(),
-            }),
-            None => Ok(self.forcing_writes(saved, members, survivors)),
-        }
+    let has = |id: EntryId| id.index <= state.point.index || tail.iter().any(|entry| entry.id() == id);
+    let ahead = survivors.iter().filter(|(_, survivor)| !has(survivor.committed));
+    if let Some((id, _)) = ahead.max_by_key(|(_, survivor)| survivor.committed.index) {
+        return Err(ForceRefusal::Behind(*id));
     }
+    let map = map_after(state, &tail, members);
+    // A replica that lacks entries which have left the log can only copy them from another.
+    let base = if is_ahead_of(state, log_end(state, saved).0) { state.point.index } else { map.truncation };
+    let holds = |member: &NodeId, span: &Span| match survivors.get(member) {
+        Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
+        None => *member == state.config.me && state.holdings.held().covers(span),
+    };
+    let is_missing = |(span, shard): (Span, &Shard)| !shard.replicas.iter().any(|id| holds(id, &span));
+    match map.iter().position(is_missing).filter(|_| map.is_divided()) {
+        Some(rank) => {
+            Err(ForceRefusal::ShardMissing { shard: rank + 1, replicas: map.shards[rank].replicas.clone() })
+        }
+        None => Ok(()),
+    }
+}
 
-    /// The shard map after further entries. A change that does not fit has no effect here, as when
-    /// it is applied.
-    fn map_after(&self, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
-        let (mut map, mut list) = (self.shard_map().clone(), self.list.clone());
-        for (index, envelope) in entries.iter().filter_map(|it| Some((it.index, Envelope::of(it)?))) {
-            match envelope.change.without_caller() {
-                Change::Auth(_, AuthChange::Shards(change)) => _ = map.change(index, change, members),
-                // A member that is about to be removed gives its shards up, although it still runs.
-                Change::Membership(change) if map.is_divided() && map.check(&change.action).is_ok() => {
-                    let has_started = |id| self.members.contains_key(&id);
-                    let after = MemberList::changed(list.as_ref(), index, change, Level::SHARDS, has_started);
-                    if let Ok(after) = after {
-                        map.follow_members(index, list.insert(after));
-                    }
+/// The shard map after further entries. A change that does not fit has no effect here, as when
+/// it is applied.
+fn map_after<K: Kv>(state: &State<K>, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
+    let (mut map, mut list) = (state.map.clone(), state.cluster.list().cloned());
+    for (index, envelope) in entries.iter().filter_map(|it| Some((it.index, Envelope::of(it)?))) {
+        match envelope.change {
+            Change::Shards(_, change) => _ = map.change(index, change, members),
+            // A member that is about to be removed gives its shards up, although it still runs.
+            Change::Membership(_, change) if map.is_divided() && map.check(&change.action).is_ok() => {
+                let has_started = |id| state.cluster.attributes().contains_key(&id);
+                let after = MemberList::changed(list.as_ref(), index, change, Level::SHARDS, has_started);
+                if let Ok(after) = after {
+                    map.follow_members(index, list.insert(after));
                 }
-                _ => {}
             }
+            _ => {}
         }
-        map
     }
+    map
+}
 
-    /// The last entry of a log, and the last term that the member has seen.
-    fn log_end(&self, saved: &[Write]) -> (EntryId, Term) {
-        let (mut last, mut term) = (EntryId::default(), self.point.term);
-        for write in self.own_writes(saved) {
-            match write {
-                raft::Write::Vote { term: voted, .. } => term = term.max(*voted),
-                raft::Write::Append(entries) => last = entries.last().map_or(last, Entry::id),
-                raft::Write::Base(point) if point.index <= last.index => {}
-                raft::Write::Base(point) | raft::Write::Reset(point) => last = point.last_included(),
-            }
+/// The last entry of a log, and the last term that the member has seen.
+fn log_end<K: Kv>(state: &State<K>, saved: &[Write]) -> (EntryId, Term) {
+    let (mut last, mut term) = (EntryId::default(), state.point.term);
+    for write in saved.iter().filter_map(Write::of_raft) {
+        match write {
+            raft::Write::Vote { term: voted, .. } => term = term.max(*voted),
+            raft::Write::Append(entries) => last = entries.last().map_or(last, Entry::id),
+            raft::Write::Base(point) if point.index <= last.index => {}
+            raft::Write::Base(point) | raft::Write::Reset(point) => last = point.last_included(),
         }
-        (last, term.max(last.term))
     }
+    (last, term.max(last.term))
+}
 
-    /// Whether the store has entries that a log with this end lacks, or has in place of older ones.
-    fn is_ahead_of(&self, last: EntryId) -> bool {
-        self.point.last_included() > last || self.point.index > last.index
-    }
+/// Whether the store has entries that a log with this end lacks, or has in place of older ones.
+fn is_ahead_of<K: Kv>(state: &State<K>, last: EntryId) -> bool {
+    state.point.last_included() > last || state.point.index > last.index
+}
 
-    fn forcing_writes(
-        &self,
-        saved: &[Write],
-        members: BTreeMap<NodeId, ListedMember>,
-        survivors: &BTreeMap<NodeId, Survivor>,
-    ) -> Forced {
-        let ((mut last, term), mut writes) = (self.log_end(saved), Vec::new());
-        if self.is_ahead_of(last) {
-            last = self.point.last_included();
-            writes.push(raft::Write::Reset(self.point.clone()));
-        }
-        let term = Term(survivors.values().map(|survivor| survivor.term).fold(term, Ord::max).0 + 1);
-        let (me, staying) = (self.config.me, survivors.keys().copied().collect::<BTreeSet<_>>());
-        let configuration =
-            raft::Configuration { learners: staying.clone(), ..raft::Configuration::of([me]) };
-        let observed = Observed { in_touch: staying, ..Observed::default() };
-        let change = MembershipChange { founders: members, observed, action: MembershipAction::Retain(me) };
-        let change = Change::Auth(Caller::Member, AuthChange::Membership(change));
-        let envelope = Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, change };
-        let payloads = [Payload::Configuration(configuration), Payload::Command(envelope.encode())];
-        let indexed = payloads.into_iter().zip(last.index.0 + 1..);
-        let entries: Vec<Entry> =
-            indexed.map(|(payload, index)| Entry { term, index: Index(index), payload }).collect();
-        let last = entries[1].id();
-        writes.extend([raft::Write::Vote { term, vote: None }, raft::Write::Append(entries)]);
-        let group = self.config.group;
-        (writes.into_iter().map(|write| Write::Raft { group, write }).collect(), last)
+/// The writes for the log, and their last entry, which counts as committed.
+pub(super) fn writes<K: Kv>(
+    state: &State<K>,
+    saved: &[Write],
+    members: BTreeMap<NodeId, ListedMember>,
+    survivors: &BTreeMap<NodeId, Survivor>,
+) -> (Vec<Write>, EntryId) {
+    let ((mut last, term), mut writes) = (log_end(state, saved), Vec::new());
+    if is_ahead_of(state, last) {
+        last = state.point.last_included();
+        writes.push(raft::Write::Reset(state.point.clone()));
     }
+    let term = Term(survivors.values().map(|survivor| survivor.term).fold(term, Ord::max).0 + 1);
+    let (me, staying) = (state.config.me, survivors.keys().copied().collect::<BTreeSet<_>>());
+    let configuration = raft::Configuration { learners: staying.clone(), ..raft::Configuration::of([me]) };
+    let observed = Observed { in_touch: staying, ..Observed::default() };
+    let change = MembershipChange { founders: members, observed, action: MembershipAction::Retain(me) };
+    let change = Change::Membership(Some(Caller::Member), change);
+    let envelope = Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, change };
+    let payloads = [Payload::Configuration(configuration), Payload::Command(envelope.encode())];
+    let indexed = payloads.into_iter().zip(last.index.0 + 1..);
+    let entries: Vec<Entry> =
+        indexed.map(|(payload, index)| Entry { term, index: Index(index), payload }).collect();
+    let last = entries[1].id();
+    writes.extend([raft::Write::Vote { term, vote: None }, raft::Write::Append(entries)]);
+    (writes.into_iter().map(Write::Raft).collect(), last)
 }

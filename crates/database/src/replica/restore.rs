@@ -25,12 +25,14 @@ use synod_storage::mvcc::{
     Store, StoreError, Sweep,
 };
 
-use super::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS};
-use super::sharding::{META_HELD, META_UNHELD, held_keys_of, is_local};
-use crate::auth::{AuthChange, AuthError, AuthState, Caller, META_STATE, META_VERSION, auth_of};
+use crate::auth::{AuthError, AuthState, Caller, META_STATE, META_VERSION, UserChange, auth_of};
 use crate::backup::PageOrder;
 use crate::codec::Codec;
 use crate::level::too_new;
+use crate::metadata::{
+    self, META_CLUSTER, META_HELD, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS, META_UNHELD,
+    held_keys_of, is_local,
+};
 use crate::shard_map::{Division, KeySample, META_COMPARISON, META_SHARDS, SpanSet};
 use crate::{Level, ListedMember, MemberList};
 
@@ -329,7 +331,7 @@ impl<K: Kv> Importing<K> {
     }
 
     /// Whether a change by `caller` would alter the users and roles that were made.
-    pub fn would_change_users(&self, caller: &Caller, change: AuthChange) -> bool {
+    pub fn alters_users(&self, caller: &Caller, change: UserChange) -> bool {
         let (before, mut after) = (&self.auth, self.auth.clone());
         after.change(caller, change).is_ok()
             && (after.version().enabled != before.version().enabled
@@ -345,20 +347,12 @@ impl<K: Kv> Importing<K> {
         self.importer.grant(id, ttl_seconds)
     }
 
-    /// Makes users and roles by these changes.
+    /// Makes users and roles by these changes, for a database whose users had reached this
+    /// `revision`. Tokens that it has signed are not valid in the new group.
     ///
     /// # Errors
     /// Returns the error of the first change that does not fit the earlier ones.
-    pub fn change_users(&mut self, changes: Vec<AuthChange>) -> Result<(), AuthError> {
-        self.change_users_after(0, changes)
-    }
-
-    /// As [`Importing::change_users`], for a database whose users had reached this `revision`.
-    /// Tokens that it has signed are not valid in the new group.
-    ///
-    /// # Errors
-    /// As [`Importing::change_users`].
-    pub fn change_users_after(&mut self, revision: u64, changes: Vec<AuthChange>) -> Result<(), AuthError> {
+    pub fn make_users(&mut self, revision: u64, changes: Vec<UserChange>) -> Result<(), AuthError> {
         let mut auth = AuthState::at(revision);
         for change in changes {
             auth.change(&Caller::Member, change)?;
@@ -407,43 +401,44 @@ impl<K: Kv> Importing<K> {
 
 #[cfg(test)]
 mod tests {
-    use synod_machine::Output;
+    use synod_machine::{Mono, Output, Worker};
     use synod_storage::kv::MemoryKv;
     use synod_storage::mvcc::SnapshotCursor;
 
     use super::*;
-    use crate::auth::{AuthChange, Caller};
-    use crate::proposal::{Change, Envelope};
+    use crate::auth::{Caller, UserChange};
+    use crate::change::{Change, Envelope};
+    use crate::node::Job;
     use crate::raft::{Entry, Index, Payload, Term};
-    use crate::{GroupId, Job, Replica, ReplicaConfig};
+    use crate::replica::{Replica, ReplicaConfig};
 
     const ME: NodeId = NodeId(1);
 
     fn replica(engine: MemoryKv) -> Replica<MemoryKv> {
         let bootstrap = raft::Configuration::of([ME]);
-        Replica::open(ReplicaConfig::new(ME, GroupId(0), bootstrap), engine).unwrap()
+        Replica::open(ReplicaConfig::new(ME, bootstrap), engine).unwrap()
     }
 
     // Guarantee (users): A version without support for users refuses a store that has users.
     /// Otherwise an older program would open the store, and let any client read it.
     #[test]
     fn a_copy_with_users_needs_a_program_that_knows_them() {
-        let add = AuthChange::AddUser { name: "ann".to_owned(), password: None };
-        let with_user = Change::Auth(Caller::Member, add);
+        let add = UserChange::AddUser { name: "ann".to_owned(), password: None };
+        let with_user = Change::Users(Caller::Member, add);
         for (change, expected) in
             [(with_user, Level::AUTH), (Change::Publish(Default::default()), Level::FIRST)]
         {
             let envelope = Envelope { origin: ME, boot: 1, sequence: 1, floor: 0, change }.encode();
             let entry = Entry { term: Term(1), index: Index(1), payload: Payload::Command(envelope) };
             let mut copied = replica(MemoryKv::new());
-            let job = Job::Apply { group: GroupId(0), boot: 1, entries: vec![entry] };
-            copied.work(job, &mut Output::default());
+            let job = Job::Apply { boot: 1, entries: vec![entry] };
+            copied.work(Mono::ZERO, job, &mut Output::default());
             let chunk = copied.view().snapshot_chunk(&SnapshotCursor::default(), 1 << 20).unwrap();
             let mut restoring = Restoring::begin(MemoryKv::new()).unwrap();
             assert!(restoring.accept(&chunk.bytes).unwrap(), "it fits into one piece");
             let restored = replica(restoring.finish_into_engine(raft::Configuration::of([ME])).unwrap());
             assert_eq!(restored.auth().user("ann"), copied.auth().user("ann"));
-            assert_eq!(restored.remembered().level, expected);
+            assert_eq!(restored.cluster().level, expected);
         }
     }
 }

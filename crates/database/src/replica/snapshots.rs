@@ -8,7 +8,9 @@
 //!
 //! A snapshot of a divided keyspace has the shared state only. Its receiver keeps its keys, and
 //! copies their changes from other replicas. Raft knows such a snapshot by an earlier entry than
-//! the one that it was taken at (`group/truncation.rs`).
+//! the one that it was taken at (`node/group/shards.rs`).
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_machine::{NodeId, Output, RequestId};
@@ -16,55 +18,77 @@ use synod_raft::{self as raft, SnapshotMeta};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{Installer, SnapshotCursor, StoreError, View};
 
-use super::metadata::META_SESSIONS;
-use super::sharding::{ShardFlaw, is_local};
-use super::{Replica, Unpersisted, expect_engine};
+use super::apply;
+use super::base::Base;
+use super::sharding::Sharding;
+use super::state::{State, expect_engine};
 use crate::level::exit_with;
 use crate::lives::REPLACE;
+use crate::metadata::{META_SESSIONS, is_local};
+use crate::node::{Applied, Done, Node, Refusal, Reply};
 use crate::session::Sessions;
-use crate::{Alarm, AlarmKind, Applied, Done, Level, Node, Refusal, Reply};
+use crate::{Level, ShardFlaw};
 
 /// A disk that was full for a moment fails one transfer, and the next one begins by itself. A
 /// member whose engine fails again has to stop, since it would never catch up.
 const FAILED_TRANSFERS_MAX: u32 = 2;
 
-impl<K: Kv> Replica<K> {
+/// The snapshots that are on their way to or from this replica.
+pub(super) struct Snapshots<K: Kv> {
+    outgoing: BTreeMap<NodeId, (SnapshotMeta, View<K::Snapshot>)>,
+    incoming: Option<(SnapshotMeta, Installer<K::Staging>)>,
+    /// Transfers that the engine has failed since the last that succeeded.
+    failed_transfers: u32,
+}
+
+impl<K: Kv> Default for Snapshots<K> {
+    fn default() -> Self {
+        Snapshots { outgoing: BTreeMap::new(), incoming: None, failed_transfers: 0 }
+    }
+}
+
+impl<K: Kv> Snapshots<K> {
     /// Does a snapshot job for Raft.
-    pub(super) fn snapshot(&mut self, job: raft::Job, out: &mut Output<Node>) {
+    pub fn work(
+        &mut self,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        job: raft::Job,
+        out: &mut Output<Node>,
+    ) {
         let done = match job {
-            raft::Job::Release { peer } => {
-                self.outgoing.remove(&peer);
-                return;
-            }
-            raft::Job::Read { peer, point, cursor } => self.read_chunk(peer, point, cursor),
-            raft::Job::Install { point, chunk, .. } => self.install_chunk(point, chunk, out),
+            raft::Job::Release { peer } => return drop(self.outgoing.remove(&peer)),
+            raft::Job::Read { peer, point, cursor } => self.read_chunk(&mut base.state, peer, point, cursor),
+            raft::Job::Install { point, chunk, .. } => self.install_chunk(base, sharding, point, chunk, out),
         };
-        out.done(Done::Snapshot { group: self.config.group, done });
+        out.done(Done::Snapshot(done));
     }
 
-    pub(super) fn is_corrupt(&self, member: NodeId) -> bool {
-        self.cluster.alarms.contains(&Alarm { member, kind: AlarmKind::Corrupt })
-    }
-
-    fn read_chunk(&mut self, peer: NodeId, point: Option<SnapshotMeta>, cursor: Bytes) -> raft::Done {
+    fn read_chunk(
+        &mut self,
+        state: &mut State<K>,
+        peer: NodeId,
+        point: Option<SnapshotMeta>,
+        cursor: Bytes,
+    ) -> raft::Done {
         // Corrupt data must not spread.
-        if self.is_corrupt(self.config.me) {
+        if state.is_corrupt() {
             return raft::Done::Unreadable { peer };
         }
         // A first chunk that is read again belongs to the same snapshot. If each retry began
         // another one, a follower behind a slow link would never get beyond the first chunk.
         if point.is_none() {
-            if self.config.flaws.snapshot_without_sessions {
-                self.store.set_meta(META_SESSIONS, Some(Sessions::default().encode()));
-                expect_engine(self.store.flush());
+            if state.config.flaws.snapshot_without_sessions {
+                state.store.set_meta(META_SESSIONS, Some(Sessions::default().encode()));
+                expect_engine(state.store.flush());
             }
-            self.outgoing.insert(peer, (self.point.clone(), self.store.view()));
-            if self.config.flaws.snapshot_without_sessions {
-                self.flush();
+            self.outgoing.insert(peer, (state.point.clone(), state.store.view()));
+            if state.config.flaws.snapshot_without_sessions {
+                state.flush();
             }
         }
         let Some((held, view)) = self.outgoing.get(&peer) else { return raft::Done::Unreadable { peer } };
-        let is_shared = self.shard_map().divided.is_some_and(|divided| divided <= held.index);
+        let is_shared = state.map.divided.is_some_and(|divided| divided <= held.index);
         if !is_shared && point.as_ref().is_some_and(|point| point != held) {
             return raft::Done::Unreadable { peer };
         }
@@ -74,7 +98,7 @@ impl<K: Kv> Replica<K> {
             SnapshotCursor::decode(cursor.clone())
         };
         let read = if is_shared { View::shared_chunk } else { View::snapshot_chunk };
-        match start.map(|start| read(view, &start, self.config.chunk_bytes)) {
+        match start.map(|start| read(view, &start, state.config.chunk_bytes)) {
             Ok(Ok(chunk)) => {
                 let next = chunk.next.map(|next| next.encode());
                 let chunk = raft::Chunk { cursor, next, data: chunk.bytes };
@@ -103,12 +127,14 @@ impl<K: Kv> Replica<K> {
 
     fn install_chunk(
         &mut self,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
         point: SnapshotMeta,
         chunk: raft::Chunk,
         out: &mut Output<Node>,
     ) -> raft::Done {
         if chunk.cursor.is_empty() {
-            let installer = expect_engine(self.store.begin_install());
+            let installer = expect_engine(base.state.store.begin_install());
             self.incoming = Some((point.clone(), installer));
         }
         let Some((_, installer)) = self.incoming.as_mut().filter(|(held, _)| *held == point) else {
@@ -132,37 +158,14 @@ impl<K: Kv> Replica<K> {
             }
         }
         let Some((_, installer)) = self.incoming.take() else { return raft::Done::Uninstallable { point } };
-        self.resume(out);
-        if self.cluster.level >= Level::SHARDS && self.point.index >= point.index {
+        apply::resume(base, sharding, out);
+        if base.state.cluster.own.level >= Level::SHARDS && base.state.point.index >= point.index {
             // The store is ahead of the log, and only the log needs this snapshot.
-            self.persist(out);
+            base.persist(out);
             return raft::Done::Installed { point, next: None };
         }
-        self.install(point, installer, out)
-    }
-
-    /// Replaces the store, or only its shared state, durably.
-    fn replace_store(&mut self, installer: Installer<K::Staging>) -> Result<(), StoreError> {
-        if !installer.is_shared() {
-            return self.store.install(installer).map(drop);
-        }
-        let (seen, is_flawed) =
-            (self.store.revision(), self.sharding.has(ShardFlaw::SharedStateLacksSessions));
-        self.store
-            .install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
-        self.fall_behind(seen);
-        self.store.flush()?;
-        self.store.persist().map(drop)
-    }
-
-    fn install(
-        &mut self,
-        point: SnapshotMeta,
-        installer: Installer<K::Staging>,
-        out: &mut Output<Node>,
-    ) -> raft::Done {
-        let (seen, is_shared) = (self.store.revision(), installer.is_shared());
-        match self.replace_store(installer) {
+        let (seen, is_shared) = (base.state.store.revision(), installer.is_shared());
+        match replace_store(&mut base.state, installer) {
             Ok(()) => self.failed_transfers = 0,
             // The engine may have replaced the content or not. The next start finds out.
             Err(error) if error.is_fatal() => {
@@ -170,46 +173,65 @@ impl<K: Kv> Replica<K> {
             }
             Err(_) => return raft::Done::Uninstallable { point },
         }
-        let sessions = std::mem::take(&mut self.sessions);
-        if let Err(error) = self.load() {
-            exit_with(error.to_string());
-        }
-        let fits = self.point == point || (is_shared && self.point.index > point.index);
-        assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", self.point);
-        let boot = self.sessions.boot(self.config.me);
-        // A recovering member has no boot number.
-        if boot > self.boot && self.boot > 0 {
-            exit_with(format!(
-                "expected a snapshot with changes of this member's start number {} or earlier ones, found one of \
-                 start {boot}. Its data directory is an older copy: {REPLACE}",
-                self.boot
-            ));
-        }
-        let sequences = self.sessions.decided_since(&sessions, self.config.me, self.boot);
+        let sequences = load(&mut base.state, &point, is_shared);
         if is_shared {
-            self.follow_snapshot(&sequences);
+            sharding.follow_snapshot(base, &sequences);
         }
-        if !self.config.flaws.watch_skips_snapshot {
-            self.hub.replaced(seen);
+        if !base.state.config.flaws.watch_skips_snapshot {
+            base.hub.replaced(seen);
         }
-        self.unpersisted = Unpersisted::default();
-        self.persisting = None;
-        self.compacting = true;
-        let leases = expect_engine(self.leases());
-        out.done(Done::Restored { group: self.config.group, leases, level: self.cluster.level });
-        self.report_list(out);
-        self.answer_decided(sequences, out);
+        base.persistence.settle();
+        report(&base.state, sequences, out);
         raft::Done::Installed { point, next: None }
     }
+}
 
-    /// Answers clients whose changes were applied by entries that the snapshot replaces. The
-    /// snapshot's sessions show that they were applied, but their results are lost, so the reply
-    /// reports an unknown outcome.
-    fn answer_decided(&mut self, sequences: Vec<u64>, out: &mut Output<Node>) {
-        for sequence in &sequences {
-            out.reply(RequestId(*sequence), Reply::Refused(Refusal::TimedOut { leader_known: true }));
-        }
-        let applied = Applied { sequences, ..self.recorded_leases() };
-        out.done(Done::Applied { group: self.config.group, applied });
+/// Replaces the store, or only its shared state, durably.
+fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) -> Result<(), StoreError> {
+    if !installer.is_shared() {
+        return state.store.install(installer).map(drop);
     }
+    let (seen, is_flawed) = (state.store.revision(), state.has(ShardFlaw::SharedStateLacksSessions));
+    state.store.install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
+    if state.has(ShardFlaw::ReturnKeepsShards) {
+        let held = state.holdings.held().clone();
+        state.holdings.set_held(&mut state.store, held);
+    } else {
+        state.holdings.fall_behind(&mut state.store, seen);
+    }
+    state.store.flush()?;
+    state.store.persist().map(drop)
+}
+
+/// Reads the state of an installed snapshot. Returns the sequence numbers of this node's proposals
+/// that it has applied.
+fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> Vec<u64> {
+    let sessions = std::mem::take(&mut state.sessions);
+    if let Err(error) = state.load() {
+        exit_with(error.to_string());
+    }
+    let fits = state.point == *point || (is_shared && state.point.index > point.index);
+    assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", state.point);
+    let boot = state.sessions.boot(state.config.me);
+    // A recovering member has no boot number.
+    if boot > state.boot && state.boot > 0 {
+        exit_with(format!(
+            "expected a snapshot with changes of this member's start number {} or earlier ones, found one of \
+             start {boot}. Its data directory is an older copy: {REPLACE}",
+            state.boot
+        ));
+    }
+    state.compacting = true;
+    state.sessions.decided_since(&sessions, state.config.me, state.boot)
+}
+
+/// Tells the node of an installed snapshot, and answers the clients whose changes it has applied.
+/// Their results are lost, so the reply reports an unknown outcome.
+fn report<K: Kv>(state: &State<K>, sequences: Vec<u64>, out: &mut Output<Node>) {
+    out.done(Done::Restored { leases: expect_engine(state.leases()), level: state.cluster.own.level });
+    state.report_list(out);
+    for sequence in &sequences {
+        out.reply(RequestId(*sequence), Reply::Refused(Refusal::TimedOut { leader_known: true }));
+    }
+    out.done(Done::Applied(Applied { sequences, ..state.recorded_leases() }));
 }

@@ -33,6 +33,7 @@ pub use division::{Division, KeySample};
 pub use plan::Plan;
 pub(crate) use settlement::Holders;
 pub use settlement::{CopyProgress, Report, Settlement};
+pub(crate) use spans::NO_KEYS;
 pub use spans::SpanSet;
 pub use synod_storage::mvcc::KEY_BYTES_MAX;
 

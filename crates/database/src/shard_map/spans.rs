@@ -5,6 +5,9 @@ use synod_storage::kv::Span;
 
 use crate::codec::Codec;
 
+/// A span without keys.
+pub(crate) const NO_KEYS: Span = Span { start: Bytes::new(), end: Some(Bytes::new()) };
+
 /// A set of keys. Its spans ascend, and no two of them touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SpanSet(Vec<Span>);

@@ -1,7 +1,7 @@
 //! Users and roles in a replica: a change is checked when it is applied.
 
-use synod_database::auth::{Access, AuthChange, AuthError, Caller};
-use synod_database::proposal::Change;
+use synod_database::auth::{Access, AuthError, Caller, UserChange};
+use synod_database::change::Change;
 
 use synod_database::*;
 use synod_machine::{NodeId, Output};
@@ -39,24 +39,24 @@ impl Log {
     }
 }
 
-fn change(change: AuthChange) -> Change {
-    Change::Auth(Caller::Member, change)
+fn change(change: UserChange) -> Change {
+    Change::Users(Caller::Member, change)
 }
 
 /// `ann` may write the keys from `a` up to `b`, and authentication is enabled.
 fn users() -> Vec<Change> {
-    let add = |name: &str| AuthChange::AddUser { name: name.to_owned(), password: Some("hash".into()) };
+    let add = |name: &str| UserChange::AddUser { name: name.to_owned(), password: Some("hash".into()) };
     let grant =
-        |user: &str, role: &str| AuthChange::GrantRole { user: user.to_owned(), role: role.to_owned() };
+        |user: &str, role: &str| UserChange::GrantRole { user: user.to_owned(), role: role.to_owned() };
     let range = KeyRange { key: "a".into(), end: "b".into() };
     let changes = [
         add("root"),
         add("ann"),
         grant("root", "root"),
-        AuthChange::AddRole("r".to_owned()),
-        AuthChange::GrantPermission { role: "r".to_owned(), range, access: Access::Write },
+        UserChange::AddRole("r".to_owned()),
+        UserChange::GrantPermission { role: "r".to_owned(), range, access: Access::Write },
         grant("ann", "r"),
-        AuthChange::Enable,
+        UserChange::Enable,
     ];
     changes.map(change).into()
 }
@@ -69,7 +69,7 @@ fn by(name: &str, operation: Operation) -> Change {
 #[test]
 fn a_change_is_permitted_or_not_when_it_is_applied() {
     let mut log = Log::new();
-    let revoke = AuthChange::RevokeRole { user: "ann".to_owned(), role: "r".to_owned() };
+    let revoke = UserChange::RevokeRole { user: "ann".to_owned(), role: "r".to_owned() };
     // All of them are one batch: each check must see the changes that are not written yet.
     let changes = [Change::Store(put("a", 0))].into_iter().chain(users()).chain([
         Change::Store(put("a", 0)),
@@ -108,9 +108,9 @@ fn logins_are_told_to_every_member() {
     let mut log = Log::new();
     log.apply(users());
     let checked = log.replica.auth().version().revision;
-    let login = AuthChange::Login { token: "t".into(), user: "ann".to_owned(), checked };
+    let login = UserChange::Login { token: "t".into(), user: "ann".to_owned(), checked };
     let out = log.apply_by(PEER, [change(login)]);
-    let Some(Done::Applied { applied, .. }) = out.done.first() else { panic!("found {:?}", out.done) };
+    let Some(Done::Applied(applied)) = out.done.first() else { panic!("found {:?}", out.done) };
     let [login] = &applied.logins[..] else { panic!("found {:?}", applied.logins) };
     assert_eq!((&login.token[..], &login.user[..], login.revision), (&b"t"[..], "ann", checked));
 }

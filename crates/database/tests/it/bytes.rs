@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
-use synod_database::auth::{Access, AuthChange, Caller};
-use synod_database::proposal::{CLIENT_URLS_MAX, Change, Envelope};
+use synod_database::auth::{Access, Caller, UserChange};
+use synod_database::change::{CLIENT_URLS_MAX, Change, Envelope};
+use synod_database::node::{Message, Write};
 use synod_database::{
-    Alarm, AlarmKind, Attributes, GroupId, LeaseTime, Level, ListedMember, MemberChange, MemberMessage,
-    MembershipAction, MembershipChange, Message, Observed, Write, raft, wire,
+    Alarm, AlarmKind, Attributes, LeaseTime, Level, ListedMember, MemberChange, MemberMessage,
+    MembershipAction, MembershipChange, Observed, raft,
 };
 use synod_machine::{NodeId, RequestId};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest};
@@ -29,10 +30,10 @@ fn messages() -> impl Strategy<Value = Message> {
         let (boot, id, lease, renew, time) = lease;
         let id = RequestId(id);
         match kind {
-            0 => Message::Forward { group, envelopes },
-            1 => Message::Lease { group, boot, id, lease, renew },
-            2 => Message::LeaseAnswer { group, boot, id, lease, time },
-            3 => Message::LeaseRefused { group, boot, id },
+            0 => Message::Forward(envelopes),
+            1 => Message::Lease { boot, id, lease, renew },
+            2 => Message::LeaseAnswer { boot, id, lease, time },
+            3 => Message::LeaseRefused { boot, id },
             _ => Message::Member(MemberMessage::Reads { level: Level(boot as u8), asks: renew }),
         }
     })
@@ -65,23 +66,23 @@ fn changes() -> impl Strategy<Value = Change> {
         .prop_map(|(caller, id)| Change::Guarded(caller, Operation::LeaseRevoke { id }));
     let range = || (payload(), payload()).prop_map(|(key, end)| KeyRange { key, end });
     let auth = prop_oneof![
-        Just(AuthChange::Enable),
-        (payload(), ".{0,9}", any::<u64>()).prop_map(|(token, user, checked)| AuthChange::Login {
+        Just(UserChange::Enable),
+        (payload(), ".{0,9}", any::<u64>()).prop_map(|(token, user, checked)| UserChange::Login {
             token,
             user,
             checked
         }),
         (".{0,9}", prop::option::of(payload()))
-            .prop_map(|(name, password)| AuthChange::AddUser { name, password }),
-        (".{0,9}", ".{0,9}").prop_map(|(user, role)| AuthChange::GrantRole { user, role }),
-        (".{0,9}", range()).prop_map(|(role, range)| AuthChange::GrantPermission {
+            .prop_map(|(name, password)| UserChange::AddUser { name, password }),
+        (".{0,9}", ".{0,9}").prop_map(|(user, role)| UserChange::GrantRole { user, role }),
+        (".{0,9}", range()).prop_map(|(role, range)| UserChange::GrantPermission {
             role,
             range,
             access: Access::Write
         }),
-        (".{0,9}", range()).prop_map(|(role, range)| AuthChange::RevokePermission { role, range }),
+        (".{0,9}", range()).prop_map(|(role, range)| UserChange::RevokePermission { role, range }),
     ];
-    let auth = (callers, auth).prop_map(|(caller, change)| Change::Auth(caller, change));
+    let auth = (callers, auth).prop_map(|(caller, change)| Change::Users(caller, change));
     prop_oneof![
         put,
         revoke,
@@ -128,7 +129,7 @@ fn envelopes() -> impl Strategy<Value = Envelope> {
 
 fn message_bytes(message: &Message) -> Bytes {
     let mut out = BytesMut::new();
-    wire::encode_message(message, &mut out);
+    message.encode(&mut out);
     out.freeze()
 }
 
@@ -136,12 +137,12 @@ proptest! {
     #[test]
     fn messages_come_back(message in messages()) {
         let bytes = message_bytes(&message);
-        prop_assert_eq!(wire::decode_message(bytes.clone()), Some(message));
+        prop_assert_eq!(Message::decode(bytes.clone()), Some(message));
         for length in 0..bytes.len() {
-            prop_assert_eq!(wire::decode_message(bytes.slice(..length)), None, "cut at {}", length);
+            prop_assert_eq!(Message::decode(bytes.slice(..length)), None, "cut at {}", length);
         }
         let longer = [&bytes[..], b"x"].concat();
-        prop_assert_eq!(wire::decode_message(longer.into()), None);
+        prop_assert_eq!(Message::decode(longer.into()), None);
     }
 
     #[test]
@@ -157,7 +158,7 @@ proptest! {
     #[test]
     fn boots_come_back(number: u64) {
         let write = Write::Boot { number };
-        prop_assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
+        prop_assert_eq!(Write::decode(write.to_record()), Some(write));
     }
 
     // Guarantee (hostile): Arbitrary bytes in a message between nodes never cause a panic.
@@ -167,11 +168,11 @@ proptest! {
         if begins {
             bytes.splice(0..0, [wire::WIRE_VERSION, kind]);
         }
-        if let Some(message) = wire::decode_message(bytes.clone().into()) {
-            prop_assert_eq!(wire::decode_message(message_bytes(&message)), Some(message));
+        if let Some(message) = Message::decode(bytes.clone().into()) {
+            prop_assert_eq!(Message::decode(message_bytes(&message)), Some(message));
         }
-        if let Some(write) = wire::decode_write(bytes.clone().into()) {
-            prop_assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
+        if let Some(write) = Write::decode(bytes.clone().into()) {
+            prop_assert_eq!(Write::decode(write.to_record()), Some(write));
         }
         if let Some(envelope) = Envelope::decode(bytes.into()) {
             prop_assert_eq!(Envelope::decode(envelope.encode()), Some(envelope));
@@ -182,18 +183,18 @@ proptest! {
 #[test]
 fn raft_goes_through_with_its_group() {
     let point = raft::SnapshotMeta::default();
-    let write = Write::Raft { group: GroupId(7), write: raft::Write::Base(point) };
-    assert_eq!(wire::decode_write(wire::record_of(&write)), Some(write));
+    let write = Write::Raft(raft::Write::Base(point));
+    assert_eq!(Write::decode(write.to_record()), Some(write));
 }
 
 // Guarantee (hostile): A message cannot cause a large allocation by claiming to contain many
 // changes.
 #[test]
 fn a_claim_of_many_envelopes_allocates_nothing() {
-    let mut bytes = message_bytes(&Message::Forward { group: GroupId(0), envelopes: Vec::new() }).to_vec();
+    let mut bytes = message_bytes(&Message::Forward(Vec::new())).to_vec();
     let count = bytes.len() - 4;
     bytes[count..].copy_from_slice(&u32::MAX.to_le_bytes());
-    assert_eq!(wire::decode_message(bytes.into()), None);
+    assert_eq!(Message::decode(bytes.into()), None);
 }
 
 #[test]

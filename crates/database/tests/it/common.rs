@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use synod_database::proposal::{Change, Envelope};
+use synod_database::change::{Change, Envelope};
 use synod_database::raft::{self, Chunk, Entry, Index, Payload, SnapshotMeta, Term};
 use synod_database::*;
 use synod_machine::{NodeId, Output};
@@ -17,7 +17,7 @@ pub const PEER: NodeId = NodeId(2);
 pub const INTERNAL: NodeId = NodeId(0);
 
 pub fn config(me: NodeId, voters: &[NodeId]) -> ReplicaConfig {
-    ReplicaConfig::new(me, GROUP, raft::Configuration::of(voters.iter().copied()))
+    ReplicaConfig::new(me, raft::Configuration::of(voters.iter().copied()))
 }
 
 /// An empty replica in memory.
@@ -33,13 +33,13 @@ pub fn work<K: Kv>(replica: &mut Replica<K>, job: Job) -> Output<Node> {
 
 /// Applies entries as one batch of the first boot.
 pub fn apply(replica: &mut Replica<MemoryKv>, entries: &[Entry]) -> Output<Node> {
-    work(replica, Job::Apply { group: GROUP, boot: 1, entries: entries.to_vec() })
+    work(replica, Job::Apply { boot: 1, entries: entries.to_vec() })
 }
 
 /// Does a job with a snapshot, and returns its result.
 pub fn snapshot_job<K: Kv>(replica: &mut Replica<K>, job: raft::Job) -> raft::Done {
-    match work(replica, Job::Snapshot { group: GROUP, job }).done.pop() {
-        Some(Done::Snapshot { done, .. }) => done,
+    match work(replica, Job::Snapshot(job)).done.pop() {
+        Some(Done::Snapshot(done)) => done,
         other => panic!("expected the result of a snapshot job, found {other:?}"),
     }
 }

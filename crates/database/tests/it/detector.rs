@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_database::change::Change;
 use synod_database::detector::{Cause, Motive, Notice};
 use synod_database::raft::Term;
 use synod_database::*;
@@ -21,7 +22,7 @@ fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-struct Members(Cluster<Node, Workers<Replicas<MemoryKv>>>);
+struct Members(Cluster<Node, Workers<Replica<MemoryKv>>>);
 
 impl Members {
     /// Members that have followed one leader for some seconds. The seed also chooses the moment.
@@ -132,7 +133,10 @@ fn a_frozen_host_keeps_its_leader_and_its_leases() {
     for (seed, nodes) in SEEDS.map(|seed| (seed, &NODES[..])).chain([(0, &NODES[..1])]) {
         let mut members = Members::settled(nodes, seed);
         let (term, leader) = members.leader();
-        members.0.command(leader, Command::Propose(Operation::LeaseGrant { id: 7, ttl_seconds: 10 }));
+        members.0.command(
+            leader,
+            Command::Propose(Change::Store(Operation::LeaseGrant { id: 7, ttl_seconds: 10 })),
+        );
         members.pass(ms(2_000));
         members.0.now = members.0.now + ms(30_000);
         members.pass(ms(3_000));

@@ -5,9 +5,10 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use synod_database::proposal::Change;
+use synod_database::change::Change;
+use synod_database::node::Job;
 use synod_database::raft::{self, Payload};
-use synod_database::{Job, Replica, ReplicaConfig};
+use synod_database::replica::{Replica, ReplicaConfig};
 use synod_machine::Output;
 
 use synod_storage::kv::{
@@ -97,7 +98,7 @@ fn compacted_history_leaves_the_quota_while_a_commit_is_pending() {
     let mut replica = Replica::open(config, SmallDisk(MemoryKv::new(), Rc::new(Cell::new(true)))).unwrap();
     let operations = [put("k", 0), put("k", 0), Operation::Compact { revision: 3 }];
     let entries = (1..).zip(operations).map(|(index, it)| entry(index, ME, Change::Store(it))).collect();
-    work(&mut replica, Job::Apply { group: GROUP, boot: 1, entries });
+    work(&mut replica, Job::Apply { boot: 1, entries });
     let before = replica.quota_bytes();
     while replica.idle(&mut Output::default()) {}
     assert!(replica.is_persisting());

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use synod_database::auth::AuthChange;
+use synod_database::auth::UserChange;
+use synod_database::change::Change;
 use synod_database::maintenance::{Action, Facts, Maintenance, MaintenanceConfig, Purpose, Verdict};
-use synod_database::proposal::Change;
 use synod_database::*;
 use synod_machine::{Mono, NodeId, Output};
 use synod_storage::kv::MemoryKv;
@@ -16,9 +16,12 @@ use crate::common::*;
 
 const QUOTA_BYTES: u64 = 10_000;
 const NO_SPACE: Alarm = Alarm { member: ME, kind: AlarmKind::NoSpace };
-const RAISE: (Purpose, Command) = (Purpose::Raise, Command::Member(MemberChange::Raise(NO_SPACE)));
-const LOWER: (Purpose, Command) = (Purpose::Lower, Command::Member(MemberChange::Lower(NO_SPACE)));
-const COMPARE: (Purpose, Command) = (Purpose::Compare, Command::Member(MemberChange::Compare));
+const RAISE: (Purpose, Command) =
+    (Purpose::Raise, Command::Propose(Change::Cluster(None, MemberChange::Raise(NO_SPACE))));
+const LOWER: (Purpose, Command) =
+    (Purpose::Lower, Command::Propose(Change::Cluster(None, MemberChange::Lower(NO_SPACE))));
+const COMPARE: (Purpose, Command) =
+    (Purpose::Compare, Command::Propose(Change::Cluster(None, MemberChange::Compare)));
 
 /// A replica with its maintenance. The test decides when a command is applied.
 struct Member {
@@ -69,10 +72,10 @@ impl Member {
     }
 
     fn commit(&mut self, (purpose, command): (Purpose, Command)) {
-        let Command::Member(change) = command else {
+        let Command::Propose(Change::Cluster(None, change)) = command else {
             panic!("expected a member's change, found {command:?}")
         };
-        self.apply(Change::Member(change));
+        self.apply(Change::Cluster(None, change));
         self.maintenance.answered(self.now, purpose, true);
     }
 
@@ -167,7 +170,10 @@ fn a_corrupt_leader_hands_over() {
     let mut member = Member::new(4, MaintenanceConfig::default());
     member.leader = PEER;
     for id in [ME, PEER] {
-        member.apply(Change::Member(MemberChange::Raise(Alarm { member: id, kind: AlarmKind::Corrupt })));
+        member.apply(Change::Cluster(
+            None,
+            MemberChange::Raise(Alarm { member: id, kind: AlarmKind::Corrupt }),
+        ));
     }
     assert_eq!(
         (member.step_after(0), member.judge(&put_of(1))),
@@ -221,7 +227,7 @@ fn the_leader_of_many_founders_keeps_its_own_vote() {
         "an older program has founded it"
     );
     let actions = Member::new(7, settings).step_after(0);
-    let [Action::Request(_, Command::Auth(_, AuthChange::Votes(VoteChange::Limit { voters, .. })))] =
+    let [Action::Request(_, Command::Propose(Change::Votes(_, VoteChange::Limit { voters, .. })))] =
         &actions[..]
     else {
         panic!("expected a limit, found {actions:?}")

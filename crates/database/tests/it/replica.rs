@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use synod_database::auth::{Access, AuthChange, Caller};
-use synod_database::proposal::{Change, Envelope};
+use synod_database::auth::{Access, Caller, UserChange};
+use synod_database::change::{Change, Envelope};
 use synod_database::raft::{self, Chunk, Entry, Index, Payload, SnapshotMeta, Term};
 use synod_database::watch::{WatchControl, WatchCreate, WatchOutput};
 use synod_database::*;
@@ -36,9 +36,9 @@ fn install(from: &mut Replica<MemoryKv>, to: &mut Replica<MemoryKv>) -> Output<N
     let mut out = Output::default();
     for (point, chunk) in chunks(from) {
         let done = raft::Done::Installed { point: point.clone(), next: chunk.next.clone() };
-        let installed = Done::Snapshot { group: GROUP, done };
+        let installed = Done::Snapshot(done);
         let is_inner = !chunk.cursor.is_empty() && chunk.next.is_some();
-        let job = Job::Snapshot { group: GROUP, job: raft::Job::Install { from: ME, point, chunk } };
+        let job = Job::Snapshot(raft::Job::Install { from: ME, point, chunk });
         out = work(to, job.clone());
         assert_eq!(out.done.last(), Some(&installed));
         if is_inner {
@@ -72,7 +72,7 @@ fn changes() -> impl Strategy<Value = Change> {
     });
     prop_oneof![
         3 => guarded,
-        2 => users().prop_map(|change| Change::Auth(Caller::Member, change)),
+        2 => users().prop_map(|change| Change::Users(Caller::Member, change)),
         6 => put.prop_map(Change::Store),
         2 => delete.prop_map(Change::Store),
         2 => grant.prop_map(Change::Store),
@@ -80,27 +80,27 @@ fn changes() -> impl Strategy<Value = Change> {
         1 => compact.prop_map(Change::Store),
         1 => (0..3u64, any::<bool>()).prop_map(|(member, raised)| {
             let alarm = Alarm { member: NodeId(member), kind: AlarmKind::NoSpace };
-            Change::Member(if raised { MemberChange::Raise(alarm) } else { MemberChange::Lower(alarm) })
+            Change::Cluster(None, if raised { MemberChange::Raise(alarm) } else { MemberChange::Lower(alarm) })
         }),
-        1 => Just(Change::Member(MemberChange::Compare)),
+        1 => Just(Change::Cluster(None, MemberChange::Compare)),
         1 => publish,
     ]
 }
 
 /// These often enable authentication.
-fn users() -> impl Strategy<Value = AuthChange> {
+fn users() -> impl Strategy<Value = UserChange> {
     let user = || prop::sample::select(vec!["root", "a"]).prop_map(str::to_owned);
     let role = || prop::sample::select(vec!["root", "r"]).prop_map(str::to_owned);
     let range = KeyRange { key: "a".into(), end: "c".into() };
     prop_oneof![
-        Just(AuthChange::Enable),
-        Just(AuthChange::Disable),
-        user().prop_map(|name| AuthChange::AddUser { name, password: None }),
-        user().prop_map(AuthChange::DeleteUser),
-        role().prop_map(AuthChange::AddRole),
-        (user(), role()).prop_map(|(user, role)| AuthChange::GrantRole { user, role }),
+        Just(UserChange::Enable),
+        Just(UserChange::Disable),
+        user().prop_map(|name| UserChange::AddUser { name, password: None }),
+        user().prop_map(UserChange::DeleteUser),
+        role().prop_map(UserChange::AddRole),
+        (user(), role()).prop_map(|(user, role)| UserChange::GrantRole { user, role }),
         role().prop_map(move |role| {
-            AuthChange::GrantPermission { role, range: range.clone(), access: Access::Write }
+            UserChange::GrantPermission { role, range: range.clone(), access: Access::Write }
         }),
     ]
 }
@@ -128,7 +128,7 @@ fn watch_all(replica: &mut Replica<MemoryKv>) {
     let range = KeyRange { key: Bytes::from_static(b"a"), end: Bytes::from_static(b"\0") };
     let create = WatchCreate { range, ..WatchCreate::default() };
     let control = WatchControl::Create(create);
-    work(replica, Job::Watch { group: GROUP, stream: STREAM, control });
+    work(replica, Job::Watch { stream: STREAM, control });
 }
 
 /// The keys and revisions that a watch has received, and whether it still exists.
@@ -167,7 +167,7 @@ proptest! {
             let again = from.saturating_sub(keep);
             apply(&mut parts, &log[again..cut.max(from)]);
             match then {
-                0 => drop(work(&mut parts, Job::Persist { group: GROUP, id: None })),
+                0 => drop(work(&mut parts, Job::Persist { id: None })),
                 1 => {
                     let mut engine = parts.into_engine();
                     engine.crash(keep);
@@ -232,14 +232,14 @@ fn only_the_clients_of_this_life_of_this_node_are_answered() {
     let entries = [entry(1, ME, 0, 5), entry(2, ME, 1, 6), entry(3, PEER, 1, 7), entry(4, ME, 1, 6)];
     let out = apply(&mut a, &entries);
     assert_eq!(out.replies.iter().map(|(id, _)| id.0).collect::<Vec<_>>(), [6], "once, though it came twice");
-    let Some(Done::Applied { applied, .. }) = out.done.first() else { panic!("found {:?}", out.done) };
+    let Some(Done::Applied(applied)) = out.done.first() else { panic!("found {:?}", out.done) };
     assert_eq!((applied.index, &applied.sequences[..]), (Index(4), &[6][..]));
     assert_eq!(a.view().revision(), 4, "three changes were let through");
 }
 
 /// An entry with a change by that member.
 fn by(index: u64, origin: NodeId, change: MemberChange) -> Entry {
-    entry(index, origin, Change::Member(change))
+    entry(index, origin, Change::Cluster(None, change))
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn a_sweep_does_not_run_ahead_of_what_is_durable() {
     let entries: Vec<Entry> = (1..).zip(operations).map(|(index, operation)| own(index, operation)).collect();
     apply(&mut replica, &entries);
     let out = idle(&mut replica);
-    let persisted = out.done.iter().filter(|done| matches!(done, Done::Persisted { .. })).count() as u64;
+    let persisted = out.done.iter().filter(|done| matches!(done, Done::Persisted(_))).count() as u64;
     assert!(persisted >= CHANGES / 100, "it waited for the engine only {persisted} times in {CHANGES} steps");
     let pending = replica.into_engine().batches_pending() as u64;
     assert!(pending < CHANGES / 10, "{pending} steps could be lost at once");
@@ -338,7 +338,7 @@ fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     let mut replica =
         open(ReplicaConfig { compact_step_changes: 7, marked_keys_min: 3, ..config(ME, &[ME]) });
     let watch = |replica: &mut Replica<MemoryKv>, stream, control| {
-        work(replica, Job::Watch { group: GROUP, stream: RequestId(stream), control })
+        work(replica, Job::Watch { stream: RequestId(stream), control })
     };
     let key = |number: u8| Bytes::from(vec![b'k', number]);
     let filled: Vec<Entry> = (0..KEYS).map(|number| own(number as u64 + 1, put(key(number), 0))).collect();

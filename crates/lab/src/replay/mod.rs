@@ -13,6 +13,9 @@ use synod_sim::{Diagram, Plan, PlanError, Run, Subject, Timeline, TraceOptions, 
 use crate::client_history::ClientHistory;
 use marks::{Comparison, Marks, Parting};
 
+#[allow(deprecated)]
+pub use crate::released::Look;
+
 /// The options of a replay.
 #[derive(Clone, Debug)]
 pub struct ReplayOptions {
@@ -76,10 +79,6 @@ impl Replayed {
         &self.film
     }
 }
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to ReplayOptions")]
-pub type Look = ReplayOptions;
 
 /// Returns a subject's client history, or why it has none.
 type HistoryOf<S> = fn(&mut S) -> Result<&mut ClientHistory, &'static str>;

@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_database::auth::{AuthChange, Caller};
-use synod_database::proposal::{Change, Envelope};
-use synod_database::routing::ROUTER;
+use synod_database::auth::Caller;
+use synod_database::change::{Change, Envelope};
+use synod_database::node::*;
+use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::shard_map::ShardChange;
-use synod_database::*;
+use synod_database::{Answer, Consistency, Query, raft, shard_map};
 use synod_lab::catalogue::figures_of;
 use synod_machine::{Context, Effect, Input, Machine, Mono, NodeId, Output, RequestId, Worker, parse};
 use synod_sim::manual::{Cluster, Environment};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest, RangeResponse};
 
-const GROUP: GroupId = GroupId(0);
 const NODES: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
 /// The first key of each shard, and the member that does not hold it.
 const SHARDS: [(&str, NodeId); 2] = [("", NodeId(4)), ("m", NodeId(3))];
@@ -24,7 +24,7 @@ const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mechanism/database/
 /// The stores of the nodes, and the lines of the present command.
 #[derive(Default)]
 struct Stores {
-    replicas: BTreeMap<NodeId, Replicas<MemoryKv>>,
+    replicas: BTreeMap<NodeId, Replica<MemoryKv>>,
     lines: Vec<String>,
 }
 
@@ -32,7 +32,7 @@ impl Environment<Node> for Stores {
     fn effect(&mut self, cx: &Context<'_>, _: &Node, effect: &Effect<Node>) -> Result<(), String> {
         let text = match effect {
             Effect::Emit(event @ Event::Role { .. }) => format!("is {event:?}"),
-            Effect::Write { write: Write::Raft { write: raft::Write::Append(entries), .. }, .. } => {
+            Effect::Write { write: Write::Raft(raft::Write::Append(entries)), .. } => {
                 format!("appends {}", entries.iter().map(entry).collect::<Vec<_>>().join(", "))
             }
             Effect::Write { write, .. } => format!("writes {write:?}"),
@@ -61,7 +61,9 @@ impl Environment<Node> for Stores {
 
 fn entry(entry: &raft::Entry) -> String {
     match Envelope::of(entry).map(|envelope| envelope.change) {
-        Some(Change::Store(operation)) => format!("[{:?}: {:?}]", entry.id(), Command::Propose(operation)),
+        Some(Change::Store(operation)) => {
+            format!("[{:?}: {:?}]", entry.id(), Command::Propose(Change::Store(operation)))
+        }
         Some(_) => format!("[{:?}: a change of the cluster]", entry.id()),
         None => format!("[{entry:?}]"),
     }
@@ -78,14 +80,13 @@ fn value(range: &RangeResponse) -> String {
 
 /// Whether a message is a member's regular report about itself, which the figure leaves out.
 fn is_report(message: &Message) -> bool {
-    matches!(message, Message::Forward { group: ROUTER, .. } | Message::Member(_))
-        && Node::is_routine_message(message)
+    matches!(message, Message::Shards(_) | Message::Member(_)) && Node::is_routine_message(message)
 }
 
 /// The kind of a message, and the rest of its text.
 fn words(message: &Message) -> (String, String) {
     let text = format!("{message:?}");
-    if matches!(message, Message::Forward { group: ROUTER, .. }) {
+    if matches!(message, Message::Shards(_)) {
         return (if text.ends_with('?') { "call" } else { "answer" }.to_owned(), text);
     }
     let (kind, rest) = text.split_once(' ').unwrap_or((&text, ""));
@@ -124,7 +125,7 @@ impl Player {
                 let (key, value) = assignment.split_once('=').expect("key=value");
                 let (key, value) = (key.to_owned().into(), value.to_owned().into());
                 let put = PutRequest { key, value, ..PutRequest::default() };
-                self.0.command(node(name), Command::Propose(Operation::Put(put)));
+                self.0.command(node(name), Command::Propose(Change::Store(Operation::Put(put))));
             }
             ["deliver", ref kinds @ ..] => _ = self.deliver(|kind| kinds.is_empty() || kinds.contains(&kind)),
             ["sync", name] => _ = self.0.sync(node(name)),
@@ -142,12 +143,12 @@ impl Player {
 
     /// Starts a node with its log and an empty store, which it fills from the log.
     fn boot(&mut self, me: NodeId) {
-        let config = ReplicaConfig::new(me, GROUP, raft::Configuration::of(NODES));
+        let config = ReplicaConfig::new(me, raft::Configuration::of(NODES));
         let replica = Replica::open(config, MemoryKv::new()).expect("an empty store");
-        let groups =
-            vec![(GROUP, GroupConfig::new(raft::Config::default()), replica.boot().expect("it is new"))];
-        self.0.environment.replicas.insert(me, Replicas::new([(GROUP, replica)]));
-        self.0.start(me, Node::new(NodeConfig { me, groups }));
+        let config = NodeConfig::new(me, GroupConfig::new(raft::Config::default()));
+        let node = Node::new(config, replica.start_state().expect("it is new"));
+        self.0.environment.replicas.insert(me, replica);
+        self.0.start(me, node);
     }
 
     /// Divides the keys as an operator would, and waits until each shard is where it shall be.
@@ -162,13 +163,13 @@ impl Player {
         let mut plan = self.replica(leader).shard_map().unchanged();
         let all_but = |other| NODES.into_iter().filter(|node| *node != other).collect();
         plan.shards = SHARDS.into_iter().map(|(start, other)| (start.into(), all_but(other))).collect();
-        self.0.command(leader, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))));
+        self.0.command(leader, Command::Propose(Change::Shards(Caller::Member, ShardChange::Plan(plan))));
         self.pass(Duration::from_secs(5), |player| player.settle(""));
         assert!(matches!(self.0.replies.pop(), Some((.., Reply::Completed))), "expected an accepted plan");
     }
 
     fn replica(&self, node: NodeId) -> &Replica<MemoryKv> {
-        self.0.environment.replicas[&node].get(GROUP).expect("the only group")
+        &self.0.environment.replicas[&node]
     }
 
     /// The shard map, as the client's member has it.
@@ -241,8 +242,8 @@ impl Player {
         lines.insert(lines.len() - 1, format!("    {node} has heard no leader for {waited} ms"));
     }
 
-    fn group(&self, node: NodeId) -> Option<&Group> {
-        self.0.machine(node)?.group(GROUP)
+    fn group(&self, node: NodeId) -> Option<&Node> {
+        self.0.machine(node)
     }
 
     /// A follower's level of suspicion.
@@ -299,6 +300,6 @@ fn a_put_passes_through_all_parts_as_the_figure_shows() {
     };
     assert!(matches!(put, Reply::Applied { outcome: Ok(_), .. }));
     assert!(matches!(read, Reply::Read { answer: Ok(Answer::Range(range)), .. } if value(range) == "x=5"));
-    assert_eq!(player.0.machine(NodeId(3)).and_then(|node| node.group(GROUP)?.leader()), Some(NodeId(2)));
+    assert_eq!(player.0.machine(NodeId(3)).and_then(|node| node.leader()), Some(NodeId(2)));
     assert_eq!(NODES.map(|node| player.status(node).ends_with("store x=5")), [true, true, false, true]);
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use synod_lab::entry::{Entry, Settings};
-use synod_lab::mechanism::database::DatabaseEntry;
+use synod_lab::mechanism::database::DatabaseMechanism;
 use synod_sim::Run;
 
-const DATABASE: &dyn Entry = &DatabaseEntry;
+const DATABASE: &dyn Entry = &DatabaseMechanism;
 /// A seed with many kinds of faults.
 const SEED: u64 = 3;
 

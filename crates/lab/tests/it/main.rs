@@ -10,6 +10,7 @@ mod histories;
 mod long_runs;
 mod names;
 mod planted;
+mod released;
 mod scenes;
 mod shrinking;
 mod sizes;

@@ -4,14 +4,14 @@ use synod_database::{Flaws, raft};
 use synod_lab::entry::Entry;
 use synod_lab::hunt::Campaign;
 use synod_lab::mechanism::database::planted::{self, BUGS, Planted};
-use synod_lab::mechanism::database::{Database, DatabaseEntry, RunConfig};
+use synod_lab::mechanism::database::{DatabaseMechanism, DatabaseSubject, RunConfig};
 use synod_sim::{Hunt, Sabotage};
 
 /// The most runs until a bug is found.
 const RUNS_MAX: u64 = 500;
 /// The runs with each bug's configuration, but without the bug.
 const CONTROL_RUNS: u64 = 3;
-const DATABASE: &dyn Entry = &DatabaseEntry;
+const DATABASE: &dyn Entry = &DatabaseMechanism;
 
 fn settings_for(bug: &Planted) -> synod_lab::entry::Settings {
     let weakness = DATABASE.about().weakness(bug.name).expect("the catalogue knows it");
@@ -58,7 +58,7 @@ fn no_focus_finds_anything_without_its_bug() {
             let mut config = RunConfig::draw(plan);
             (bug.setting)(&mut config);
             (config.flaws, config.shard.raft.flaws) = (Flaws::default(), raft::Flaws::default());
-            Database::new(plan, config)
+            DatabaseSubject::new(plan, config)
         };
         let hunt = Hunt { runs: CONTROL_RUNS, twice: false, ..Hunt::default() };
         let report = hunt.go(plan, make, &mut |_, _| true).expect("plans can be run");
@@ -79,7 +79,7 @@ fn the_windows_alone_find_a_stale_read() {
         (bug.setting)(&mut config);
         // With users, the check of permissions may notice a stale read first.
         (config.judges_at_once, config.has_users) = (false, false);
-        Database::new(plan, config)
+        DatabaseSubject::new(plan, config)
     };
     let hunt = Hunt { runs: RUNS_MAX, twice: false, ..Hunt::default() };
     let plan = |seed| DATABASE.plan(seed, &settings_for(bug));

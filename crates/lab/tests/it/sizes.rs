@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use synod_database::limits::SEND_QUEUE_BYTES_MAX;
 use synod_lab::entry::Entry;
-use synod_lab::mechanism::database::{Database, DatabaseEntry, RunConfig};
+use synod_lab::mechanism::database::{DatabaseMechanism, DatabaseSubject, RunConfig};
 use synod_machine::NodeId;
 use synod_sim::{Fault, FaultKind, Plan, Run};
 
-const DATABASE: &dyn Entry = &DatabaseEntry;
+const DATABASE: &dyn Entry = &DatabaseMechanism;
 
 /// The plans of a hunt that have this scale.
 fn plans(scale: usize) -> impl Iterator<Item = Plan> {
@@ -20,7 +20,7 @@ fn run(plan: Plan, change: fn(&mut RunConfig)) -> Run {
     let make = |plan: &Plan| {
         let mut config = RunConfig::draw(plan);
         change(&mut config);
-        Database::new(plan, config)
+        DatabaseSubject::new(plan, config)
     };
     synod_sim::run(plan, make).expect("a drawn plan can be run")
 }

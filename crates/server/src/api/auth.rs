@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use synod_database::auth::{Access, AuthChange, AuthError, AuthState, Caller};
+use synod_database::auth::{Access, AuthError, AuthState, Caller, UserChange};
 use synod_storage::mvcc::KeyRange;
 use tonic::Status;
 
@@ -33,23 +33,23 @@ macro_rules! changes {
 impl<B: Backend> AuthService<B> {
     changes! {
         /// Enables authentication.
-        auth_enable(_: AuthEnableRequest) -> AuthEnableResponse = AuthChange::Enable;
+        auth_enable(_: AuthEnableRequest) -> AuthEnableResponse = UserChange::Enable;
         /// Disables authentication.
-        auth_disable(_: AuthDisableRequest) -> AuthDisableResponse = AuthChange::Disable;
+        auth_disable(_: AuthDisableRequest) -> AuthDisableResponse = UserChange::Disable;
         /// Deletes a user.
         user_delete(request: AuthUserDeleteRequest) -> AuthUserDeleteResponse =
-            AuthChange::DeleteUser(request.name);
+            UserChange::DeleteUser(request.name);
         /// Gives a user a role.
         user_grant_role(request: AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse =
-            AuthChange::GrantRole { user: request.user, role: request.role };
+            UserChange::GrantRole { user: request.user, role: request.role };
         /// Takes a role from a user.
         user_revoke_role(request: AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
-            AuthChange::RevokeRole { user: request.name, role: request.role };
+            UserChange::RevokeRole { user: request.name, role: request.role };
         /// Adds a role.
-        role_add(request: AuthRoleAddRequest) -> AuthRoleAddResponse = AuthChange::AddRole(request.name);
+        role_add(request: AuthRoleAddRequest) -> AuthRoleAddResponse = UserChange::AddRole(request.name);
         /// Deletes a role.
         role_delete(request: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse =
-            AuthChange::DeleteRole(request.role);
+            UserChange::DeleteRole(request.role);
     }
 
     /// Whether authentication is enabled.
@@ -78,7 +78,7 @@ impl<B: Backend> AuthService<B> {
             Some(options) if options.no_password => None,
             _ => Some(self.0.backend.hash_password(password).await?),
         };
-        let header = self.change(AuthChange::AddUser { name, password }).await?;
+        let header = self.change(UserChange::AddUser { name, password }).await?;
         Ok(pb::AuthUserAddResponse { header })
     }
 
@@ -108,7 +108,7 @@ impl<B: Backend> AuthService<B> {
         } else {
             self.0.backend.hash_password(password).await?
         };
-        let header = self.change(AuthChange::ChangePassword { name, password }).await?;
+        let header = self.change(UserChange::ChangePassword { name, password }).await?;
         Ok(pb::AuthUserChangePasswordResponse { header })
     }
 
@@ -146,7 +146,7 @@ impl<B: Backend> AuthService<B> {
             Err(_) => return Err(errors::INVALID_AUTH_MANAGEMENT.status()),
         };
         let range = KeyRange { key: permission.key, end: permission.range_end };
-        let header = self.change(AuthChange::GrantPermission { role: request.name, range, access }).await?;
+        let header = self.change(UserChange::GrantPermission { role: request.name, range, access }).await?;
         Ok(pb::AuthRoleGrantPermissionResponse { header })
     }
 
@@ -156,11 +156,11 @@ impl<B: Backend> AuthService<B> {
         request: pb::AuthRoleRevokePermissionRequest,
     ) -> Result<pb::AuthRoleRevokePermissionResponse, Status> {
         let range = KeyRange { key: request.key, end: request.range_end };
-        let header = self.change(AuthChange::RevokePermission { role: request.role, range }).await?;
+        let header = self.change(UserChange::RevokePermission { role: request.role, range }).await?;
         Ok(pb::AuthRoleRevokePermissionResponse { header })
     }
 
-    async fn change(&self, change: AuthChange) -> Result<Option<pb::ResponseHeader>, Status> {
+    async fn change(&self, change: UserChange) -> Result<Option<pb::ResponseHeader>, Status> {
         self.0.backend.change_users(change).await?;
         Ok(self.0.header_now())
     }

@@ -227,7 +227,6 @@ pub fn store_status(error: StoreError) -> Status {
 /// The status of a refusal by authentication.
 pub fn auth_status(error: AuthError) -> Status {
     let known = match error {
-        AuthError::ChangeTooLarge => REQUEST_TOO_LARGE,
         AuthError::NotEnabled => AUTH_NOT_ENABLED,
         AuthError::WrongPassword => AUTH_FAILED,
         AuthError::InvalidToken => INVALID_AUTH_TOKEN,

@@ -11,7 +11,8 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use synod_database::maintenance::{
     Action, Facts, HashJob, Hashes, Maintenance, MaintenanceConfig, Purpose, Verdict,
 };
-use synod_database::{Alarm, AlarmKind, ClusterState, Command};
+use synod_database::node::Command;
+use synod_database::{Alarm, AlarmKind, ClusterState};
 use synod_machine::{Mono, NodeId};
 use synod_storage::mvcc::Operation;
 use tokio::sync::oneshot;

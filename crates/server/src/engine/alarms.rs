@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use synod_database::Replica;
 use synod_database::maintenance::{Facts, Usage};
+use synod_database::replica::Replica;
 use synod_storage::kv::Kv;
 use tokio::sync::{oneshot, watch};
 

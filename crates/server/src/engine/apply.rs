@@ -1,4 +1,4 @@
-//! Applies committed entries to the node's replicas, in order.
+//! Applies committed entries to the node's replica, in order.
 
 mod meter;
 
@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_database::proposal::{Envelope, command_of};
-use synod_database::routing::{self, ROUTER};
-use synod_database::{Done, GroupId, Job, Level, Query, Replicas, raft};
+use synod_database::change::{Envelope, command_of};
+use synod_database::node::{Done, Job, Node};
+use synod_database::replica::Replica;
+use synod_database::{Level, Query, raft};
 use synod_machine::{Mono, Output, Worker as _};
 use synod_storage::mvcc::Operation;
 
@@ -40,15 +41,15 @@ const ENGINE_LAGS_AFTER: Duration = Duration::from_millis(200);
 const CHECK_PERSISTED_EVERY: Duration = Duration::from_millis(20);
 
 pub struct Applier {
-    replicas: Replicas<Engine>,
+    replica: Replica<Engine>,
     shared: Arc<Shared>,
-    out: Output<synod_database::Node>,
+    out: Output<Node>,
     meter: Meter,
     reporter: Reporter,
     /// The last entry whose effects are published.
     published: raft::Index,
     began: Instant,
-    /// The replicas have work for when no jobs wait.
+    /// The replica has work for when no jobs wait.
     has_idle_work: bool,
     /// Since when the engine has been making something durable.
     persisting_since: Option<Instant>,
@@ -77,7 +78,8 @@ fn is_quick_routing(job: &Job, has_large_reads: bool) -> bool {
     match job {
         Job::Read { query: Query::Range(request), .. } => request.range.is_single(),
         Job::Read { query: Query::Txn(txn), .. } => txn.all_keys(&mut |_| true),
-        job => !has_large_reads && routing::is_quick(job),
+        Job::ShardMessages { messages, .. } => !has_large_reads && messages.are_quick(),
+        _ => false,
     }
 }
 
@@ -93,9 +95,9 @@ fn is_quick_entry(entry: &raft::Entry) -> bool {
 }
 
 impl Applier {
-    pub fn new(replicas: Replicas<Engine>, reporter: Reporter, shared: Arc<Shared>) -> Applier {
+    pub fn new(replica: Replica<Engine>, reporter: Reporter, shared: Arc<Shared>) -> Applier {
         Applier {
-            replicas,
+            replica,
             reporter,
             published: raft::Index(0),
             meter: Meter::new(Arc::clone(&shared.metrics)),
@@ -114,11 +116,11 @@ impl Applier {
     }
 
     fn work(&mut self, job: Job) {
-        let changes = matches!(job, Job::Apply { .. } | Job::Snapshot { .. }) && job.group() != ROUTER;
+        let changes = matches!(job, Job::Apply { .. } | Job::Snapshot(_));
         let began = Instant::now();
         self.meter.begin(&job, began);
         self.expect(&job);
-        self.replicas.work(self.now(), job, &mut self.out);
+        self.replica.work(self.now(), job, &mut self.out);
         self.publish(changes, began);
     }
 
@@ -135,7 +137,7 @@ impl Applier {
                     }
                 }
             }
-            Job::Snapshot { job: raft::Job::Install { .. }, .. } => {
+            Job::Snapshot(raft::Job::Install { .. }) => {
                 auth.expect(raft::Index(0));
                 shards.set_may_be_divided(true);
             }
@@ -146,7 +148,7 @@ impl Applier {
     /// Publishes and counts the effects of the work since `began`. `changes` says that the work was
     /// to change the store; in a divided keyspace other work may apply entries as well.
     fn publish(&mut self, changes: bool, began: Instant) {
-        let Some(replica) = self.replicas.get_mut(GroupId::default()) else { return };
+        let replica = &mut self.replica;
         self.shared.set_size_bytes(replica.quota_bytes());
         if !changes && !replica.is_divided() {
             return;
@@ -200,11 +202,8 @@ impl QueueWorker for Applier {
             deliver(&mut self.out, &self.shared);
             self.shared.apply.progress().step();
         }
-        if let Some(replica) = self.replicas.get(GroupId::default()) {
-            self.has_idle_work |= replica.has_idle_work();
-            let is_persisting = replica.is_persisting();
-            self.set_persisting(is_persisting);
-        }
+        self.has_idle_work |= self.replica.has_idle_work();
+        self.set_persisting(self.replica.is_persisting());
         if worked {
             self.drop_outdated_view();
         }
@@ -213,9 +212,9 @@ impl QueueWorker for Applier {
     fn run_timers(&mut self) {
         let began = Instant::now();
         let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
-        self.has_idle_work = self.replicas.idle(self.now(), &mut self.out);
+        self.has_idle_work = self.replica.idle(self.now(), &mut self.out);
         self.publish(false, began);
-        let Some(replica) = self.replicas.get_mut(GroupId::default()) else { return };
+        let replica = &mut self.replica;
         self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
         if self.meter.is_compacting() {
             self.meter.compacted(step_began.map(|began| began.elapsed()), !replica.is_compacting());
@@ -240,28 +239,27 @@ impl QueueWorker for Applier {
 
 /// Merges the applies that follow into this one: one batch and one flush of the engine.
 fn merge(job: Job, jobs: &mut VecDeque<Job>) -> Job {
-    let Job::Apply { group, boot, mut entries } = job else { return job };
+    let Job::Apply { boot, mut entries } = job else { return job };
     let bytes_of = |entries: &[raft::Entry]| entries.iter().map(raft::Entry::bytes).sum::<usize>();
     let mut bytes = bytes_of(&entries);
     while entries.len() < BATCH_ENTRIES_MAX
         && bytes < BATCH_BYTES_MAX
-        && let Some(Job::Apply { group: next, .. }) = jobs.front()
-        && *next == group
+        && let Some(Job::Apply { .. }) = jobs.front()
         && let Some(Job::Apply { entries: more, .. }) = jobs.pop_front()
     {
         bytes += bytes_of(&more);
         entries.extend(more);
     }
-    Job::Apply { group, boot, entries }
+    Job::Apply { boot, entries }
 }
 
-fn deliver(out: &mut Output<synod_database::Node>, shared: &Shared) {
+fn deliver(out: &mut Output<Node>, shared: &Shared) {
     let events = shared.watch_backlogs.add(&out.replies);
     if events > 0 {
         shared.metrics.events.inc_by(events);
     }
     for done in &mut out.done {
-        let Done::Applied { applied, .. } = done else { continue };
+        let Done::Applied(applied) = done else { continue };
         if !applied.logins.is_empty() {
             shared.auth.learn(applied, shared.freshness.entries_since());
         }
@@ -276,7 +274,7 @@ fn deliver(out: &mut Output<synod_database::Node>, shared: &Shared) {
 
 #[cfg(test)]
 mod tests {
-    use synod_database::proposal::Change;
+    use synod_database::change::Change;
     use synod_machine::NodeId;
     use synod_storage::mvcc::{DeleteRequest, KeyRange, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
@@ -287,7 +285,7 @@ mod tests {
         let envelope = Envelope { origin: NodeId(1), boot: 1, sequence: 1, floor: 1, change };
         let payload = raft::Payload::Command(envelope.encode());
         let entry = raft::Entry { term: raft::Term(1), index: raft::Index(1), payload };
-        [Job::Apply { group: GroupId::default(), boot: 1, entries: vec![entry; count] }]
+        [Job::Apply { boot: 1, entries: vec![entry; count] }]
     }
 
     // Guarantee (api): A change of unbounded cost is never applied on the thread that sends
@@ -323,9 +321,9 @@ mod tests {
     fn only_reads_of_single_keys_are_gathered_on_the_thread_of_the_core() {
         let (id, consistency) = (synod_machine::RequestId(1), synod_database::Consistency::Linearizable);
         let request = |range| RangeRequest { range, ..RangeRequest::default() };
-        let read = |range| [routing::read_job(id, Query::Range(request(range)), consistency)];
+        let read = |range| [Job::Read { id, query: Query::Range(request(range)), consistency }];
         assert!(is_quick(&read(KeyRange::key("k")), false));
         assert!(!is_quick(&read(KeyRange::prefix("k")), false));
-        assert!(!is_quick(&[routing::page_job(id, &request(KeyRange::all()), consistency)], false));
+        assert!(!is_quick(&[Job::read_page(id, &request(KeyRange::all()), consistency)], false));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use synod_database::Reply;
+use synod_database::node::Reply;
 use synod_database::watch::{STREAM_BYTES_MAX, WatchOutput, bytes_of};
 use synod_machine::RequestId;
 

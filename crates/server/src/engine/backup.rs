@@ -25,8 +25,9 @@ use bytes::Bytes;
 use ring::digest;
 pub use synod_database::Restored;
 use synod_database::backup::PageOrder;
+use synod_database::node::Write;
 use synod_database::shard_map::{Division, KeySample};
-use synod_database::{Founding, GroupId, Restoring, Write, held_keys_of, raft, wire};
+use synod_database::{Founding, Restoring, held_keys_of, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions, Kv, KvError, Reader};
 use synod_storage::mvcc::{ChunkSummary, CopyPage, SnapshotCursor, StoreError, View};
@@ -303,7 +304,7 @@ fn create_log(path: &Path, restored: &Restored, term: raft::Term) -> Result<(), 
     let (mut log, _) = Log::open(path, LogOptions::default())?;
     let writes = [raft::Write::Vote { term, vote: None }, raft::Write::Reset(restored.point.clone())];
     for write in writes {
-        log.append(&[wire::record_of(&Write::Raft { group: GroupId::default(), write })])?;
+        log.append(&[Write::Raft(write).to_record()])?;
     }
     log.sync()?;
     log.close()

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use synod_database::Reply;
+use synod_database::node::Reply;
 use synod_database::watch::WatchOutput;
 use synod_machine::RequestId;
 use tokio::sync::{mpsc, oneshot, watch};

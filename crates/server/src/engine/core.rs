@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
+use synod_database::node::{Command, Event, Job, Node, Timer, Write};
 use synod_database::raft::EntryId;
-use synod_database::{Command, Event, Group, Job, Node, Timer, wire};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
@@ -94,7 +94,7 @@ impl Core {
     }
 
     /// Starts the node with what the log holds.
-    pub fn start(&mut self, saved: Vec<synod_database::Write>) {
+    pub fn start(&mut self, saved: Vec<Write>) {
         self.step(Input::Start { saved });
         self.flush();
     }
@@ -116,15 +116,8 @@ impl Core {
             }
             CoreInput::Done(done) => self.step(Input::Done(done)),
             CoreInput::Work(job) => self.jobs.push(job),
-            CoreInput::Inspect => {
-                if let Some(group) = self.group() {
-                    self.shared.inspection.log.answer(LogView::of(group, self.now()));
-                }
-            }
-            CoreInput::Successor(answer) => {
-                let successor = |group: &Group| group.successor(self.now());
-                let _ = answer.send(self.group().and_then(successor));
-            }
+            CoreInput::Inspect => self.shared.inspection.log.answer(LogView::of(&self.node, self.now())),
+            CoreInput::Successor(answer) => _ = answer.send(self.node.successor(self.now())),
             CoreInput::Unfit(is_unfit) => self.node.set_unfit(is_unfit),
             CoreInput::RecordState => self.record(None, Vec::new()),
         }
@@ -177,7 +170,7 @@ impl Core {
         let context = Context { me: self.me, now: self.stepped, wall: wall(), credit: &credit };
         let step = || self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
         if let Err(panic) = catch_unwind(AssertUnwindSafe(step)) {
-            if self.group().is_some_and(Group::has_lost_data) {
+            if self.node.has_lost_data() {
                 recovery::begin_in_place(&self.shared, &panic_text(&*panic));
             }
             resume_unwind(panic);
@@ -199,24 +192,23 @@ impl Core {
     }
 
     fn record(&self, input: Option<Item>, effects: Vec<Item>) {
-        let step = Step { input, effects, state: self.group().map(Words::state) };
+        let step = Step { input, effects, state: Some(Words::state(&self.node)) };
         self.network.recorder.add(record::Event::Step(step));
-    }
-
-    fn group(&self) -> Option<&Group> {
-        self.node.group(synod_database::GroupId::default())
     }
 
     /// Notes the progress of this round, before any client of it is answered.
     fn mark(&self) {
-        let Some(group) = self.group().filter(|_| self.shared.clients.waiting() > 0) else { return };
+        if self.shared.clients.waiting() == 0 {
+            return;
+        }
+        let node = &self.node;
         self.shared.inspection.timeline.add(Mark {
             at: self.began + self.stepped.since_start(),
-            term: group.raft().term().0,
-            has_leader: group.leader().is_some(),
+            term: node.raft().term().0,
+            has_leader: node.leader().is_some(),
             next_request: self.next_request,
-            last: group.raft().last_index().0,
-            durable: group.raft().durable_index().0,
+            last: node.raft().last_index().0,
+            durable: node.raft().durable_index().0,
             commits: OwnCommits::among(&self.jobs, self.me),
         });
     }
@@ -236,7 +228,7 @@ impl Core {
             Action::Write(ticket, write) => {
                 self.first_write.get_or_insert(ticket);
                 self.scratch.clear();
-                wire::encode_write(&write, &mut self.scratch);
+                write.encode(&mut self.scratch);
                 self.writes.push(self.scratch.split().freeze());
             }
             Action::Forget(before) => {
@@ -274,12 +266,13 @@ impl Core {
                 self.shared.leader.send_replace(leader.map(|leader| leader.0));
                 tracing::debug!(member = format!("{:x}", self.me.0), ?role, term = term.0, "role");
             }
-            Event::Configured { configuration, .. } => {
+            Event::Configured(configuration) => {
                 self.is_only_voter =
                     configuration.voters.len() == 1 && configuration.voters.contains(&self.me);
                 let lacks_vote = configuration.learners.contains(&self.me);
                 self.shared.update_raft_status(|raft| raft.lacks_vote = lacks_vote);
             }
+            _ => {}
         }
     }
 
@@ -325,22 +318,20 @@ impl Core {
 
     fn publish(&mut self) {
         detection::follow(&mut self.node, self.stepped, &self.config, &self.shared, &self.network.transport);
-        if let Some(group) = self.group() {
-            let index = group.raft().commit();
-            let last_committed = EntryId { term: group.raft().log().term(index).unwrap_or_default(), index };
-            self.shared.update_raft_status(|raft| {
-                assert!(
-                    index.0 >= raft.committed,
-                    "expected a commit index of at least {}, found {index}",
-                    raft.committed
-                );
-                (raft.committed, raft.applied) = (index.0, group.applied().0);
-                (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
-                (raft.last, raft.recovered_at) = (group.raft().log().last(), self.node.recovered_at());
-                (raft.kept_entries, raft.kept_bytes) =
-                    (group.kept_entries(), group.raft().log().bytes() as u64);
-            });
-        }
+        let node = &self.node;
+        let index = node.raft().commit();
+        let last_committed = EntryId { term: node.raft().log().term(index).unwrap_or_default(), index };
+        self.shared.update_raft_status(|raft| {
+            assert!(
+                index.0 >= raft.committed,
+                "expected a commit index of at least {}, found {index}",
+                raft.committed
+            );
+            (raft.committed, raft.applied) = (index.0, node.applied().0);
+            (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
+            (raft.last, raft.recovered_at) = (node.raft().log().last(), self.node.recovered_at());
+            (raft.kept_entries, raft.kept_bytes) = (node.kept_entries(), node.raft().log().bytes() as u64);
+        });
     }
 
     fn now(&self) -> Mono {
@@ -373,10 +364,8 @@ impl QueueWorker for Core {
         }
         while let Some((timer, due)) = self.runner.next_timer().filter(|(_, due)| *due <= now).cloned() {
             self.runner.disarm(&timer);
-            if let Timer::Raft(group, synod_database::raft::Timer::Heartbeat) = timer
-                && let Some(group) = self.node.group(group)
-            {
-                self.shared.metrics.late_heartbeats.inc_by(group.late_heartbeats(now.since(due)));
+            if let Timer::Raft(synod_database::raft::Timer::Heartbeat) = timer {
+                self.shared.metrics.late_heartbeats.inc_by(self.node.late_heartbeats(now.since(due)));
             }
             self.step(Input::Fire(timer));
         }

@@ -8,7 +8,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_database::{GroupBoot, GroupId, Level, Replica, ReplicaConfig, Write, raft, wire};
+use synod_database::node::{StartState, Write};
+use synod_database::replica::{Replica, ReplicaConfig};
+use synod_database::{Level, raft};
 use synod_machine::NodeId;
 use synod_storage::Progress;
 use synod_storage::kv::{FjallKv, FjallOptions, FjallViews};
@@ -36,7 +38,7 @@ pub struct DataDir {
     pub saved: Vec<Write>,
     pub replica: Replica<Engine>,
     /// The state from which the replica's group starts.
-    pub boot: GroupBoot,
+    pub boot: StartState,
     pub views: FjallViews,
     /// The progress of the engine's commits.
     pub commit_progress: Arc<Progress>,
@@ -73,7 +75,7 @@ pub fn open(config: &MemberConfig, metrics: &Metrics) -> Result<DataDir, StartEr
     if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {
         placeholder::create(&directory)?;
     }
-    let boot = replica.boot()?;
+    let boot = replica.start_state()?;
     Ok(DataDir { id, membership, lives, may_be_behind, log, saved, replica, boot, views, commit_progress })
 }
 
@@ -131,7 +133,7 @@ fn open_log(
     let mut saved = Vec::new();
     for record in recovered {
         let (number, bytes) = record?;
-        saved.push(wire::decode_write(bytes).ok_or(StartError::Record { record: number.0 })?);
+        saved.push(Write::decode(bytes).ok_or(StartError::Record { record: number.0 })?);
     }
     Ok((id, log, saved))
 }
@@ -149,8 +151,9 @@ fn open_store(
     let engine = TimedKv::new(engine, metrics.backend_commit_seconds.clone());
     let commit_progress = Arc::clone(engine.progress());
     let bootstrap = raft::Configuration::of(founders.iter().copied().map(NodeId));
-    let mut replica_config = ReplicaConfig::new(NodeId(config.member_id), GroupId::default(), bootstrap);
+    let mut replica_config = ReplicaConfig::new(NodeId(config.member_id), bootstrap);
     replica_config.persist_entries = config.snapshot_entries;
+    replica_config.quota_bytes_max = config.quota_bytes;
     Ok((Replica::open(replica_config, engine)?, views, commit_progress))
 }
 
@@ -174,7 +177,7 @@ fn restrict_access(directory: &Path) {
 /// Fails if the store lacks entries that the log no longer has.
 fn check_log_reaches(saved: &[Write], applied: raft::Index) -> Result<(), StartError> {
     let bases = saved.iter().filter_map(|write| match write {
-        Write::Raft { write: raft::Write::Base(point) | raft::Write::Reset(point), .. } => Some(point.index),
+        Write::Raft(raft::Write::Base(point) | raft::Write::Reset(point)) => Some(point.index),
         _ => None,
     });
     match bases.max().filter(|base| *base > applied) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_database::detector::{Cause, Link, Notice};
-use synod_database::{GroupId, Node};
+use synod_database::node::Node;
 use synod_machine::{Mono, NodeId};
 use synod_transport::Transport;
 
@@ -61,9 +61,7 @@ pub fn follow(node: &mut Node, now: Mono, config: &MemberConfig, shared: &Shared
         }
     }
     let mut published = shared.measurements();
-    if let Some(group) =
-        node.group(GroupId::default()).filter(|_| now.since(published.taken) >= PUBLISH_EVERY)
-    {
-        *published = Measurements { taken: now, links: group.links(now).collect() };
+    if now.since(published.taken) >= PUBLISH_EVERY {
+        *published = Measurements { taken: now, links: node.links(now).collect() };
     }
 }

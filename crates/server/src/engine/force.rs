@@ -16,7 +16,8 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use synod_database::{ForceRefusal, Survivor, wire};
+use synod_database::node::Write;
+use synod_database::{ForceRefusal, Survivor};
 use synod_machine::NodeId;
 
 use super::config::{MemberConfig, StartError, directory_error};
@@ -53,7 +54,7 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
     for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
         *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());
     }
-    let forced = replica.force_with(&saved, members, survivors);
+    let forced = replica.force(&saved, members, survivors);
     drop(replica);
     let (writes, last) = match forced {
         Ok(forced) => forced,
@@ -62,7 +63,7 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
             return Err(StartError::Config(format!("--force-new-cluster: {}", explain(&refusal, config))));
         }
     };
-    log.append(&writes.iter().map(wire::record_of).collect::<Vec<_>>())?;
+    log.append(&writes.iter().map(Write::to_record).collect::<Vec<_>>())?;
     log.sync()?;
     lives.committed = last;
     // The operator overrules every peer that knows of a loss.

@@ -1,7 +1,7 @@
 //! The items in the queues of the core and of the disk.
 
 use bytes::Bytes;
-use synod_database::{Command, Done, Job, Message};
+use synod_database::node::{Command, Done, Job, Message};
 use synod_machine::{NodeId, Ticket};
 use synod_transport::Permit;
 use tokio::sync::oneshot;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use synod_database::{Command, raft};
+use synod_database::node::Command;
+use synod_database::raft;
 use tokio::sync::oneshot;
 
 use super::inputs::CoreInput;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use synod_database::change::Change;
 use synod_database::guard::Condition;
-use synod_database::{
-    Attributes, Command, GroupBoot, GroupConfig, GroupId, Node, NodeConfig, Replica, Replicas, Reply, Write,
-    raft, wire,
-};
+use synod_database::node::{Command, Message, Node, NodeConfig, Reply, Write};
+use synod_database::replica::Replica;
+use synod_database::{Attributes, GroupConfig, raft};
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
 use synod_storage::wal::Log;
@@ -154,17 +154,14 @@ impl Member {
         let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
         let opened = data_dir::open(&config, &metrics)?;
-        let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
-        let mut node = create_node(&config, retained_entries_max, &replica, opened.boot)?;
-        node.set_vote_config(votes);
-        replica.set_quota(config.quota_bytes);
+        let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
+        let is_recovering = opened.lives.guard.condition != Condition::Sound;
+        let mut node_config = node_config(&config, retained_entries_max)?;
+        (node_config.votes, node_config.recovers) = (votes, is_recovering);
+        let node = Node::new(node_config, opened.boot);
         votes::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved);
         let records = data_dir::records_of(&log);
-        let is_recovering = opened.lives.guard.condition != Condition::Sound;
-        if is_recovering {
-            node.recover();
-        }
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
@@ -219,9 +216,8 @@ impl Member {
             let disk = shared.disk.run(Disk::new(log, Arc::clone(shared)));
             disk.map_or(Ok(()), |disk| disk.close())
         })?;
-        let replicas = Replicas::new([(GroupId::default(), replica)]);
         self.spawn_thread("synod-apply", move |shared| {
-            drop(shared.apply.run(Applier::new(replicas, reporter, Arc::clone(shared))));
+            drop(shared.apply.run(Applier::new(replica, reporter, Arc::clone(shared))));
             Ok(())
         })
     }
@@ -347,12 +343,7 @@ async fn until_stopped(task: BoxFuture<'static, ()>, shared: Arc<Shared>) {
     }
 }
 
-fn create_node(
-    config: &MemberConfig,
-    retained_entries_max: Option<usize>,
-    replica: &Replica<Engine>,
-    boot: GroupBoot,
-) -> Result<Node, StartError> {
+fn node_config(config: &MemberConfig, retained_entries_max: Option<usize>) -> Result<NodeConfig, StartError> {
     let default = raft::Config::default();
     let raft = raft::Config {
         retained_entries_max: retained_entries_max.unwrap_or(default.retained_entries_max),
@@ -363,11 +354,8 @@ fn create_node(
         ..default
     };
     raft.validate().map_err(|error| StartError::Config(error.to_string()))?;
-    let group = GroupId::default();
-    let groups = vec![(group, GroupConfig::new(raft), boot)];
-    let mut node = Node::new(NodeConfig { me: NodeId(config.member_id), groups });
-    node.remember(group, replica.remembered());
-    node.set_observer_delay(OBSERVER_DELAY);
+    let mut node = NodeConfig::new(NodeId(config.member_id), GroupConfig::new(raft));
+    node.observer_delay = OBSERVER_DELAY;
     Ok(node)
 }
 
@@ -395,7 +383,7 @@ fn start_transport(
         let input = match delivery {
             Delivery::Frame { from, bytes, .. } if admission.receive_progress(from, &bytes) => return,
             Delivery::Frame { from, bytes, .. } if shared.shards.questions.receive(from, &bytes) => return,
-            Delivery::Frame { from, bytes, permit } => match wire::decode_message(bytes) {
+            Delivery::Frame { from, bytes, permit } => match Message::decode(bytes) {
                 Some(message) => CoreInput::Frame { from: NodeId(from), message, permit },
                 None => {
                     tracing::warn!(from = format!("{from:x}"), "dropped a frame that is not of this version");
@@ -452,7 +440,7 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
         client_urls: config.client_urls.clone(),
     };
     loop {
-        match backend.command(Command::Publish(attributes.clone())).await {
+        match backend.command(Command::Propose(Change::Publish(attributes.clone()))).await {
             Ok(Reply::Completed) => break,
             Err(BackendError::Stopped) => return,
             _ => tokio::time::sleep(PUBLISH_RETRY).await,
@@ -471,8 +459,9 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
 mod tests {
     mod panics;
 
+    use synod_database::node::Message;
     use synod_database::raft::{EntryId, Term};
-    use synod_database::{Level, MemberMessage, Message};
+    use synod_database::{Level, MemberMessage};
     use synod_transport::{Config, PeerAddresses};
 
     use super::*;
@@ -515,13 +504,13 @@ mod tests {
         }
         let send = |message| {
             let mut frame = bytes::BytesMut::new();
-            wire::encode_message(&message, &mut frame);
+            message.encode(&mut frame);
             peer.send(1, frame.freeze()).unwrap();
         };
         let next_answer = || loop {
             let Delivery::Frame { bytes, .. } = next() else { continue };
-            match wire::decode_message(bytes).unwrap() {
-                Message::Raft { message: raft::Message::Vote { .. }, .. }
+            match Message::decode(bytes).unwrap() {
+                Message::Raft(raft::Message::Vote { .. })
                 | Message::Member(MemberMessage::Reads { asks: true, .. }) => {}
                 answer => return answer,
             }
@@ -530,13 +519,13 @@ mod tests {
         let hang = member.shared.disk.pause();
         let message =
             raft::Message::Vote { term: Term(5), last: EntryId::default(), pre: false, transfer: true };
-        send(Message::Raft { group: GroupId::default(), message });
+        send(Message::Raft(message));
         // The answer to this needs no write. It would follow a vote that had left at once.
         send(Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks: true }));
         let first = next_answer();
         drop(hang);
         assert!(matches!(first, Message::Member(_)), "expected no vote before the sync, found {first:?}");
         let second = next_answer();
-        assert!(matches!(second, Message::Raft { .. }), "expected the vote after the sync, found {second:?}");
+        assert!(matches!(second, Message::Raft(_)), "expected the vote after the sync, found {second:?}");
     }
 }

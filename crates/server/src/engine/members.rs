@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use synod_database::node::Write;
 use synod_database::peers::{Peers, Roster};
-use synod_database::{Attributes, ListedMember, MemberList, Replica, Write, raft};
+use synod_database::replica::Replica;
+use synod_database::{Attributes, ListedMember, MemberList, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::Kv;
 use synod_transport::{Address, PeerAddresses};
@@ -51,7 +53,7 @@ impl Members {
         let roster = Roster::new(raft::Index(known.index), members);
         Members {
             founders: known.founders,
-            peers: Mutex::new(Peers::new(NodeId(config.member_id), roster, saved)),
+            peers: Mutex::new(Peers::at_start(NodeId(config.member_id), roster, saved)),
             state: watch::Sender::default(),
             removal_reported: watch::Sender::default(),
             is_new: AtomicBool::new(false),

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_database::auth::AuthChange;
-use synod_database::{Command, MembershipAction, MembershipChange, Observed, Reply};
+use synod_database::change::Change;
+use synod_database::node::{Command, Reply};
+use synod_database::{MembershipAction, MembershipChange, Observed};
 
 use super::peer_url;
 use super::requests::{MemberBackend, unexpected_reply};
@@ -26,7 +27,7 @@ impl MemberBackend {
         let has_list = self.shared.members.state().list.is_some();
         let founders = if has_list { BTreeMap::new() } else { self.config.listed() };
         let change = MembershipChange { founders, observed: Observed::default(), action };
-        match self.command(Command::Auth(self.caller.clone(), AuthChange::Membership(change))).await? {
+        match self.command(Command::Propose(Change::Membership(Some(self.caller.clone()), change))).await? {
             Reply::Membership(changed) => changed?,
             _ => return Err(unexpected_reply()),
         }

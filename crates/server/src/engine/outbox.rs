@@ -27,8 +27,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use synod_database::routing::ROUTER;
-use synod_database::{GroupId, Message, raft, wire};
+use synod_database::node::Message;
+use synod_database::raft;
 use synod_machine::{NodeId, SendId};
 use synod_transport::Transport;
 
@@ -83,9 +83,9 @@ impl FrameSender for Network {
     }
 }
 
-/// Group, term, previous entry, number of entries and commit index. They determine an append,
+/// Term, previous entry, number of entries and commit index. They determine an append,
 /// because a leader never changes an entry of its log.
-type AppendName = (GroupId, raft::Term, raft::EntryId, usize, raft::Index);
+type AppendName = (raft::Term, raft::EntryId, usize, raft::Index);
 
 #[derive(Default)]
 pub struct Outbox {
@@ -101,11 +101,6 @@ pub struct Outbox {
 struct PeerOutbox {
     /// Frames are queued and not flushed.
     is_queued: bool,
-    groups: BTreeMap<GroupId, GroupState>,
-}
-
-#[derive(Default)]
-struct GroupState {
     delayed: Option<CommitNotice>,
     last_append: Option<Instant>,
     /// The last append followed the one before within [`DELAY_MAX`].
@@ -133,22 +128,20 @@ impl Outbox {
         let frame = self.encode(message);
         let peer = self.peers.entry(to).or_default();
         match message {
-            Message::Raft { group, message: raft::Message::Append { .. } } => {
-                let group = peer.groups.entry(*group).or_default();
-                let last = group.last_append.replace(now);
-                group.is_busy = last.is_some_and(|last| now - last < DELAY_MAX);
-                group.replace_delayed(sender);
+            Message::Raft(raft::Message::Append { .. }) => {
+                let last = peer.last_append.replace(now);
+                peer.is_busy = last.is_some_and(|last| now - last < DELAY_MAX);
+                peer.replace_delayed(sender);
             }
-            Message::Raft { group, message: raft::Message::Committed { .. } } => {
-                let group = peer.groups.entry(*group).or_default();
-                if group.is_busy && !group.is_waiting {
-                    let deadline = group.replace_delayed(sender).unwrap_or(now + DELAY_MAX);
-                    group.delayed = Some(CommitNotice { id, deadline, frame });
+            Message::Raft(raft::Message::Committed { .. }) => {
+                if peer.is_busy && !peer.is_waiting {
+                    let deadline = peer.replace_delayed(sender).unwrap_or(now + DELAY_MAX);
+                    peer.delayed = Some(CommitNotice { id, deadline, frame });
                     self.deadline = Some(self.deadline.map_or(deadline, |first| first.min(deadline)));
                     return;
                 }
-                group.replace_delayed(sender);
-                group.is_waiting = false;
+                peer.replace_delayed(sender);
+                peer.is_waiting = false;
             }
             _ => peer.queue_delayed(sender, to, |_| true),
         }
@@ -162,17 +155,15 @@ impl Outbox {
     /// Encodes a message. Followers that get the same append share its frame.
     fn encode(&mut self, message: &Message) -> Bytes {
         let mut name = None;
-        if let Message::Raft { group, message: raft::Message::Append { term, previous, entries, commit } } =
-            message
-        {
-            name = Some((*group, *term, *previous, entries.len(), *commit));
+        if let Message::Raft(raft::Message::Append { term, previous, entries, commit }) = message {
+            name = Some((*term, *previous, entries.len(), *commit));
             if let Some((_, frame)) = self.last_append.as_ref().filter(|(last, _)| Some(*last) == name) {
                 return frame.clone();
             }
             // A buffer that grows step by step is copied at each step.
             self.scratch.reserve(entries.iter().map(raft::Entry::bytes).sum::<usize>() + HEAD_BYTES);
         }
-        wire::encode_message(message, &mut self.scratch);
+        message.encode(&mut self.scratch);
         let frame = self.scratch.split().freeze();
         if let Some(name) = name {
             self.last_append = Some((name, frame.clone()));
@@ -182,10 +173,8 @@ impl Outbox {
 
     /// Must see every message that a peer sends.
     pub fn received(&mut self, from: NodeId, message: &Message) {
-        if let Message::Forward { group, .. } = message
-            && *group != ROUTER
-        {
-            self.peers.entry(from).or_default().groups.entry(*group).or_default().is_waiting = true;
+        if let Message::Forward(_) | Message::Expedite = message {
+            self.peers.entry(from).or_default().is_waiting = true;
         }
     }
 
@@ -212,32 +201,27 @@ impl Outbox {
         for (id, peer) in &mut self.peers {
             peer.queue_delayed(sender, *id, |notice| notice.deadline <= now);
         }
-        let groups = self.peers.values().flat_map(|peer| peer.groups.values());
-        self.deadline = groups.filter_map(|group| group.delayed.as_ref().map(|notice| notice.deadline)).min();
+        self.deadline = self.peers.values().filter_map(|peer| Some(peer.delayed.as_ref()?.deadline)).min();
         self.flush(sender);
     }
 }
 
-impl GroupState {
+impl PeerOutbox {
     /// Drops the delayed notice, and returns its deadline.
     fn replace_delayed(&mut self, sender: &impl FrameSender) -> Option<Instant> {
         let notice = self.delayed.take()?;
         sender.replaced(notice.id);
         Some(notice.deadline)
     }
-}
 
-impl PeerOutbox {
     fn queue_delayed(
         &mut self,
         sender: &impl FrameSender,
         to: NodeId,
         which: impl Fn(&CommitNotice) -> bool,
     ) {
-        for group in self.groups.values_mut() {
-            if let Some(notice) = group.delayed.take_if(|notice| which(notice)) {
-                self.is_queued |= sender.queue(notice.id, to, notice.frame);
-            }
+        if let Some(notice) = self.delayed.take_if(|notice| which(notice)) {
+            self.is_queued |= sender.queue(notice.id, to, notice.frame);
         }
     }
 }
@@ -259,7 +243,7 @@ mod tests {
     impl FrameSender for Frames {
         fn queue(&self, _: SendId, to: NodeId, frame: Bytes) -> bool {
             assert_eq!(to, PEER);
-            self.0.borrow_mut().push(Some(wire::decode_message(frame).unwrap()));
+            self.0.borrow_mut().push(Some(Message::decode(frame).unwrap()));
             true
         }
 
@@ -298,7 +282,7 @@ mod tests {
     }
 
     fn raft(message: raft::Message) -> Message {
-        Message::Raft { group: GroupId::default(), message }
+        Message::Raft(message)
     }
 
     fn append(index: u64) -> Message {
@@ -328,7 +312,7 @@ mod tests {
         let mut outbox = Outbox::default();
         let [first, again, other] = [append(3), append(3), append(4)].map(|message| outbox.encode(&message));
         assert_eq!(first.as_ptr(), again.as_ptr());
-        assert_eq!(wire::decode_message(other), Some(append(4)));
+        assert_eq!(Message::decode(other), Some(append(4)));
     }
 
     #[test]
@@ -378,7 +362,7 @@ mod tests {
     #[test]
     fn a_peer_that_forwarded_proposals_gets_its_notice_at_once() {
         let mut leader = Leader::busy();
-        leader.outbox.received(PEER, &Message::Forward { group: GroupId::default(), envelopes: Vec::new() });
+        leader.outbox.received(PEER, &Message::Expedite);
         leader.sends(committed(2));
         leader.sends(committed(3));
         assert_eq!(leader.sent(), [Some(committed(2)), None], "and the next may wait again");

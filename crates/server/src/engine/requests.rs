@@ -11,9 +11,11 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_database::auth::{AuthChange, AuthError, AuthState, Caller, Rights};
+use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
+use synod_database::change::Change;
+use synod_database::node::{Command, Refusal, Reply};
 use synod_database::shard_map::Plan;
-use synod_database::{Command, LeaseTime, MemberChange, MembershipAction, Query, Refusal, Reply, Tally};
+use synod_database::{LeaseTime, MemberChange, MembershipAction, Query, Tally};
 use synod_database::{maintenance, query};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::Span;
@@ -107,6 +109,7 @@ impl MemberBackend {
             }
             Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(refused(refusal)),
             Some(ClientResponse::Reply(Reply::Denied(error))) => Err(error.into()),
+            Some(ClientResponse::Reply(Reply::ShardError(error))) => Err(error.into()),
             Some(ClientResponse::Reply(reply)) => Ok(reply),
             Some(ClientResponse::ReadAllowed) => Err(unexpected_reply()),
             None => Err(BackendError::Stopped),
@@ -212,9 +215,9 @@ impl MemberBackend {
     fn proposal(&self, operation: Operation) -> Command {
         // An anonymous proposal is checked all the same when it is applied.
         if self.caller == Caller::Nobody || !self.shared.auth.is_guarded() {
-            Command::Propose(operation)
+            Command::Propose(Change::Store(operation))
         } else {
-            Command::ProposeFor(self.caller.clone(), operation)
+            Command::Propose(Change::Guarded(self.caller.clone(), operation))
         }
     }
 
@@ -570,8 +573,8 @@ impl Backend for MemberBackend {
         let alarm = synod_database::Alarm { member: NodeId(alarm.member_id), kind };
         let change = if raised { MemberChange::Raise(alarm) } else { MemberChange::Lower(alarm) };
         let command = match &self.caller {
-            Caller::Member => Command::Member(change),
-            caller => Command::Auth(caller.clone(), AuthChange::Alarm(change)),
+            Caller::Member => Command::Propose(Change::Cluster(None, change)),
+            caller => Command::Propose(Change::Cluster(Some(caller.clone()), change)),
         };
         match self.command(command).await {
             Err(BackendError::Outdated(_)) => {
@@ -623,7 +626,7 @@ impl Backend for MemberBackend {
         Ok(Read { revision: view.revision(), response: self.shared.auth.state_of(&view)? })
     }
 
-    async fn change_users(&self, change: AuthChange) -> Result<(), BackendError> {
+    async fn change_users(&self, change: UserChange) -> Result<(), BackendError> {
         self.propose_users(self.caller.clone(), change).await
     }
 
@@ -713,6 +716,8 @@ pub(super) fn refused(refusal: Refusal) -> BackendError {
         Refusal::BadTarget => BackendError::BadLeaderTransferee,
         Refusal::NotLeader => BackendError::NotLeader,
         Refusal::Outdated(member) => BackendError::Outdated(format!("{:x}", member.0)),
+        Refusal::TooLarge => BackendError::RequestTooLarge,
+        _ => unexpected_reply(),
     }
 }
 

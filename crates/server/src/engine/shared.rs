@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use synod_database::maintenance::Usage;
+use synod_database::node::Job;
+use synod_database::raft;
 use synod_database::shard_map::SpanSet;
-use synod_database::{Job, raft};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::{CountCache, FjallViews, KvError};
 use synod_storage::mvcc::{Revision, StoreError, View};

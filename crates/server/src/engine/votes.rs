@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use synod_database::{ListedMember, VOTERS_MAX, Write};
+use synod_database::node::Write;
+use synod_database::{ListedMember, VOTERS_MAX};
 use synod_machine::NodeId;
 
 use super::config::{MemberConfig, StartError, directory_error};

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use synod_database::Command;
+use synod_database::node::Command;
 use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl};
 use synod_machine::RequestId;
 use tokio::sync::mpsc;

@@ -42,9 +42,6 @@ pub use small_world::{
 
 #[doc(hidden)]
 pub use small_world::History as Remembers;
-#[doc(hidden)]
-#[deprecated(note = "renamed to StateView")]
-pub type View<'a, M, H> = StateView<'a, M, H>;
-#[doc(hidden)]
-#[deprecated(note = "renamed to ActionKind")]
-pub type What = ActionKind;
+
+#[allow(deprecated)]
+pub use crate::released::explore::{View, What};

@@ -395,6 +395,22 @@ pub struct Clients<M: Machine> {
 }
 
 impl<M: Machine> Clients<M> {
+    /// Lends the clients to a subject that this one wraps, whose machine has other commands.
+    pub fn translated<N: Machine, T>(&mut self, act: impl FnOnce(&mut Clients<N>) -> T) -> T
+    where
+        M::Command: From<N::Command>,
+    {
+        let Clients { now, node_count, next, .. } = *self;
+        let (commands, timers, draw) = (Vec::new(), Vec::new(), self.draw.clone());
+        let mut inner = Clients { now, node_count, next, commands, timers, draw };
+        let result = act(&mut inner);
+        (self.next, self.draw) = (inner.next, inner.draw);
+        self.commands
+            .extend(inner.commands.into_iter().map(|(id, node, command)| (id, node, command.into())));
+        self.timers.extend(inner.timers);
+        result
+    }
+
     /// True time; clients' clocks have no error.
     pub fn now(&self) -> Mono {
         self.now

@@ -214,12 +214,6 @@ impl<S: Subject> World<S> {
         self.kept.iter()
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to trace_events")]
-    pub fn moments(&self) -> impl Iterator<Item = &TraceEvent<S::Machine>> {
-        self.trace_events()
-    }
-
     /// The result of the run so far.
     pub fn report(&self) -> Run {
         self.core.report(self.subject.exercised(), self.subject.unjudged())

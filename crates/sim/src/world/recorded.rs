@@ -22,12 +22,6 @@ impl<S: Subject> World<S> {
         Timeline { nodes: self.view().nodes().collect(), shots: events.collect() }
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to timeline")]
-    pub fn film(&self) -> Timeline {
-        self.timeline()
-    }
-
     /// The facts for a diagram of the recorded events.
     fn facts(&self) -> Facts<'_> {
         Facts {

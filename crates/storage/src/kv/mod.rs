@@ -37,18 +37,16 @@ use bytes::Bytes;
 pub use self::fjall::Job;
 #[cfg(feature = "disk")]
 pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_priority};
-#[cfg(feature = "disk")]
-#[doc(hidden)]
-#[deprecated(note = "renamed to lower_priority")]
-pub fn stand_back() {
-    lower_priority();
-}
 pub(crate) use self::merge::merged;
 pub use self::tree::successor;
 pub use self::{
     count_cache::CountCache,
     memory::{MemoryKv, MemorySnapshot},
 };
+
+#[cfg(feature = "disk")]
+#[allow(deprecated)]
+pub use crate::released::stand_back;
 
 /// The longest key that every engine accepts, in bytes. None accepts an empty one.
 pub const ENGINE_KEY_BYTES_MAX: usize = u16::MAX as usize - 1;

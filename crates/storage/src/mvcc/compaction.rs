@@ -118,12 +118,6 @@ impl<K: Kv> Store<K> {
         !self.overlay.tombstones.is_empty()
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to has_range_tombstones")]
-    pub fn is_marked(&self) -> bool {
-        self.has_range_tombstones()
-    }
-
     /// Expands the oldest range tombstone for up to `keys_max` keys and about `bytes_max` bytes.
     pub(super) fn expand_oldest(&mut self, keys_max: usize, bytes_max: usize) -> Result<(), StoreError> {
         let Some(RangeTombstone { span, position }) = self.overlay.tombstones.oldest().cloned() else {

@@ -65,9 +65,5 @@ pub use self::{
     view::View,
 };
 
-/// The former name of [`RangePage`].
-#[deprecated(note = "renamed to RangePage")]
-pub type RangePiece = RangePage;
-/// The former name of [`RANGE_TOMBSTONE_KEYS_MIN`].
-#[deprecated(note = "renamed to RANGE_TOMBSTONE_KEYS_MIN")]
-pub const MARKED_KEYS_MIN: u64 = RANGE_TOMBSTONE_KEYS_MIN;
+#[allow(deprecated)]
+pub use crate::released::{MARKED_KEYS_MIN, RangePiece};

@@ -75,12 +75,6 @@ impl RangeRequest {
         ascends && !has_filters(self) && !self.range.is_single()
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to is_pageable")]
-    pub fn comes_in_pieces(&self) -> bool {
-        self.is_pageable()
-    }
-
     fn limit_keys(&self) -> u64 {
         u64::try_from(self.limit).ok().filter(|limit| *limit > 0).unwrap_or(u64::MAX)
     }
@@ -121,17 +115,6 @@ impl<S: Reader> View<S> {
         } else {
             fill_page(newest(&self.live(), span, cursor), request, cursor, bytes_max)
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to range_page")]
-    pub fn range_piece(
-        &self,
-        request: &RangeRequest,
-        cursor: &RangeCursor,
-        bytes_max: usize,
-    ) -> Result<RangePage, StoreError> {
-        self.range_page(request, cursor, bytes_max)
     }
 }
 

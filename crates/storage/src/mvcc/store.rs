@@ -279,12 +279,6 @@ impl<K: Kv> Store<K> {
         self.range_tombstone_keys_min = keys;
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to set_range_tombstone_keys_min")]
-    pub fn mark_from(&mut self, keys: u64) {
-        self.set_range_tombstone_keys_min(keys);
-    }
-
     /// The approximate size of the engine in bytes. A quota counts [`Store::quota_bytes`].
     pub fn size_bytes(&self) -> u64 {
         self.overlay.engine.size_bytes()

@@ -5,50 +5,51 @@
 
 use std::time::Duration;
 
-use synod_machine::{NodeId, Output, RequestId};
+use synod_machine::RequestId;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{CopyCursor, KeyValue, RangeResponse, Revision, StoreError};
+use synod_storage::mvcc::{CopyCursor, Revision, StoreError};
 
-use super::calls::Owner;
-use super::messages::{Request, Response, ShardMessage};
-use crate::auth::AuthError;
+use super::calls::{Calls, Owner};
+use crate::node::Reply;
+use crate::replica::base::Base;
 use crate::shard_map::ShardError;
-use crate::{Answer, Node, Replica, Reply};
+use crate::shard_messages::{Request, Response, ShardMessage};
 
 /// The revision that the members were last asked to keep, and when to ask them again.
 #[derive(Default)]
-pub(super) struct Backups(Option<(Revision, Duration)>);
+pub(in crate::replica) struct Backups(Option<(Revision, Duration)>);
 
-impl<K: Kv> Replica<K> {
+impl Backups {
     /// Fetches the page at a cursor, for the part of `span` that lies in its first shard.
-    pub(super) fn fetch_backup_page(
+    pub fn fetch<K: Kv>(
         &mut self,
+        base: &Base<K>,
+        calls: &mut Calls,
         id: RequestId,
         (span, cursor): (Span, CopyCursor),
         (compacted, until): (Revision, Revision),
     ) {
-        let (now, Backups(asked)) = (self.sharding.now, &mut self.sharding.backups);
-        if asked.is_none_or(|(revision, due)| revision != compacted || due <= now) {
-            *asked = Some((compacted, now + self.sharding.config.report_every));
-            let members: Vec<NodeId> = self.point.configuration.members().collect();
-            members.into_iter().for_each(|member| self.send(member, ShardMessage::Pin(compacted)));
-        }
-        let rank = self.sharding.map.rank(&span.start);
-        let request = Request::Copy { span: span.intersection(&self.sharding.map.span(rank)), cursor, until };
-        // Without a leader the others may never apply this member's last entry, so none is named.
-        self.call(Owner::Backup(id), self.sources(rank), Index(0), request);
-    }
-
-    pub(super) fn take_backup_page(&self, id: RequestId, response: Option<Response>, out: &mut Output<Node>) {
-        let answer = match response {
-            Some(Response::Copy(value)) => {
-                let kvs = vec![KeyValue { value, ..KeyValue::default() }];
-                Ok(Answer::Range(RangeResponse { kvs, ..RangeResponse::default() }))
+        let (Backups(asked), state) = (self, &base.state);
+        if asked.is_none_or(|(revision, due)| revision != compacted || due <= state.now) {
+            *asked = Some((compacted, state.now + state.config.sharding.report_every));
+            for member in state.point.configuration.members() {
+                calls.send(&state.config, member, ShardMessage::Pin(compacted));
             }
-            Some(Response::Compacted(compacted)) => Err(StoreError::Compacted { requested: 0, compacted }),
-            _ => return out.reply(id, Reply::Denied(AuthError::Shards(ShardError::Unreachable))),
-        };
-        out.reply(id, Reply::Read { revision: self.store.revision(), answer });
+        }
+        let rank = state.map.rank(&span.start);
+        let request = Request::Copy { span: span.intersection(&state.map.span(rank)), cursor, until };
+        // Without a leader the others may never apply this member's last entry, so none is named.
+        calls.call_replicas(base, Owner::Backup(id), rank, Index(0), request);
     }
+}
+
+/// The reply for the driver, at a store of this revision.
+pub(super) fn reply(revision: Revision, response: Option<Response>) -> Reply {
+    let page = match response {
+        Some(Response::Copy(page)) => Ok(page),
+        Some(Response::Compacted(compacted)) => Err(StoreError::Compacted { requested: 0, compacted }),
+        _ => return Reply::ShardError(ShardError::Unreachable),
+    };
+    Reply::BackupPage { revision, page }
 }

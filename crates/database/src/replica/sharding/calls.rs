@@ -8,32 +8,29 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use bytes::Bytes;
-use synod_machine::{NodeId, Output};
+use synod_machine::{NodeId, Output, RequestId};
 use synod_raft::Index;
 use synod_storage::kv::Kv;
 
-use super::messages::{CallName, Request, Response, ShardMessage, decode_all};
 use super::page_sizes::{Asked, PageSizes};
-use super::watches::LaneKey;
-use super::{ShardFlaw, Sharding};
+use crate::ShardFlaw;
 use crate::codec::Codec;
-use crate::routing::ToNode;
-use crate::{Node, Replica};
+use crate::node::{Done, Node};
+use crate::replica::ReplicaConfig;
+use crate::replica::base::Base;
+use crate::replica::state::State;
+use crate::shard_messages::{CallName, Request, Response, ShardMessage, ShardMessages};
 
 /// The most requests that wait until this member has applied their entries.
 const PARKED_MAX: usize = 65_536;
 /// The last member of a call gets this multiple of the timeout, as all of them may be behind.
 const LAST_TIMEOUTS: u32 = 4;
-/// Once its responses have the size of so many pieces, a job leaves the other requests for later.
-/// Thousands of requests may become due together, each for a page.
-const PIECES_AT_ONCE_MAX: usize = 4;
 
 /// The work that waits for the response to a call.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Owner {
     /// A page of a snapshot.
-    Backup(synod_machine::RequestId),
+    Backup(RequestId),
     /// A part of a scan of a read.
     Read { read: u64, scan: usize, part: usize },
     /// A part of the result of an entry.
@@ -46,8 +43,23 @@ pub(super) enum Owner {
     Watches { lane: LaneKey, fetch: u64, part: usize },
 }
 
+/// Names a lane of [watches](super::watches).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LaneKey {
+    /// The first rank, and the one after the last.
+    pub ranks: (usize, usize),
+    /// Watches that read old history have lanes of their own, so that they delay no new events.
+    pub is_old: bool,
+}
+
+/// A call that is over: with a response, or with `None` after all members have failed.
+pub(super) struct Ended {
+    pub owner: Owner,
+    pub response: Option<Response>,
+}
+
 #[derive(Default)]
-pub(super) struct Calls {
+pub(in crate::replica) struct Calls {
     last: u64,
     open: BTreeMap<u64, Call>,
     /// Requests of other members, by the entry that they wait for and their arrival.
@@ -75,11 +87,11 @@ struct Call {
     pieces: ((NodeId, u64), Vec<u8>),
 }
 
-struct Parked {
-    from: NodeId,
-    call: CallName,
-    request: Request,
-    page_bytes: u64,
+/// A request that waits for its entry.
+pub(super) struct Parked {
+    pub caller: (NodeId, CallName),
+    pub request: Request,
+    pub page_bytes: u64,
     deadline: Duration,
 }
 
@@ -98,208 +110,205 @@ impl Call {
     }
 }
 
-impl<K: Kv> Replica<K> {
+impl Calls {
+    /// Sends a request to the replicas of a shard, the most promising first.
+    pub(super) fn call_replicas<K: Kv>(
+        &mut self,
+        base: &Base<K>,
+        owner: Owner,
+        rank: usize,
+        index: Index,
+        request: Request,
+    ) {
+        self.call(&base.state, owner, base.reports.sources(&base.state, rank), index, request);
+    }
+
     /// Sends a request to the first of `members`, and if need be to the others in turn.
-    pub(super) fn call(&mut self, owner: Owner, members: Vec<NodeId>, index: Index, request: Request) {
-        let calls = &mut self.sharding.calls;
-        calls.last += 1;
-        let number = calls.last;
-        calls.open.insert(
-            number,
-            Call {
-                owner,
-                index,
-                request: request.with_short_bounds(),
-                members: members.into(),
-                asked: Asked::default(),
-                deadline: Duration::ZERO,
-                fallback: None,
-                pieces: ((NodeId(0), 0), Vec::new()),
-            },
+    pub(super) fn call<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        owner: Owner,
+        members: Vec<NodeId>,
+        index: Index,
+        request: Request,
+    ) {
+        let applied = state.point.index;
+        assert!(
+            index <= applied || state.config.flaws.apply_again_after_restart,
+            "expected a call about an entry up to the applied {applied}, found one about {index}"
         );
-        self.ask(number);
+        self.last += 1;
+        let call = Call {
+            owner,
+            index,
+            request: request.with_short_bounds(),
+            members: members.into(),
+            asked: Asked::default(),
+            deadline: Duration::ZERO,
+            fallback: None,
+            pieces: ((NodeId(0), 0), Vec::new()),
+        };
+        self.open.insert(self.last, call);
+        self.ask(state, self.last);
     }
 
-    /// Asks the first member of a call. A call without one fails at the next tick.
-    fn ask(&mut self, number: u64) {
-        let Sharding { calls, config, now, .. } = &mut *self.sharding;
-        let Some(call) = calls.open.get_mut(&number) else { return };
-        let Some(&member) = call.members.front() else { return };
-        // Copies and watches have no client that would give up before.
-        let may_wait = matches!(call.request, Request::Copy { .. } | Request::Events(_));
-        let patience = if may_wait { calls.page_sizes.patience(member) } else { 1 };
-        let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
-        call.deadline = *now + config.call_timeout * timeouts;
-        let bytes =
-            if member == self.config.me { config.page_bytes } else { calls.page_sizes.of(member, config) };
-        call.asked = Asked { member, at: *now, bytes };
-        let (index, page_bytes, request) = (call.index, bytes as u64, call.request.clone());
-        self.send(member, ShardMessage::Request { call: (self.boot, number), index, page_bytes, request });
+    /// Takes a response, or a piece of one. Returns its call if that is over.
+    pub(super) fn take_response<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        (from, (boot, number)): (NodeId, CallName),
+        response: Response,
+    ) -> Option<Ended> {
+        let call = self.open.get_mut(&number).filter(|_| boot == state.boot)?;
+        let response = call.assemble(from, response)?;
+        if from == call.asked.member {
+            // A page of a copy may be full of the changes of other keys, which are left out.
+            let is_full = matches!(response, Response::Copy(_)) || response.bytes() >= call.asked.bytes / 2;
+            self.page_sizes.note_response(call.asked, is_full, state.now, &state.config.sharding);
+        }
+        match (&call.request, &response) {
+            (_, Response::Lacking) => {}
+            // Another replica may have more history: a new one has the least.
+            (Request::Events(_) | Request::Copy { .. }, Response::Compacted(_)) => {
+                call.fallback = Some(response)
+            }
+            _ => return self.end(number, Some(response)),
+        }
+        if call.members.front() == Some(&from) { self.ask_next(state, number) } else { None }
     }
 
-    fn ask_next(&mut self, number: u64, out: &mut Output<Node>) {
-        let Some(call) = self.sharding.calls.open.get_mut(&number) else { return };
+    /// Gives a call to its next member. Returns the call if there is none.
+    pub(super) fn ask_next<K: Kv>(&mut self, state: &State<K>, number: u64) -> Option<Ended> {
+        let call = self.open.get_mut(&number)?;
         call.members.pop_front();
-        if call.members.is_empty() { self.end_call(number, None, out) } else { self.ask(number) }
+        if call.members.is_empty() {
+            return self.end(number, None);
+        }
+        self.ask(state, number);
+        None
     }
 
-    fn end_call(&mut self, number: u64, response: Option<Response>, out: &mut Output<Node>) {
-        let Some(call) = self.sharding.calls.open.remove(&number) else { return };
-        let response = response.or(call.fallback);
-        match call.owner {
-            Owner::Backup(id) => self.take_backup_page(id, response, out),
-            Owner::Read { read, scan, part } => self.take_page(read, (scan, part), response, out),
-            Owner::Result { entry, part } => self.take_result(entry, part, response, out),
-            Owner::Copy(copy) => self.take_copy_page(copy, response, out),
-            Owner::CopySize(copy) => self.take_copy_size(copy, response),
-            Owner::Watches { lane, fetch, part } => self.take_events(lane, (fetch, part), response, out),
-        }
+    /// Drops the requests that have waited too long, and returns the calls that are late.
+    pub(super) fn tick(&mut self, now: Duration) -> Vec<u64> {
+        self.parked.retain(|_, parked| parked.deadline >= now);
+        let late = self.open.values().filter(|call| call.deadline < now && !call.members.is_empty());
+        late.for_each(|call| self.page_sizes.note_timeout(call.asked));
+        self.numbers_of(|call| call.deadline < now)
     }
 
-    fn serve(&mut self, request: Request, page_bytes: u64) -> Response {
-        let bytes = page_bytes.min(self.sharding.config.page_bytes as u64).max(1) as usize;
-        match request {
-            _ if self.is_corrupt(self.config.me) => Response::Lacking,
-            Request::Page(request) => self.serve_page(request, bytes),
-            Request::LeaseKeys { lease, span } => self.serve_lease_keys(lease, &span, bytes),
-            Request::Result { entry, start, offset } => self.serve_result(entry, start, offset, bytes),
-            Request::Copy { span, cursor, until } => self.serve_copy(&span, &cursor, until, bytes),
-            Request::CopySize { span } => self.serve_copy_size(&span),
-            Request::Events(request) => self.serve_events(&request, bytes),
-        }
+    /// The calls that wait for a member.
+    pub(super) fn waiting_for(&self, member: NodeId) -> Vec<u64> {
+        self.numbers_of(|call| call.members.front() == Some(&member))
     }
 
-    fn respond(&mut self, to: NodeId, call: CallName, response: Response) {
-        let piece_bytes = self.sharding.config.piece_bytes;
-        if to == self.config.me || response.bytes() <= piece_bytes {
-            return self.send(to, ShardMessage::Response { call, response });
+    /// Keeps a request until this member has applied the entry at `index`.
+    pub(super) fn park<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        caller: (NodeId, CallName),
+        index: Index,
+        page_bytes: u64,
+        request: Request,
+    ) {
+        if self.parked.len() >= PARKED_MAX {
+            return self.respond(&state.config, caller, Response::Lacking);
         }
-        self.sharding.calls.last += 1;
-        let (number, encoded) = (self.sharding.calls.last, response.to_bytes());
+        self.last += 1;
+        let index = if state.has(ShardFlaw::ReadSkipsReplica) { Index(0) } else { index };
+        let deadline = state.now + state.config.sharding.call_timeout * 2 * LAST_TIMEOUTS;
+        self.parked.insert((index, self.last), Parked { caller, request, page_bytes, deadline });
+    }
+
+    /// Whether a request can be answered by a member that has applied this entry.
+    pub(super) fn has_due_request(&self, applied: Index) -> bool {
+        self.parked.keys().next().is_some_and(|(index, _)| *index <= applied)
+    }
+
+    /// The oldest such request.
+    pub(super) fn take_due_request(&mut self, applied: Index) -> Option<Parked> {
+        self.parked.first_entry().filter(|first| first.key().0 <= applied).map(|first| first.remove())
+    }
+
+    /// Sends a response, in pieces if it is large.
+    pub(super) fn respond(
+        &mut self,
+        config: &ReplicaConfig,
+        (to, call): (NodeId, CallName),
+        response: Response,
+    ) {
+        let piece_bytes = config.sharding.piece_bytes;
+        if to == config.me || response.bytes() <= piece_bytes {
+            return self.send(config, to, ShardMessage::Response { call, response });
+        }
+        self.last += 1;
+        let (number, encoded) = (self.last, response.to_bytes());
         for offset in (0..encoded.len()).step_by(piece_bytes) {
             let end = encoded.len().min(offset + piece_bytes);
             let (bytes, is_last) = (encoded.slice(offset..end), end == encoded.len());
             let response = Response::Piece { response: number, offset: offset as u64, bytes, is_last };
-            self.send(to, ShardMessage::Response { call, response });
+            self.send(config, to, ShardMessage::Response { call, response });
         }
     }
 
-    pub(super) fn send(&mut self, to: NodeId, message: ShardMessage) {
-        let calls = &mut self.sharding.calls;
-        if to == self.config.me {
-            return calls.local.push_back(message);
+    /// Queues a message for the end of the job.
+    pub(super) fn send(&mut self, config: &ReplicaConfig, to: NodeId, message: ShardMessage) {
+        if to == config.me {
+            return self.local.push_back(message);
         }
-        let frames = calls.outgoing.entry(to).or_default();
-        match frames.last_mut().filter(|frame| frame.len() < self.sharding.config.page_bytes) {
+        let frames = self.outgoing.entry(to).or_default();
+        match frames.last_mut().filter(|frame| frame.len() < config.sharding.page_bytes) {
             Some(frame) => message.encode(frame),
             None => frames.push(message.to_bytes().into()),
         }
     }
 
-    pub(super) fn receive(&mut self, from: NodeId, messages: Bytes, out: &mut Output<Node>) {
-        self.note_heard(from);
-        decode_all(messages).for_each(|message| self.handle(from, message, out));
+    /// The next message of this member to itself.
+    pub(super) fn take_local(&mut self) -> Option<ShardMessage> {
+        self.local.pop_front()
     }
 
-    fn handle(&mut self, from: NodeId, message: ShardMessage, out: &mut Output<Node>) {
-        let (now, calls) = (self.sharding.now, &mut self.sharding.calls);
-        match message {
-            ShardMessage::Request { call, index, page_bytes, request } if calls.parked.len() < PARKED_MAX => {
-                calls.last += 1;
-                let index = if self.sharding.config.flaw == Some(ShardFlaw::ReadSkipsReplica) {
-                    Index(0)
-                } else {
-                    index
-                };
-                let deadline = now + self.sharding.config.call_timeout * 2 * LAST_TIMEOUTS;
-                calls
-                    .parked
-                    .insert((index, calls.last), Parked { from, call, request, page_bytes, deadline });
-            }
-            ShardMessage::Request { call, .. } => {
-                self.send(from, ShardMessage::Response { call, response: Response::Lacking })
-            }
-            ShardMessage::Response { call: (boot, _), .. } if boot != self.boot => {}
-            ShardMessage::Response { call: (_, number), response } => {
-                let Some(call) = calls.open.get_mut(&number) else { return };
-                let Some(response) = call.assemble(from, response) else { return };
-                if from == call.asked.member {
-                    // A page of a copy may be full of the changes of other keys, which are left
-                    // out.
-                    let is_full =
-                        matches!(response, Response::Copy(_)) || response.bytes() >= call.asked.bytes / 2;
-                    calls.page_sizes.note_response(call.asked, is_full, now, &self.sharding.config);
-                }
-                match (&call.request, &response) {
-                    (_, Response::Lacking) => {}
-                    // Another replica may have more history: a new one has the least.
-                    (Request::Events(_) | Request::Copy { .. }, Response::Compacted(_)) => {
-                        call.fallback = Some(response)
-                    }
-                    _ => return self.end_call(number, Some(response), out),
-                }
-                if call.members.front() == Some(&from) {
-                    self.ask_next(number, out);
-                }
-            }
-            ShardMessage::Pin(revision) => self.pin(revision),
-            ShardMessage::Report(report) => self.take_report(from, report),
+    /// Hands the node the messages for other members, and the last entry that a request waits for.
+    pub(super) fn flush(&mut self, out: &mut Output<Node>) {
+        let local = self.local.len();
+        assert!(local == 0, "expected no message of a member to itself at the end of a job, found {local}");
+        if let Some(&(index, _)) = self.parked.keys().next_back().filter(|(index, _)| *index > self.awaited) {
+            self.awaited = index;
+            out.done(Done::Awaited(index));
+        }
+        for (to, frames) in std::mem::take(&mut self.outgoing) {
+            let frames = frames.into_iter().map(|frame| ShardMessages(frame.into()));
+            out.done.extend(frames.map(|messages| Done::ShardMessages { to, messages }));
         }
     }
 
-    /// Whether [`Replica::deliver`] has left requests that can be answered now.
-    pub(super) fn has_due_requests(&self) -> bool {
-        self.sharding.calls.parked.keys().next().is_some_and(|(index, _)| *index <= self.point.index)
+    /// Asks the first member of a call. A call without one fails at the next tick.
+    fn ask<K: Kv>(&mut self, state: &State<K>, number: u64) {
+        let config = &state.config.sharding;
+        let Some(call) = self.open.get_mut(&number) else { return };
+        let Some(&member) = call.members.front() else { return };
+        // Copies and watches have no client that would give up before.
+        let may_wait = matches!(call.request, Request::Copy { .. } | Request::Events(_));
+        let patience = if may_wait { self.page_sizes.patience(member) } else { 1 };
+        let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
+        call.deadline = state.now + config.call_timeout * timeouts;
+        let bytes =
+            if member == state.config.me { config.page_bytes } else { self.page_sizes.of(member, config) };
+        call.asked = Asked { member, at: state.now, bytes };
+        let (index, page_bytes, request) = (call.index, bytes as u64, call.request.clone());
+        self.send(
+            &state.config,
+            member,
+            ShardMessage::Request { call: (state.boot, number), index, page_bytes, request },
+        );
     }
 
-    /// Answers requests whose entries are applied, and hands all messages to the node.
-    pub(super) fn deliver(&mut self, out: &mut Output<Node>) {
-        let mut room = self.sharding.config.piece_bytes.saturating_mul(PIECES_AT_ONCE_MAX);
-        loop {
-            let calls = &mut self.sharding.calls;
-            if let Some(message) = calls.local.pop_front() {
-                self.handle(self.config.me, message, out);
-            } else if let Some(first) =
-                calls.parked.first_entry().filter(|first| room > 0 && first.key().0 <= self.point.index)
-            {
-                let Parked { from, call, request, page_bytes, .. } = first.remove();
-                let response = self.serve(request, page_bytes);
-                room = room.saturating_sub(response.bytes());
-                self.respond(from, call, response);
-            } else {
-                break;
-            }
-        }
-        let calls = &mut self.sharding.calls;
-        if let Some(&(index, _)) = calls.parked.keys().next_back().filter(|(index, _)| *index > calls.awaited)
-        {
-            calls.awaited = index;
-            out.done(ToNode::Awaits(index).into_done());
-        }
-        for (to, frames) in std::mem::take(&mut self.sharding.calls.outgoing) {
-            frames
-                .into_iter()
-                .for_each(|frame| out.done(ToNode::Send { to, messages: frame.into() }.into_done()));
-        }
+    fn end(&mut self, number: u64, response: Option<Response>) -> Option<Ended> {
+        self.open
+            .remove(&number)
+            .map(|call| Ended { owner: call.owner, response: response.or(call.fallback) })
     }
 
-    pub(super) fn tick_calls(&mut self, out: &mut Output<Node>) {
-        let (now, calls) = (self.sharding.now, &mut self.sharding.calls);
-        calls.parked.retain(|_, parked| parked.deadline >= now);
-        let late = calls.open.values().filter(|call| call.deadline < now && !call.members.is_empty());
-        late.for_each(|call| calls.page_sizes.note_timeout(call.asked));
-        self.pass_on(|call| call.deadline < now, out);
-    }
-
-    /// Moves the calls away from a member whose link is down.
-    pub(super) fn fail_calls_to(&mut self, member: NodeId, out: &mut Output<Node>) {
-        self.pass_on(|call| call.members.front() == Some(&member), out);
-    }
-
-    fn pass_on(&mut self, has_failed: impl Fn(&Call) -> bool, out: &mut Output<Node>) {
-        let failed = self.sharding.calls.open.iter().filter(|(_, call)| has_failed(call));
-        for number in failed.map(|(number, _)| *number).collect::<Vec<_>>() {
-            self.ask_next(number, out);
-        }
+    fn numbers_of(&self, is_wanted: impl Fn(&Call) -> bool) -> Vec<u64> {
+        self.open.iter().filter(|(_, call)| is_wanted(call)).map(|(number, _)| *number).collect()
     }
 }

@@ -1,182 +1,241 @@
 //! The replica's work in a divided keyspace ([`shard_map`](crate::shard_map)).
 //!
-//! - [`apply`]: of each entry, the parts that concern the held shards;
+//! [`Sharding`] passes ticks, messages and responses to its parts:
 //! - [`calls`]: requests to other replicas, which keep no state about them;
-//! - [`page_sizes`]: how much a request asks for, by the speed of the link;
 //! - [`reads`]: reads, and decisions about operations, from the keys of several members;
 //! - [`results`]: the results of this node's changes, from the members that have applied them;
-//! - [`watches`], [`history`]: the events of watches, from the members that hold their keys;
-//! - [`reports`]: which members are in touch, and what they hold;
+//! - [`watches`]: the events of watches, from the members that hold their keys;
 //! - [`backups`]: the pages of snapshots, from the members that hold the keys;
-//! - [`holdings`]: the keys that this member holds;
-//! - [`copies`] and [`copy_source`]: shards on their way from one member to another.
+//! - [`copies`]: shards on their way from other members to this one;
+//! - [`pins`] and [`sweep_delay`]: the history that other members still need.
 //!
-//! The time is the sum of the node's ticks. None of this runs while the keyspace is whole.
+//! [`apply`] applies the parts of an entry that concern the held shards, and [`serve`] reads the
+//! pages that others ask for. The time is the sum of the node's ticks. None of this runs while the
+//! keyspace is whole.
 
 mod apply;
 mod backups;
 mod calls;
-mod config;
 mod copies;
-mod copy_source;
-mod history;
-mod holdings;
-mod messages;
 mod page_sizes;
+mod pins;
 mod reads;
-mod reports;
 mod results;
 mod scan;
+mod serve;
+mod sweep_delay;
 mod watches;
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use synod_machine::{NodeId, Output};
-use synod_raft::Index;
-use synod_storage::kv::Kv;
-use synod_storage::mvcc::{RangeRequest, StoreError};
+use synod_storage::kv::{Kv, Span};
 
-use super::{Replica, expect_engine};
-use crate::auth::AuthError;
-use crate::codec::{Codec, decode_stored};
-use crate::routing::{Status, ToNode, ToReplica};
-use crate::shard_map::{META_SHARDS, ShardChange, ShardMap};
-use crate::{MembershipChange, Node, Reply};
+use self::calls::{Calls, Ended, Owner};
+use super::base::Base;
+use super::state::{State, expect_engine};
+use crate::node::{Done, Node};
+use crate::shard_messages::{Request, Response, ShardMessage, ShardMessages};
 
-pub use config::{ShardFlaw, ShardingConfig};
-pub use holdings::held_keys_of;
-pub(super) use holdings::{META_HELD, META_UNHELD, is_local};
-pub(crate) use messages::{are_quick, describe};
+/// Once its responses have the size of so many pieces, a job leaves the other requests for later.
+/// Thousands of requests may become due together, each for a page.
+const PIECES_AT_ONCE_MAX: usize = 4;
 
-/// The state of a replica about shards.
 #[derive(Default)]
 pub(super) struct Sharding {
-    config: ShardingConfig,
-    map: ShardMap,
-    now: Duration,
-    /// The leader that the node knew at the last tick.
-    leader: Option<NodeId>,
-    /// The last status that the node was given.
-    status: Option<Status>,
-    holdings: holdings::Holdings,
-    copies: copies::Copies,
-    pins: copy_source::Pins,
-    backups: backups::Backups,
-    calls: calls::Calls,
-    reads: reads::Reads,
+    pub calls: Calls,
+    pub reads: reads::Reads,
+    pub watches: watches::Watches,
+    pub backups: backups::Backups,
+    pub copies: copies::Copies,
+    pub sweep_delay: sweep_delay::SweepDelay,
     results: results::Results,
-    reports: reports::Reports,
-    watches: watches::Watches,
-    sweep_delay: history::SweepDelay,
+    pins: pins::Pins,
 }
 
 impl Sharding {
-    pub(super) fn has(&self, flaw: ShardFlaw) -> bool {
-        self.config.flaw == Some(flaw)
+    /// Advances the time by one tick.
+    pub fn tick<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        leader: Option<NodeId>,
+        is_log_large: bool,
+        out: &mut Output<Node>,
+    ) {
+        base.state.now += base.state.config.sharding.tick;
+        base.state.leader = leader;
+        base.persist_holdings(out);
+        self.copies.tick(&base.state.config.sharding);
+        self.pins.tick(&mut base.state);
+        self.report(base, is_log_large, out);
+        let late = self.calls.tick(base.state.now);
+        self.pass_on(base, late, out);
+        self.reads.tick(base, &mut self.calls, out);
+        self.results.tick(base, &mut self.calls, out);
+        self.watches.tick(&base.hub);
     }
-}
 
-impl<K: Kv> Replica<K> {
-    /// The shard map.
-    pub fn shard_map(&self) -> &ShardMap {
-        &self.sharding.map
+    /// Handles the messages of another member's replica.
+    pub fn receive<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        from: NodeId,
+        messages: &ShardMessages,
+        out: &mut Output<Node>,
+    ) {
+        base.reports.note_heard(&base.state, from);
+        messages.decode().for_each(|message| self.handle(base, from, message, out));
     }
 
-    /// Whether some member may lack some shard.
-    pub fn is_divided(&self) -> bool {
-        self.sharding.map.is_divided()
-    }
-
-    /// Replaces the default configuration. Call this before the first job.
-    pub fn set_sharding(&mut self, config: ShardingConfig) {
-        self.sharding.config = config;
-        if self.sharding.has(ShardFlaw::CopyTooNew) {
-            self.store.import_later_pages();
+    /// Greets a peer whose link has come up, or moves the calls away from one whose link is down.
+    pub fn link<K: Kv>(&mut self, base: &mut Base<K>, peer: NodeId, up: bool, out: &mut Output<Node>) {
+        if up {
+            base.reports.forget(peer);
+            let report = base.reports.own(&base.state, self.copies.progress());
+            return self.calls.send(&base.state.config, peer, ShardMessage::Report(report));
         }
-    }
-
-    pub(super) fn load_shards(&mut self) -> Result<(), StoreError> {
-        self.sharding.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
-        self.load_holdings()
-    }
-
-    pub(super) fn change_shards(&mut self, index: Index, change: ShardChange) -> Reply {
-        let members: BTreeSet<NodeId> = match &self.list {
-            Some(list) => list.members.keys().copied().collect(),
-            None => self.point.configuration.members().collect(),
-        };
-        if let Err(error) = self.sharding.map.change(index, change, &members) {
-            return Reply::Denied(AuthError::Shards(error));
-        }
-        self.store_map();
-        Reply::Completed
-    }
-
-    /// Changes the members, and the shards with them. A removal that could lose keys is refused.
-    pub(super) fn change_members(&mut self, index: Index, change: MembershipChange) -> Reply {
-        if let Err(error) = self.sharding.map.check(&change.action) {
-            return Reply::Denied(AuthError::Shards(error));
-        }
-        let changed = self.change_list(index, change);
-        if let Some(list) = self.list.as_ref().filter(|_| changed.is_ok() && self.sharding.map.is_divided())
-            && self.sharding.map.follow_members(index, list)
-        {
-            self.store_map();
-        }
-        Reply::Membership(changed)
-    }
-
-    fn store_map(&mut self) {
-        self.store.set_meta(META_SHARDS, Some(self.sharding.map.to_bytes()));
-        self.follow_map();
+        base.reports.note_down(peer);
+        self.pass_on(base, self.calls.waiting_for(peer), out);
     }
 
     /// Continues after a snapshot of the shared state, which has applied these proposals of this
     /// node.
-    pub(super) fn follow_snapshot(&mut self, sequences: &[u64]) {
-        sequences.iter().for_each(|sequence| self.end_decision(*sequence));
-        self.follow_map();
-        expect_engine(self.store.flush());
-        self.report_soon();
-    }
-
-    pub(super) fn routed(&mut self, input: ToReplica, out: &mut Output<Node>) {
-        match input {
-            ToReplica::Tick { leader, is_log_large } => {
-                self.sharding.now += self.sharding.config.tick;
-                self.sharding.leader = leader;
-                self.persist_holdings(out);
-                self.tick_copies();
-                self.tick_pins();
-                self.tick_reports(is_log_large, out);
-                self.tick_calls(out);
-                self.tick_reads(out);
-                self.tick_results(out);
-                self.tick_watches();
-            }
-            ToReplica::Receive { from, messages } => self.receive(from, messages, out),
-            ToReplica::Copy { id, span, cursor, compacted, until } => {
-                self.fetch_backup_page(id, (span, cursor), (compacted, until))
-            }
-            ToReplica::LastBoot => return out.done(ToNode::LastBoot(self.remembered().boot).into_done()),
-            ToReplica::Link { peer, up } => self.link(peer, up, out),
-            ToReplica::Page { id, span, revision, limit, keys_only, is_serializable } => {
-                let request = RangeRequest { revision, limit, keys_only, ..RangeRequest::default() };
-                self.gather_page(id, span, request, is_serializable, out);
-            }
-        }
-        self.advance_copies(out);
+    pub fn follow_snapshot<K: Kv>(&mut self, base: &mut Base<K>, sequences: &[u64]) {
+        sequences.iter().for_each(|sequence| self.reads.end_decision(*sequence));
+        base.state.follow_map();
+        self.copies.review(&base.state);
+        expect_engine(base.state.store.flush());
+        base.reports.report_soon();
     }
 
     /// Finishes a job: answers the calls that can be answered now, and sends what has piled up.
-    pub(super) fn finish_routing(&mut self, out: &mut Output<Node>) {
-        if self.is_divided() {
-            self.report_status(out);
-            self.begin_reads(out);
-            self.delay_sweep();
-            self.fetch_events(out);
-            self.deliver(out);
+    pub fn finish_job<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
+        base.reports.report_status(&base.state, out);
+        self.reads.begin(base, &mut self.calls, out);
+        self.sweep_delay.follow(&mut base.state);
+        self.watches.fetch(base, &mut self.calls, out);
+        self.deliver(base, out);
+    }
+
+    /// Whether pages from this member's own store have left fetches that can go on, or requests of
+    /// other members wait only for their turn.
+    pub fn has_idle_work<K: Kv>(&self, state: &State<K>) -> bool {
+        self.watches.has_work() || self.calls.has_due_request(state.point.index)
+    }
+
+    /// Continues such work by one page, between other jobs. Returns whether there is more.
+    pub fn idle<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) -> bool {
+        self.sweep_delay.follow(&mut base.state);
+        if self.has_idle_work(&base.state) {
+            self.watches.fetch(base, &mut self.calls, out);
+            self.deliver(base, out);
+        }
+        self.has_idle_work(&base.state)
+    }
+
+    /// Sends this member's report, and lets a leader change the map, when these are due.
+    fn report<K: Kv>(&mut self, base: &mut Base<K>, is_log_large: bool, out: &mut Output<Node>) {
+        let Base { state, reports, .. } = base;
+        let own = reports.own(state, self.copies.progress());
+        reports.review_status();
+        if reports.take_turn(state) {
+            for peer in state.point.configuration.members().filter(|id| *id != state.config.me) {
+                self.calls.send(&state.config, peer, ShardMessage::Report(own.clone()));
+            }
+        }
+        out.done.extend(reports.settle(state, &own, is_log_large).map(Done::ShardChange));
+    }
+
+    fn handle<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        from: NodeId,
+        message: ShardMessage,
+        out: &mut Output<Node>,
+    ) {
+        match message {
+            ShardMessage::Request { call, index, page_bytes, request } => {
+                self.calls.park(&base.state, (from, call), index, page_bytes, request)
+            }
+            ShardMessage::Response { call, response } => {
+                if let Some(ended) = self.calls.take_response(&base.state, (from, call), response) {
+                    self.end_call(base, ended, out);
+                }
+            }
+            ShardMessage::Pin(revision) => self.pins.pin(&mut base.state, revision),
+            ShardMessage::Report(report) => base.reports.take(from, report),
+        }
+    }
+
+    /// Gives calls whose members have failed to the next ones.
+    fn pass_on<K: Kv>(&mut self, base: &mut Base<K>, calls: Vec<u64>, out: &mut Output<Node>) {
+        for number in calls {
+            if let Some(ended) = self.calls.ask_next(&base.state, number) {
+                self.end_call(base, ended, out);
+            }
+        }
+    }
+
+    fn end_call<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        Ended { owner, response }: Ended,
+        out: &mut Output<Node>,
+    ) {
+        let calls = &mut self.calls;
+        match owner {
+            Owner::Backup(id) => out.reply(id, backups::reply(base.state.store.revision(), response)),
+            Owner::Read { read, scan, part } => {
+                self.reads.take_page(base, calls, read, (scan, part), response, out)
+            }
+            Owner::Result { entry, part } => self.results.take(base, calls, (entry, part), response, out),
+            Owner::Copy(copy) => self.copies.take_page(base, copy, response, out),
+            Owner::CopySize(copy) => self.copies.take_size(copy, response),
+            Owner::Watches { lane, fetch, part } => {
+                self.watches.take_events(base, lane, (fetch, part), response, out)
+            }
+        }
+    }
+
+    /// Answers requests whose entries are applied, and hands all messages to the node.
+    fn deliver<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
+        let mut room = base.state.config.sharding.piece_bytes.saturating_mul(PIECES_AT_ONCE_MAX);
+        loop {
+            if let Some(message) = self.calls.take_local() {
+                self.handle(base, base.state.config.me, message, out);
+            } else if room > 0
+                && let Some(parked) = self.calls.take_due_request(base.state.point.index)
+            {
+                let response = self.serve(&mut base.state, parked.request, parked.page_bytes);
+                room = room.saturating_sub(response.bytes());
+                self.calls.respond(&base.state.config, parked.caller, response);
+            } else {
+                return self.calls.flush(out);
+            }
+        }
+    }
+
+    fn serve<K: Kv>(&mut self, state: &mut State<K>, request: Request, page_bytes: u64) -> Response {
+        let bytes = page_bytes.min(state.config.sharding.page_bytes as u64).max(1) as usize;
+        let holds = |span: &Span| state.holdings.held().covers(span);
+        match request {
+            // Corrupt data must not spread.
+            _ if state.is_corrupt() => Response::Lacking,
+            Request::Result { entry, start, offset } => self.results.serve(entry, start, offset, bytes),
+            Request::Page(request) if holds(&request.span) => serve::page(state, request, bytes),
+            Request::LeaseKeys { lease, span } if holds(&span) => {
+                serve::lease_keys(state, lease, &span, bytes)
+            }
+            Request::Events(request) if request.spans.spans().iter().all(holds) => {
+                serve::events(state, &request, bytes)
+            }
+            Request::CopySize { span } if holds(&span) => {
+                Response::CopySize(expect_engine(state.store.view().span_size(&span)).bytes)
+            }
+            Request::Copy { span, cursor, until } if holds(&span) => {
+                // Even a late pin helps: the receiver's next attempt begins at a later revision.
+                self.pins.pin(state, cursor.oldest_needed());
+                serve::copy(state, &span, &cursor, until, bytes)
+            }
+            _ => Response::Lacking,
         }
     }
 }

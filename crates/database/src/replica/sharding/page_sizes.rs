@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 
-use super::ShardingConfig;
+use crate::ShardingConfig;
 
 /// The size of the first page from a member, in bytes.
 const FIRST_BYTES: usize = 64 << 10;

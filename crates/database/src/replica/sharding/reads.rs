@@ -15,20 +15,22 @@ use synod_storage::mvcc::{
     StoreError,
 };
 
-use super::calls::Owner;
-use super::messages::Response;
+use super::calls::{Calls, Owner};
 use super::scan::Scan;
-use crate::auth::{AuthError, Caller};
+use crate::auth::{AuthState, Caller};
 use crate::decided::{Decided, leases_of};
-use crate::routing::ToNode;
+use crate::node::{Applied, Done, Node, Refusal, Reply};
+use crate::replica::base::Base;
+use crate::replica::state::State;
 use crate::shard_map::ShardError;
-use crate::{Answer, Applied, Done, Node, Query, Refusal, Replica, Reply};
+use crate::shard_messages::Response;
+use crate::{Answer, Consistency, Query};
 
 /// The most reads that wait for other members.
 const READS_MAX: usize = 50_000;
 
 #[derive(Default)]
-pub(super) struct Reads {
+pub(in crate::replica) struct Reads {
     last: u64,
     open: BTreeMap<u64, Read>,
     /// The open decisions, by the sequence numbers of their proposals.
@@ -64,81 +66,79 @@ enum Purpose {
     },
 }
 
-impl<K: Kv> Replica<K> {
-    /// Whether this member can answer a query from its own store.
-    pub(in crate::replica) fn can_answer(&self, query: &Query) -> bool {
-        !self.is_divided() || query.is_within(self.held_keys())
-    }
-
+impl Reads {
     /// Begins to answer a query that needs keys of other members.
-    pub(in crate::replica) fn gather(
+    pub fn gather<K: Kv>(
         &mut self,
+        state: &mut State<K>,
         id: RequestId,
         query: Query,
-        is_serializable: bool,
+        consistency: Consistency,
         out: &mut Output<Node>,
     ) {
-        if self.sharding.reads.open.len() >= READS_MAX {
+        if self.open.len() >= READS_MAX {
             return out.reply(id, Reply::Refused(Refusal::Overloaded));
         }
-        self.tally.passed_on += 1;
+        state.tally.passed_on += 1;
         let purpose = match query {
             Query::Range(request) => Purpose::Range(request),
             Query::Txn(txn) => Purpose::Txn(Operation::Txn(txn), None),
             Query::LeaseKeys(lease) => Purpose::LeaseKeys(lease),
             query => unreachable!("expected a query about keys, found {query:?}"),
         };
-        self.add_read(id, purpose, is_serializable);
+        self.add(state, id, purpose, consistency);
     }
 
     /// Begins to read about one page of a span's first keys.
-    pub(super) fn gather_page(
+    pub fn gather_page<K: Kv>(
         &mut self,
+        state: &State<K>,
         id: RequestId,
         span: Span,
         request: RangeRequest,
-        is_serializable: bool,
+        consistency: Consistency,
         out: &mut Output<Node>,
     ) {
-        if self.sharding.reads.open.len() >= READS_MAX {
+        if self.open.len() >= READS_MAX {
             return out.reply(id, Reply::Refused(Refusal::Overloaded));
         }
-        self.add_read(id, Purpose::Page(span, request), is_serializable);
+        self.add(state, id, Purpose::Page(span, request), consistency);
     }
 
     /// Begins to decide about a proposal of this node, in place of an earlier attempt.
-    pub(super) fn begin_decision(&mut self, sequence: u64, caller: Caller, operation: Operation) {
-        let reads = &self.sharding.reads;
-        if !reads.decisions.contains_key(&sequence) && !reads.waiting.iter().any(|read| read.id.0 == sequence)
-        {
-            self.add_read(
-                RequestId(sequence),
-                Purpose::Decision { caller, operation, checks_leases: false },
-                false,
-            );
+    pub(super) fn begin_decision<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        sequence: u64,
+        caller: Caller,
+        operation: Operation,
+    ) {
+        if !self.decisions.contains_key(&sequence) && !self.waiting.iter().any(|read| read.id.0 == sequence) {
+            let purpose = Purpose::Decision { caller, operation, checks_leases: false };
+            self.add(state, RequestId(sequence), purpose, Consistency::Linearizable);
         }
     }
 
     /// Gives up the decision about a proposal that has been applied.
     pub(super) fn end_decision(&mut self, sequence: u64) {
-        let reads = &mut self.sharding.reads;
-        reads.waiting.retain(|read| read.id.0 != sequence);
-        if let Some(number) = reads.decisions.remove(&sequence) {
-            reads.open.remove(&number);
+        self.waiting.retain(|read| read.id.0 != sequence);
+        if let Some(number) = self.decisions.remove(&sequence) {
+            self.open.remove(&number);
         }
     }
 
-    fn add_read(&mut self, id: RequestId, purpose: Purpose, is_serializable: bool) {
-        let (index, revision, deadline) = (Index(0), 0, self.patience_ends());
+    fn add<K: Kv>(&mut self, state: &State<K>, id: RequestId, purpose: Purpose, consistency: Consistency) {
+        let (index, revision, deadline) = (Index(0), 0, state.patience_ends());
+        let is_serializable = consistency == Consistency::Serializable;
         let read =
             Read { id, purpose, is_serializable, index, revision, scans: Vec::new(), outrun: None, deadline };
-        self.sharding.reads.waiting.push(read);
+        self.waiting.push(read);
     }
 
     /// Begins the waiting reads at the last applied entry.
-    pub(super) fn begin_reads(&mut self, out: &mut Output<Node>) {
-        for mut read in std::mem::take(&mut self.sharding.reads.waiting) {
-            (read.index, read.revision) = self.read_point(read.is_serializable);
+    pub(super) fn begin<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
+        for mut read in std::mem::take(&mut self.waiting) {
+            (read.index, read.revision) = read_point(base, read.is_serializable);
             read.outrun = None;
             let (ranges, leases) = match &mut read.purpose {
                 Purpose::Range(request) | Purpose::Page(_, request) => (vec![request.clone()], Vec::new()),
@@ -148,40 +148,27 @@ impl<K: Kv> Replica<K> {
                     (operation.conditions(), Vec::new())
                 }
                 Purpose::Decision { caller, operation, checks_leases } => {
-                    *checks_leases = self.needs_lease_check(caller, operation);
+                    *checks_leases = base.state.needs_lease_check(caller, operation);
                     (
                         operation.conditions(),
                         leases_of(operation).into_iter().filter(|_| *checks_leases).collect(),
                     )
                 }
             };
-            self.scan(read, ranges, leases, out);
+            self.scan(base, calls, read, ranges, leases, out);
         }
     }
 
-    /// The entry and the revision at which a read is done. Without a leader, a replica may never
-    /// learn that this member's last entries are committed. Then a serializable read takes a point
-    /// that some replica of each shard has reached.
-    fn read_point(&self, is_serializable: bool) -> (Index, Revision) {
-        let own = (self.point.index, self.store.revision());
-        if !is_serializable || self.sharding.leader.is_some() {
-            return own;
-        }
-        let furthest = |rank| {
-            let reports = self.sources(rank).into_iter().filter_map(|member| self.report_of(member));
-            reports.map(|report| (report.applied, report.revision)).max()
-        };
-        (0..self.sharding.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
-    }
-
-    fn scan(
+    fn scan<K: Kv>(
         &mut self,
+        base: &mut Base<K>,
+        calls: &mut Calls,
         mut read: Read,
         ranges: Vec<RangeRequest>,
         leases: Vec<LeaseId>,
         out: &mut Output<Node>,
     ) {
-        let (current, compacted) = (read.revision, self.store.compacted());
+        let (current, compacted) = (read.revision, base.state.store.compacted());
         for requested in ranges.iter().map(|request| request.revision).filter(|revision| *revision > 0) {
             if requested > current {
                 return reply(&read, Err(StoreError::FutureRevision { requested, current }), out);
@@ -189,64 +176,69 @@ impl<K: Kv> Replica<K> {
                 return reply(&read, Err(StoreError::Compacted { requested, compacted }), out);
             }
         }
-        let map = &self.sharding.map;
+        let map = &base.state.map;
         let all = || RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
         let scan = |request| match &read.purpose {
-            Purpose::Page(span, _) => Scan::page(span, request, self.sharding.config.page_bytes, map),
+            Purpose::Page(span, _) => Scan::page(span, request, base.state.config.sharding.page_bytes, map),
             _ => Scan::new(request, None, map),
         };
         read.scans = ranges.into_iter().map(scan).collect();
         read.scans.extend(leases.into_iter().map(|lease| Scan::new(all(), Some(lease), map)));
-        let reads = &mut self.sharding.reads;
-        reads.last += 1;
-        let number = reads.last;
+        self.last += 1;
+        let number = self.last;
         if matches!(read.purpose, Purpose::Decision { .. }) {
-            reads.decisions.insert(read.id.0, number);
+            let other = self.decisions.insert(read.id.0, number);
+            assert!(
+                other.is_none(),
+                "expected one decision about proposal {} at a time, found two",
+                read.id.0
+            );
         }
-        reads.open.insert(number, read);
-        self.advance(number, out);
+        self.open.insert(number, read);
+        self.advance(base, calls, number, out);
     }
 
     /// Requests the next pages of a read, or concludes it.
-    fn advance(&mut self, number: u64, out: &mut Output<Node>) {
-        let Some(read) = self.sharding.reads.open.get_mut(&number) else { return };
+    fn advance<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, number: u64, out: &mut Output<Node>) {
+        let Some(read) = self.open.get_mut(&number) else { return };
         let (index, mut requests) = (read.index, Vec::new());
         for (scan, progress) in read.scans.iter_mut().enumerate() {
-            requests.extend(
-                progress.requests(read.revision, &self.sharding.map).into_iter().map(|it| (scan, it)),
-            );
+            requests
+                .extend(progress.requests(read.revision, &base.state.map).into_iter().map(|it| (scan, it)));
         }
         if read.scans.iter().all(Scan::is_done)
             && let Some(read) = self.close(number)
         {
-            self.conclude(read, out);
+            self.conclude(base, calls, read, out);
         }
         for (scan, (part, rank, request)) in requests {
-            self.call(Owner::Read { read: number, scan, part }, self.sources(rank), index, request);
+            calls.call_replicas(base, Owner::Read { read: number, scan, part }, rank, index, request);
         }
     }
 
     fn close(&mut self, number: u64) -> Option<Read> {
-        let read = self.sharding.reads.open.remove(&number)?;
-        self.sharding.reads.decisions.remove(&read.id.0);
+        let read = self.open.remove(&number)?;
+        self.decisions.remove(&read.id.0);
         Some(read)
     }
 
-    pub(super) fn take_page(
+    pub(super) fn take_page<K: Kv>(
         &mut self,
+        base: &mut Base<K>,
+        calls: &mut Calls,
         number: u64,
         at: (usize, usize),
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
-        let deadline = self.patience_ends();
-        let Some(read) = self.sharding.reads.open.get_mut(&number) else { return };
+        let deadline = base.state.patience_ends();
+        let Some(read) = self.open.get_mut(&number) else { return };
         let scan = &mut read.scans[at.0];
         match response {
             Some(Response::Page(page)) => {
                 scan.take(at.1, Some(page));
                 read.deadline = deadline;
-                self.advance(number, out);
+                self.advance(base, calls, number, out);
             }
             Some(Response::Compacted(compacted)) if scan.request.revision > 0 => {
                 let error = StoreError::Compacted { requested: scan.request.revision, compacted };
@@ -257,7 +249,13 @@ impl<K: Kv> Replica<K> {
         }
     }
 
-    fn conclude(&mut self, mut read: Read, out: &mut Output<Node>) {
+    fn conclude<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        calls: &mut Calls,
+        mut read: Read,
+        out: &mut Output<Node>,
+    ) {
         let scans = std::mem::take(&mut read.scans).into_iter();
         let mut found: Vec<_> =
             scans.map(|scan| (scan.lease, scan.request.range.clone(), scan.into_result())).collect();
@@ -285,7 +283,7 @@ impl<K: Kv> Replica<K> {
                 let path = &open.insert(decide(operation)).path;
                 let range = |step| if let Step::Range(request) = step { Some(request.clone()) } else { None };
                 match operation.steps(Some(path)).into_iter().map(range).collect() {
-                    Some(ranges) => return self.scan(read, ranges, Vec::new(), out),
+                    Some(ranges) => return self.scan(base, calls, read, ranges, Vec::new(), out),
                     None => Err(StoreError::WriteInReadOnlyTxn),
                 }
             }
@@ -306,54 +304,68 @@ impl<K: Kv> Replica<K> {
                 };
                 if *checks_leases {
                     let attached = found.iter().filter(|it| it.0.is_some()).flat_map(|it| &it.2.kvs);
-                    let forbidden = self.first_forbidden(caller, attached);
+                    let forbidden = first_forbidden(&base.state.auth, caller, attached);
                     decided.may_use_leases = Some(forbidden.is_none());
                     decided.keys.extend(forbidden);
                 }
                 let (sequence, caller) = (read.id.0, caller.clone());
-                self.tally.decisions += 1;
-                return out
-                    .done(ToNode::Decided { sequence, caller, decided: Box::new(decided) }.into_done());
+                base.state.tally.decisions += 1;
+                return out.done(Done::Decided { sequence, caller, decided: Box::new(decided) });
             }
         };
         reply(&read, answer, out);
     }
 
-    /// The first of these keys that a caller may not write. If the users have changed since the
-    /// read began, the leader finds the decision outdated.
-    fn first_forbidden<'k>(
-        &self,
-        caller: &Caller,
-        kvs: impl Iterator<Item = &'k KeyValue>,
-    ) -> Option<KeyRange> {
-        let rights = self.auth.rights(caller).ok()?;
-        kvs.map(|kv| KeyRange::key(kv.key.clone())).find(|key| rights.write(key).is_err())
-    }
-
-    pub(super) fn tick_reads(&mut self, out: &mut Output<Node>) {
-        for number in self.sharding.reads.open.keys().copied().collect::<Vec<_>>() {
-            let Some(read) = self.sharding.reads.open.get_mut(&number) else { continue };
-            let is_late = read.deadline < self.sharding.now;
-            let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= self.store.revision());
-            let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&self.sharding.map));
-            let lacks_leader = read.is_serializable && self.sharding.leader.is_none();
+    pub(super) fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
+        for number in self.open.keys().copied().collect::<Vec<_>>() {
+            let Some(read) = self.open.get_mut(&number) else { continue };
+            let is_late = read.deadline < base.state.now;
+            let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= base.state.store.revision());
+            let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&base.state.map));
+            let lacks_leader = read.is_serializable && base.state.leader.is_none();
             let index = read.index;
-            let is_too_new = lacks_leader && self.read_point(true).0 < index;
+            let is_too_new = lacks_leader && read_point(base, true).0 < index;
             if !is_late && !has_caught_up && fits_map && !is_too_new {
-                self.advance(number, out);
+                self.advance(base, calls, number, out);
             } else if let Some(read) = self.close(number) {
-                if is_late { self.give_up(&read, out) } else { self.sharding.reads.waiting.push(read) }
+                if is_late { give_up(&base.state, &read, out) } else { self.waiting.push(read) }
             }
         }
     }
+}
 
-    fn give_up(&self, read: &Read, out: &mut Output<Node>) {
-        out.reply(read.id, Reply::Denied(AuthError::Shards(ShardError::Unreachable)));
-        if matches!(read.purpose, Purpose::Decision { .. }) {
-            let applied =
-                Applied { index: self.point.index, sequences: vec![read.id.0], ..Applied::default() };
-            out.done(Done::Applied { group: self.config.group, applied });
-        }
+/// The entry and the revision at which a read is done. Without a leader, a replica may never
+/// learn that this member's last entries are committed. Then a serializable read takes a point
+/// that some replica of each shard has reached.
+fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> (Index, Revision) {
+    let own = (base.state.point.index, base.state.store.revision());
+    if !is_serializable || base.state.leader.is_some() {
+        return own;
+    }
+    let furthest = |rank| {
+        let reports =
+            base.reports.sources(&base.state, rank).into_iter().filter_map(|member| base.reports.of(member));
+        reports.map(|report| (report.applied, report.revision)).max()
+    };
+    (0..base.state.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
+}
+
+/// The first of these keys that a caller may not write. If the users have changed since the
+/// read began, the leader finds the decision outdated.
+fn first_forbidden<'k>(
+    auth: &AuthState,
+    caller: &Caller,
+    kvs: impl Iterator<Item = &'k KeyValue>,
+) -> Option<KeyRange> {
+    let rights = auth.rights(caller).ok()?;
+    kvs.map(|kv| KeyRange::key(kv.key.clone())).find(|key| rights.write(key).is_err())
+}
+
+fn give_up<K: Kv>(state: &State<K>, read: &Read, out: &mut Output<Node>) {
+    out.reply(read.id, Reply::ShardError(ShardError::Unreachable));
+    if matches!(read.purpose, Purpose::Decision { .. }) {
+        let applied = Applied { index: state.point.index, sequences: vec![read.id.0], ..Applied::default() };
+        out.done(Done::Applied(applied));
     }
 }
 

@@ -13,11 +13,13 @@ use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Operation, Part, Revision, StoreError};
 
-use super::calls::Owner;
-use super::messages::{Request, Response};
+use super::calls::{Calls, Owner};
 use crate::codec::{Codec, record, variants};
-use crate::replica::Batch;
-use crate::{Node, Refusal, Replica, Reply};
+use crate::node::{Node, Refusal, Reply};
+use crate::replica::base::Base;
+use crate::replica::batch::Batch;
+use crate::replica::state::State;
+use crate::shard_messages::{Request, Response};
 
 /// Results are kept for this multiple of the patience of their origins, which may lag.
 const KEPT_PATIENCES: u32 = 3;
@@ -111,19 +113,10 @@ impl PartResult {
 const UNKNOWN_OUTCOME: Reply = Reply::Refused(Refusal::TimedOut { leader_known: true });
 
 impl Results {
-    fn drop_while(&mut self, is_due: impl Fn(&Results, Duration) -> bool) {
-        while self.kept.first_key_value().is_some_and(|(_, (_, until))| is_due(self, *until))
-            && let Some((_, (bytes, _))) = self.kept.pop_first()
-        {
-            self.kept_bytes -= bytes.len() + KEPT_BYTES;
-        }
-    }
-}
-
-impl<K: Kv> Replica<K> {
     /// Keeps the results of another member's change.
-    pub(super) fn keep_results(
+    pub fn keep<K: Kv>(
         &mut self,
+        state: &State<K>,
         entry: Index,
         spans: Vec<Span>,
         parts: Result<Vec<Part>, StoreError>,
@@ -132,17 +125,19 @@ impl<K: Kv> Replica<K> {
             Ok(parts) => parts.into_iter().map(|part| PartResult::Done(part).to_bytes()).collect(),
             Err(error) => vec![PartResult::of(&error).to_bytes(); spans.len()],
         };
-        let (results, config) = (&mut self.sharding.results, &self.sharding.config);
-        results.drop_while(|results, _| results.kept_bytes > config.results_bytes_max);
-        let until = self.sharding.now + config.patience * KEPT_PATIENCES;
+        let config = &state.config.sharding;
+        self.drop_while(|results, _| results.kept_bytes > config.results_bytes_max);
+        let until = state.now + config.patience * KEPT_PATIENCES;
         for (span, bytes) in spans.into_iter().zip(encoded) {
-            results.kept_bytes += bytes.len() + KEPT_BYTES;
-            results.kept.insert((entry, span.start), (bytes, until));
+            self.kept_bytes += bytes.len() + KEPT_BYTES;
+            if let Some((replaced, _)) = self.kept.insert((entry, span.start), (bytes, until)) {
+                self.kept_bytes -= replaced.len() + KEPT_BYTES;
+            }
         }
     }
 
-    pub(super) fn serve_result(&self, entry: Index, start: Bytes, offset: u64, bytes_max: usize) -> Response {
-        let Some((kept, _)) = self.sharding.results.kept.get(&(entry, start)) else {
+    pub fn serve(&self, entry: Index, start: Bytes, offset: u64, bytes_max: usize) -> Response {
+        let Some((kept, _)) = self.kept.get(&(entry, start)) else {
             return Response::Lacking;
         };
         let from = usize::try_from(offset).unwrap_or(usize::MAX).min(kept.len());
@@ -151,8 +146,10 @@ impl<K: Kv> Replica<K> {
     }
 
     /// Answers a change of this node's once the results of the shards in `lacked` have come.
-    pub(super) fn await_results(
+    pub fn gather<K: Kv>(
         &mut self,
+        base: &mut Base<K>,
+        calls: &mut Calls,
         entry: Index,
         sequence: u64,
         operation: &Operation,
@@ -160,7 +157,7 @@ impl<K: Kv> Replica<K> {
         lacked: &[usize],
         batch: &mut Batch,
     ) {
-        let (id, revision) = (RequestId(sequence), self.store.revision());
+        let (id, revision) = (RequestId(sequence), base.state.store.revision());
         let known = match known {
             Ok(known) => known.into_iter().map(|(span, part)| (span.start, part)).collect(),
             Err(error) => return batch.replies.push((id, Reply::Applied { revision, outcome: Err(error) })),
@@ -168,45 +165,47 @@ impl<K: Kv> Replica<K> {
         if lacked.is_empty() {
             return batch.replies.push((id, reply(operation, revision, known)));
         }
-        self.tally.passed_on += 1;
+        base.state.tally.passed_on += 1;
         let lack = |rank: &usize| {
-            let shard = &self.sharding.map.shards[*rank];
-            let mut members = self.sources(*rank);
+            let shard = &base.state.map.shards[*rank];
+            let mut members = base.reports.sources(&base.state, *rank);
             let absent: Vec<NodeId> =
                 shard.replicas.iter().copied().filter(|id| !members.contains(id)).collect();
             members.extend(absent);
             Lacked { start: shard.start.clone(), members, received: Vec::new(), has_failed: false }
         };
-        let (lacked, deadline) = (lacked.iter().map(lack).collect::<Vec<_>>(), self.patience_ends());
+        let (lacked, deadline) = (lacked.iter().map(lack).collect::<Vec<_>>(), base.state.patience_ends());
         let parts = lacked.len();
         let awaited = Awaited { id, revision, operation: operation.clone(), known, lacked, deadline };
-        self.sharding.results.awaited.insert(entry, awaited);
-        (0..parts).for_each(|part| self.fetch_result(entry, part));
+        self.awaited.insert(entry, awaited);
+        (0..parts).for_each(|part| self.fetch(base, calls, entry, part));
     }
 
-    fn fetch_result(&mut self, entry: Index, part: usize) {
-        let Some(awaited) = self.sharding.results.awaited.get(&entry) else { return };
+    fn fetch<K: Kv>(&self, base: &Base<K>, calls: &mut Calls, entry: Index, part: usize) {
+        let Some(awaited) = self.awaited.get(&entry) else { return };
         let Lacked { start, members, received, .. } = &awaited.lacked[part];
         let request = Request::Result { entry, start: start.clone(), offset: received.len() as u64 };
-        let members = members.iter().copied().filter(|member| self.is_in_touch(*member)).collect();
-        self.call(Owner::Result { entry, part }, members, entry, request);
+        let members =
+            members.iter().copied().filter(|member| base.reports.is_in_touch(&base.state, *member)).collect();
+        calls.call(&base.state, Owner::Result { entry, part }, members, entry, request);
     }
 
-    pub(super) fn take_result(
+    pub fn take<K: Kv>(
         &mut self,
-        entry: Index,
-        part: usize,
+        base: &Base<K>,
+        calls: &mut Calls,
+        (entry, part): (Index, usize),
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
-        let deadline = self.patience_ends();
-        let Some(awaited) = self.sharding.results.awaited.get_mut(&entry) else { return };
+        let deadline = base.state.patience_ends();
+        let Some(awaited) = self.awaited.get_mut(&entry) else { return };
         let lacked = &mut awaited.lacked[part];
         let Some(Response::Result { bytes, is_last }) = response else { return lacked.has_failed = true };
         lacked.received.extend_from_slice(&bytes);
         awaited.deadline = deadline;
         if !is_last {
-            return self.fetch_result(entry, part);
+            return self.fetch(base, calls, entry, part);
         }
         let received = Bytes::from(std::mem::take(&mut lacked.received));
         let answer = match PartResult::from_bytes(received).and_then(PartResult::into_result) {
@@ -221,27 +220,37 @@ impl<K: Kv> Replica<K> {
             None => UNKNOWN_OUTCOME,
         };
         out.reply(awaited.id, answer);
-        self.sharding.results.awaited.remove(&entry);
+        self.awaited.remove(&entry);
     }
 
-    pub(super) fn tick_results(&mut self, out: &mut Output<Node>) {
-        let (now, results) = (self.sharding.now, &mut self.sharding.results);
-        results.drop_while(|_, until| until < now);
-        for (_, awaited) in results.awaited.extract_if(.., |_, awaited| awaited.deadline < now) {
+    pub fn tick<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
+        let now = base.state.now;
+        self.drop_while(|_, until| until < now);
+        for (_, awaited) in self.awaited.extract_if(.., |_, awaited| awaited.deadline < now) {
             out.reply(awaited.id, UNKNOWN_OUTCOME);
         }
         let mut failed = Vec::new();
-        for (entry, awaited) in &mut results.awaited {
+        for (entry, awaited) in &mut self.awaited {
             let parts = awaited.lacked.iter_mut().enumerate();
             failed.extend(
                 parts.filter_map(|(part, it)| std::mem::take(&mut it.has_failed).then_some((*entry, part))),
             );
         }
-        failed.into_iter().for_each(|(entry, part)| self.fetch_result(entry, part));
+        failed.into_iter().for_each(|(entry, part)| self.fetch(base, calls, entry, part));
     }
 
-    pub(super) fn patience_ends(&self) -> Duration {
-        self.sharding.now + self.sharding.config.patience
+    fn drop_while(&mut self, is_due: impl Fn(&Results, Duration) -> bool) {
+        while self.kept.first_key_value().is_some_and(|(_, (_, until))| is_due(self, *until))
+            && let Some((_, (bytes, _))) = self.kept.pop_first()
+        {
+            self.kept_bytes -= bytes.len() + KEPT_BYTES;
+        }
+        let bytes = self.kept_bytes;
+        assert!(
+            self.kept.is_empty() == (bytes == 0),
+            "expected the bytes of {} results, found {bytes}",
+            self.kept.len()
+        );
     }
 }
 

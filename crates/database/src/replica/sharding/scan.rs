@@ -4,22 +4,14 @@
 //! A range with a limit is read shard after shard, and the shards beyond the limit are only
 //! counted.
 
-use bytes::Bytes;
-use synod_storage::kv::{Kv, Span, successor};
-use synod_storage::mvcc::{
-    KeyValue, LeaseId, RangeCursor, RangeRequest, RangeResponse, Revision, SortOrder, StoreError,
-};
+use synod_storage::kv::{Span, successor};
+use synod_storage::mvcc::{KeyValue, LeaseId, RangeRequest, RangeResponse, Revision};
 
-use super::ShardFlaw;
-use super::messages::{PageRequest, Request, Response};
-use crate::Replica;
-use crate::replica::expect_engine;
 use crate::shard_map::ShardMap;
+use crate::shard_messages::{PageRequest, Request, bytes_of};
 
 /// The most pages of one scan that are requested at a time.
 const PAGES_AT_ONCE_MAX: usize = 8;
-/// The most keys in a page that is read backward. Their size is known only afterwards.
-const BACKWARD_KEYS_MAX: u64 = 64;
 
 /// The progress of reading a range, or the keys of a lease.
 pub(super) struct Scan {
@@ -41,7 +33,7 @@ struct ScanPart {
     state: PartState,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PartState {
     Ready,
     Asked,
@@ -131,6 +123,11 @@ impl Scan {
     /// Takes the answer for a part; `None` if its replicas have failed.
     pub fn take(&mut self, number: usize, page: Option<RangeResponse>) {
         let part = &mut self.parts[number];
+        assert!(
+            part.state == PartState::Asked,
+            "expected a page for a part that was asked for, found {:?}",
+            part.state
+        );
         let Some(mut page) = page else { return part.state = PartState::Failed };
         if !std::mem::replace(&mut part.is_counted, true) {
             self.count = self.count.saturating_add(page.count);
@@ -164,70 +161,8 @@ impl Scan {
 
     /// The keys that were read, as the result of a step.
     pub fn into_result(mut self) -> RangeResponse {
+        assert!(self.is_done(), "expected a scan that has all its pages, found one that lacks some");
         self.kvs.sort_by(|a, b| a.key.cmp(&b.key));
         RangeResponse { more: self.is_full(), kvs: self.kvs, count: self.count }
     }
-}
-
-impl<K: Kv> Replica<K> {
-    pub(super) fn serve_page(&self, mut asked: PageRequest, bytes_max: usize) -> Response {
-        if self.sharding.has(ShardFlaw::ReadSkipsReplica) {
-            asked.revision = asked.revision.min(self.store.revision());
-        }
-        if !self.held_keys().covers(&asked.span) {
-            return Response::Lacking;
-        }
-        match self.read_page(asked, bytes_max) {
-            Ok(page) => Response::Page(page),
-            Err(StoreError::Compacted { compacted, .. }) => Response::Compacted(compacted),
-            Err(error) if error.is_fatal() => expect_engine(Err(error)),
-            Err(_) => Response::Lacking,
-        }
-    }
-
-    fn read_page(&self, asked: PageRequest, bytes_max: usize) -> Result<RangeResponse, StoreError> {
-        let PageRequest { span, revision, limit, keys_only, backward, counts } = asked;
-        let view = self.store.view().with_count_cache(self.sharding.holdings.counts.clone());
-        let mut request = RangeRequest { range: span.into(), revision, keys_only, ..RangeRequest::default() };
-        if limit == 0 || request.range.is_single() {
-            return view.range(&RangeRequest { count_only: limit == 0, ..request });
-        }
-        if backward {
-            (request.limit, request.sort_order) = (limit.min(BACKWARD_KEYS_MAX) as i64, SortOrder::Descend);
-            let mut page = view.range(&request)?;
-            page.more |= cut(&mut page.kvs, bytes_max);
-            return Ok(page);
-        }
-        request.limit = i64::try_from(limit).unwrap_or(0);
-        let page = view.range_page(&request, &RangeCursor::default(), bytes_max)?;
-        let is_whole = page.next.is_none() && (page.kvs.len() as u64) < limit;
-        let count =
-            if counts && !is_whole { view.range_total(&request)?.count } else { page.kvs.len() as i64 };
-        Ok(RangeResponse { kvs: page.kvs, more: !is_whole, count })
-    }
-
-    pub(super) fn serve_lease_keys(&self, lease: LeaseId, span: &Span, bytes_max: usize) -> Response {
-        if !self.held_keys().covers(span) {
-            return Response::Lacking;
-        }
-        let keys = expect_engine(self.store.lease_keys(lease)).into_iter().filter(|key| span.contains(key));
-        let mut kvs = keys.map(|key: Bytes| KeyValue { key, lease, ..KeyValue::default() }).collect();
-        let more = cut(&mut kvs, bytes_max);
-        Response::Page(RangeResponse { kvs, more, count: 0 })
-    }
-}
-
-/// Drops the keys after the first that reaches `bytes_max`. Returns whether there were any.
-fn cut(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
-    let mut bytes = 0;
-    let is_full = |kv: &KeyValue| {
-        bytes += bytes_of(kv);
-        bytes >= bytes_max
-    };
-    let kept = kvs.iter().position(is_full).map_or(kvs.len(), |last| last + 1);
-    kvs.drain(kept..).len() > 0
-}
-
-pub(super) fn bytes_of(kv: &KeyValue) -> usize {
-    kv.key.len() + kv.value.len() + size_of::<KeyValue>()
 }

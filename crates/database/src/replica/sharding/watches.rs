@@ -14,13 +14,13 @@ use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Decision, Event, EventCursor, EventPage, KeyRange, Operation, Revision, Step};
 
-use super::ShardFlaw;
-use super::calls::Owner;
-use super::messages::{EventsRequest, Request, Response};
-use crate::replica::reply_to_watches;
+use super::calls::{Calls, LaneKey, Owner};
+use crate::ShardFlaw;
+use crate::node::Node;
+use crate::replica::base::{Base, reply_to_watches};
 use crate::shard_map::SpanSet;
-use crate::watch::{Fetched, HubOutput, Serial};
-use crate::{Node, Replica};
+use crate::shard_messages::{EventsRequest, Request, Response};
+use crate::watch::{Fetched, Hub, HubOutput, Serial};
 
 /// Watches share a fetch if they are at most this number of revisions apart.
 const SHARED_REVISIONS: Revision = 1_000;
@@ -31,7 +31,7 @@ const SPANS_BYTES_MAX: usize = 16 << 10;
 const PAGE_SHARES_MAX: usize = 16;
 
 #[derive(Default)]
-pub(super) struct Watches {
+pub(in crate::replica) struct Watches {
     /// The plan to which all ranks refer.
     planned: Index,
     /// The last revision whose changes are noted.
@@ -44,14 +44,6 @@ pub(super) struct Watches {
     last_fetch: u64,
     /// Whether a lane can go on without waiting for a response or a tick.
     has_work: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct LaneKey {
-    /// The first rank, and the one after the last.
-    ranks: (usize, usize),
-    /// Watches that read old history have lanes of their own, so that they delay no new events.
-    is_old: bool,
 }
 
 #[derive(Default)]
@@ -82,17 +74,22 @@ struct Part {
     events: Vec<(u32, Event)>,
 }
 
-impl<K: Kv> Replica<K> {
+impl Watches {
     /// Notes the keys that the operation which was just applied may have changed.
-    pub(super) fn note_changes(&mut self, operation: &Operation, decision: Option<&Decision>) {
-        let revision = self.store.revision();
-        self.note_unknown_changes(revision - 1);
+    pub(super) fn note_changes<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        operation: &Operation,
+        decision: Option<&Decision>,
+    ) {
+        let revision = base.state.store.revision();
+        self.note_unknown_changes(&mut base.hub, revision - 1);
         if matches!(operation, Operation::LeaseRevoke { .. }) {
-            return self.note_unknown_changes(revision);
+            return self.note_unknown_changes(&mut base.hub, revision);
         }
-        self.sharding.watches.noted = revision;
-        if !self.hub.has_remote() {
-            self.sharding.watches.all_changed = revision;
+        self.noted = revision;
+        if !base.hub.has_remote() {
+            self.all_changed = revision;
             return;
         }
         for step in operation.steps(decision.map(|decision| &decision.path[..])) {
@@ -101,89 +98,76 @@ impl<K: Kv> Replica<K> {
                 Step::Delete(delete) => delete.range.clone(),
                 Step::Range(_) => continue,
             };
-            let ranks = self.sharding.map.ranks(&range.span());
-            self.sharding.watches.changed.extend(ranks.map(|rank| (rank, revision)));
-            self.hub.touch(revision, &range);
+            let ranks = base.state.map.ranks(&range.span());
+            self.changed.extend(ranks.map(|rank| (rank, revision)));
+            base.hub.touch(revision, &range);
         }
     }
 
     /// Notes that the revisions up to this one may have changed any key, unless they are noted. The
     /// end of a lease makes such a revision, and a snapshot makes many.
-    fn note_unknown_changes(&mut self, revision: Revision) {
-        let watches = &mut self.sharding.watches;
-        if watches.noted < revision {
-            self.hub.touch_all(watches.noted + 1, revision);
-            (watches.noted, watches.all_changed) = (revision, revision);
+    fn note_unknown_changes(&mut self, hub: &mut Hub, revision: Revision) {
+        if self.noted < revision {
+            hub.touch_all(self.noted + 1, revision);
+            (self.noted, self.all_changed) = (revision, revision);
         }
     }
 
     /// Makes watches local or remote, as the held keys require. The local ones have been given the
     /// events up to `published`.
-    pub(in crate::replica) fn sort_watches(&mut self, published: Revision) {
-        let revision = self.store.revision();
-        self.note_unknown_changes(revision);
-        self.hub.hold(&self.sharding.holdings.held, published, revision);
+    pub fn sort<K: Kv>(&mut self, base: &mut Base<K>, published: Revision) {
+        let revision = base.state.store.revision();
+        self.note_unknown_changes(&mut base.hub, revision);
+        base.hub.hold(base.state.holdings.held(), published, revision);
     }
 
     /// Begins fetches for the watches that are due, and asks for the next pages of open fetches.
-    pub(super) fn fetch_events(&mut self, out: &mut Output<Node>) {
-        let revision = self.store.revision();
-        self.sort_watches(revision);
-        let (watches, mut due) = (&mut self.sharding.watches, self.hub.take_due());
-        if watches.planned != self.sharding.map.planned {
-            (watches.planned, watches.all_changed) = (self.sharding.map.planned, revision);
-            watches.changed.clear();
-            for lane in std::mem::take(&mut watches.lanes).into_values() {
+    pub(super) fn fetch<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
+        let revision = base.state.store.revision();
+        self.sort(base, revision);
+        let mut due = base.hub.take_due();
+        if self.planned != base.state.map.planned {
+            (self.planned, self.all_changed) = (base.state.map.planned, revision);
+            self.changed.clear();
+            for lane in std::mem::take(&mut self.lanes).into_values() {
                 due.extend(lane.fetch.into_iter().flat_map(|fetch| fetch.watches).chain(lane.waiting));
             }
         }
-        self.enqueue(due);
-        if !std::mem::take(&mut self.sharding.watches.has_work) {
+        self.enqueue(base, due);
+        if !std::mem::take(&mut self.has_work) {
             return;
         }
-        for key in self.sharding.watches.lanes.keys().copied().collect::<Vec<_>>() {
-            self.begin_fetch(key);
-            self.let_out(key, out);
-            self.ask_parts(key);
+        for key in self.lanes.keys().copied().collect::<Vec<_>>() {
+            self.begin_fetch(base, key);
+            self.let_out(base, key, out);
+            self.ask_parts(base, calls, key);
         }
-        self.sharding.watches.lanes.retain(|_, lane| lane.fetch.is_some() || !lane.waiting.is_empty());
+        self.lanes.retain(|_, lane| lane.fetch.is_some() || !lane.waiting.is_empty());
     }
 
-    /// Whether pages from this member's own store have left fetches that can go on, or requests of
-    /// other members wait only for their turn.
-    pub(in crate::replica) fn has_fetches_to_continue(&self) -> bool {
-        self.sharding.watches.has_work || self.has_due_requests()
+    /// Whether a lane can go on without waiting for a response or a tick.
+    pub(super) fn has_work(&self) -> bool {
+        self.has_work
     }
 
-    /// Continues such fetches by one page, between other jobs. Returns whether there is more.
-    pub(in crate::replica) fn continue_watches(&mut self, out: &mut Output<Node>) -> bool {
-        self.delay_sweep();
-        if self.has_fetches_to_continue() {
-            self.fetch_events(out);
-            self.deliver(out);
-        }
-        self.has_fetches_to_continue()
-    }
-
-    fn enqueue(&mut self, due: impl IntoIterator<Item = Serial>) {
+    fn enqueue<K: Kv>(&mut self, base: &Base<K>, due: impl IntoIterator<Item = Serial>) {
         for serial in due {
-            let Some(wanted) = self.hub.wanted(serial) else { continue };
-            let Range { start, end } = self.sharding.map.ranks(&wanted.range.span());
-            let is_old = wanted.from < self.store.revision() - SHARED_REVISIONS;
-            let watches = &mut self.sharding.watches;
-            watches.lanes.entry(LaneKey { ranks: (start, end), is_old }).or_default().waiting.push(serial);
-            watches.has_work = true;
+            let Some(wanted) = base.hub.wanted(serial) else { continue };
+            let Range { start, end } = base.state.map.ranks(&wanted.range.span());
+            let is_old = wanted.from < base.state.store.revision() - SHARED_REVISIONS;
+            self.lanes.entry(LaneKey { ranks: (start, end), is_old }).or_default().waiting.push(serial);
+            self.has_work = true;
         }
     }
 
     /// Begins a fetch for the watch that has waited longest in an idle lane, and for those near it.
-    fn begin_fetch(&mut self, key: LaneKey) {
-        let Watches { lanes, changed, all_changed, last_fetch, .. } = &mut self.sharding.watches;
+    fn begin_fetch<K: Kv>(&mut self, base: &Base<K>, key: LaneKey) {
+        let Watches { lanes, changed, all_changed, last_fetch, .. } = self;
         let Some(lane) = lanes.get_mut(&key).filter(|lane| lane.fetch.is_none()) else { return };
         let (mut near, mut watches, mut spans) = (None, BTreeSet::new(), Vec::new());
         let (mut from, mut prev_kv) = (Revision::MAX, false);
         lane.waiting.retain(|serial| {
-            let Some(wanted) = self.hub.wanted(*serial) else { return false };
+            let Some(wanted) = base.hub.wanted(*serial) else { return false };
             let is_near = (wanted.from - *near.get_or_insert(wanted.from)).abs() <= SHARED_REVISIONS;
             if is_near {
                 watches.insert(*serial);
@@ -195,23 +179,24 @@ impl<K: Kv> Replica<K> {
         if watches.is_empty() {
             return;
         }
-        let (keys, to) = (SpanSet::from_iter(spans), self.store.revision());
+        let (keys, to) = (SpanSet::from_iter(spans), base.state.store.revision());
         let has_changed = |rank: &usize| *changed.get(rank).unwrap_or(&0).max(all_changed) >= from;
         let ranks: Vec<usize> = (key.ranks.0..key.ranks.1).filter(has_changed).collect();
-        let bytes_max = (self.sharding.config.page_bytes / ranks.len().clamp(1, PAGE_SHARES_MAX)) as u64;
+        let bytes_max =
+            (base.state.config.sharding.page_bytes / ranks.len().clamp(1, PAGE_SHARES_MAX)) as u64;
         let part = |rank| {
-            let spans = spans_within(&keys, &self.sharding.map.span(rank));
+            let spans = spans_within(&keys, &base.state.map.span(rank));
             let request = EventsRequest { spans, from: EventCursor::at(from), to, prev_kv, bytes_max };
             Part { rank, request, is_asked: false, events: Vec::new() }
         };
         *last_fetch += 1;
-        let (parts, to) = (ranks.into_iter().map(part).collect(), (to, self.point.index));
+        let (parts, to) = (ranks.into_iter().map(part).collect(), (to, base.state.point.index));
         lane.fetch = Some(Fetch { number: *last_fetch, watches, from, to, parts, is_stalled: false });
     }
 
     /// Asks for the next page of each part that holds the fetch back.
-    fn ask_parts(&mut self, key: LaneKey) {
-        let Some(fetch) = self.sharding.watches.fetch(key).filter(|fetch| !fetch.is_stalled) else { return };
+    fn ask_parts<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, key: LaneKey) {
+        let Some(fetch) = self.open_fetch(key).filter(|fetch| !fetch.is_stalled) else { return };
         let (number, index, mut requests) = (fetch.number, fetch.to.1, Vec::new());
         for (place, part) in fetch.parts.iter_mut().enumerate() {
             if part.request.from.revision <= fetch.from && !std::mem::replace(&mut part.is_asked, true) {
@@ -219,47 +204,59 @@ impl<K: Kv> Replica<K> {
             }
         }
         for (part, rank, request) in requests {
-            self.call(Owner::Watches { lane: key, fetch: number, part }, self.sources(rank), index, request);
+            calls.call_replicas(
+                base,
+                Owner::Watches { lane: key, fetch: number, part },
+                rank,
+                index,
+                request,
+            );
         }
     }
 
-    pub(super) fn take_events(
+    pub(super) fn take_events<K: Kv>(
         &mut self,
+        base: &mut Base<K>,
         key: LaneKey,
         (number, part): (u64, usize),
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
-        let Some(fetch) = self.sharding.watches.fetch(key).filter(|it| it.number == number) else { return };
+        let Some(fetch) = self.open_fetch(key).filter(|it| it.number == number) else { return };
         let part = &mut fetch.parts[part];
+        assert!(
+            part.is_asked,
+            "expected events for a part that was asked for, found some for shard {}",
+            part.rank
+        );
         part.is_asked = false;
         match response {
             Some(Response::Events(EventPage { events, next })) if next > part.request.from => {
                 part.request.from = next;
                 part.events.extend(events);
-                self.let_out(key, out);
+                self.let_out(base, key, out);
             }
             Some(Response::Compacted(compacted)) => {
                 // A replica keeps compacted history for a moment, so the later watches may go on.
                 let (from, mut outputs) = (part.request.from.revision, HubOutput::new());
                 for serial in fetch.watches.clone() {
-                    if self.hub.wanted(serial).is_some_and(|wanted| wanted.from <= from) {
-                        self.hub.cancel_remote(serial, compacted, self.store.revision(), &mut outputs);
+                    if base.hub.wanted(serial).is_some_and(|wanted| wanted.from <= from) {
+                        base.hub.cancel_remote(serial, compacted, base.state.store.revision(), &mut outputs);
                     }
                 }
                 reply_to_watches(outputs, out);
-                self.end_fetch(key);
+                self.end_fetch(base, key);
             }
             // No replica has answered, or a range tombstone is not expanded yet.
             _ => return fetch.is_stalled = true,
         }
-        self.sharding.watches.has_work = true;
+        self.has_work = true;
     }
 
     /// Feeds the watches of a fetch the revisions that all its parts have passed.
-    fn let_out(&mut self, key: LaneKey, out: &mut Output<Node>) {
-        let follows_fastest = self.sharding.has(ShardFlaw::WatchFollowsFastestPart);
-        let Some(lane) = self.sharding.watches.lanes.get_mut(&key) else { return };
+    fn let_out<K: Kv>(&mut self, base: &mut Base<K>, key: LaneKey, out: &mut Output<Node>) {
+        let follows_fastest = base.state.has(ShardFlaw::WatchFollowsFastestPart);
+        let Some(lane) = self.lanes.get_mut(&key) else { return };
         let Some(fetch) = &mut lane.fetch else { return };
         let (reached, last) = (fetch.parts.iter().map(|part| part.request.from.revision), fetch.to.0);
         let end = if follows_fastest { reached.max() } else { reached.min() };
@@ -267,6 +264,11 @@ impl<K: Kv> Replica<K> {
         if end <= fetch.from {
             return;
         }
+        let revision = base.state.store.revision();
+        assert!(
+            last <= revision,
+            "expected events up to this member's revision {revision}, found a fetch up to {last}"
+        );
         let mut events = Vec::new();
         for part in &mut fetch.parts {
             let whole = part.events.partition_point(|(_, event)| event.kv.mod_revision < end);
@@ -276,38 +278,36 @@ impl<K: Kv> Replica<K> {
         events.sort_by_key(|(sub, event)| (event.kv.mod_revision, *sub));
         let events: Vec<Event> = events.into_iter().map(|(_, event)| event).collect();
         let (fetched, mut outputs) = (Fetched { events: &events, end, revision: last }, HubOutput::new());
-        self.hub.feed(&mut fetch.watches, &fetched, self.store.revision(), &mut outputs);
+        base.hub.feed(&mut fetch.watches, &fetched, revision, &mut outputs);
         reply_to_watches(outputs, out);
         fetch.from = end;
-        let needs_next = |serial: &Serial| self.hub.wanted(*serial).is_some_and(|wanted| wanted.from == end);
+        let needs_next = |serial: &Serial| base.hub.wanted(*serial).is_some_and(|wanted| wanted.from == end);
         if end > last || !lane.waiting.is_empty() || !fetch.watches.iter().any(needs_next) {
-            self.end_fetch(key);
+            self.end_fetch(base, key);
         }
     }
 
     /// Ends a fetch. Its watches that are still due wait for another one.
-    fn end_fetch(&mut self, key: LaneKey) {
-        let fetch = self.sharding.watches.lanes.get_mut(&key).and_then(|lane| lane.fetch.take());
-        self.sharding.watches.has_work = true;
-        self.enqueue(fetch.into_iter().flat_map(|fetch| fetch.watches));
+    fn end_fetch<K: Kv>(&mut self, base: &Base<K>, key: LaneKey) {
+        let fetch = self.lanes.get_mut(&key).and_then(|lane| lane.fetch.take());
+        self.has_work = true;
+        self.enqueue(base, fetch.into_iter().flat_map(|fetch| fetch.watches));
     }
 
     /// Lets the stalled fetches try again, and forgets their watches that have ended.
-    pub(super) fn tick_watches(&mut self) {
-        let is_open = |serial: &Serial| self.hub.wanted(*serial).is_some();
-        for lane in self.sharding.watches.lanes.values_mut() {
+    pub(super) fn tick(&mut self, hub: &Hub) {
+        let is_open = |serial: &Serial| hub.wanted(*serial).is_some();
+        for lane in self.lanes.values_mut() {
             let Some(fetch) = lane.fetch.as_mut().filter(|fetch| fetch.is_stalled) else { continue };
             fetch.is_stalled = false;
             fetch.watches.retain(is_open);
             lane.waiting.retain(is_open);
             lane.fetch.take_if(|fetch| fetch.watches.is_empty());
-            self.sharding.watches.has_work = true;
+            self.has_work = true;
         }
     }
-}
 
-impl Watches {
-    fn fetch(&mut self, key: LaneKey) -> Option<&mut Fetch> {
+    fn open_fetch(&mut self, key: LaneKey) -> Option<&mut Fetch> {
         self.lanes.get_mut(&key)?.fetch.as_mut()
     }
 }

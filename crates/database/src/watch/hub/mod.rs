@@ -234,12 +234,6 @@ impl Hub {
         self.behind.iter().any(|key| is_deferred(*key) && self.has_room(key.0))
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to has_deferred")]
-    pub fn owes(&self) -> bool {
-        self.has_deferred()
-    }
-
     /// Feeds watches that are behind, and whose clients have room, from history. Returns whether
     /// there is more to do now.
     pub fn catch_up(&mut self, history: &impl History, outputs_max: usize, out: &mut HubOutput) -> bool {

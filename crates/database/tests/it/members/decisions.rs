@@ -1,12 +1,13 @@
 //! A change of the members is judged by fresh answers, and by its caller's present rights.
 
-use synod_database::auth::{AuthChange, AuthError, Caller, ROOT};
+use synod_database::auth::{AuthError, Caller, ROOT, UserChange};
+use synod_database::change::Change;
 
 use super::*;
 
 fn removal(caller: Caller, id: NodeId) -> Command {
     let change = of_founders(MembershipAction::Remove(id));
-    Command::Auth(caller, AuthChange::Membership(change))
+    Command::Propose(Change::Membership(Some(caller), change))
 }
 
 /// Requests the removal of a live member while there is no leader, and the third member is lost.
@@ -79,15 +80,18 @@ fn members_and_alarms_are_changed_only_by_a_caller_that_is_root_when_it_is_appli
     }
     let root = || ROOT.to_owned();
     let enabling = [
-        AuthChange::AddUser { name: root(), password: None },
-        AuthChange::GrantRole { user: root(), role: root() },
-        AuthChange::Enable,
+        UserChange::AddUser { name: root(), password: None },
+        UserChange::GrantRole { user: root(), role: root() },
+        UserChange::Enable,
     ];
     for change in enabling {
-        assert_eq!(world.ask(leader, Command::Auth(Caller::Nobody, change)), Some(Reply::Completed));
+        assert_eq!(
+            world.ask(leader, Command::Propose(Change::Users(Caller::Nobody, change))),
+            Some(Reply::Completed)
+        );
     }
-    let alarm = AuthChange::Alarm(MemberChange::Raise(Alarm { member: other, kind: AlarmKind::Corrupt }));
-    for command in [removal(Caller::Nobody, other), Command::Auth(Caller::Nobody, alarm)] {
+    let alarm = UserChange::Alarm(MemberChange::Raise(Alarm { member: other, kind: AlarmKind::Corrupt }));
+    for command in [removal(Caller::Nobody, other), Command::Propose(Change::Users(Caller::Nobody, alarm))] {
         assert_eq!(world.ask(through, command), Some(Reply::Denied(AuthError::NoUser)));
     }
     assert!(
@@ -114,6 +118,6 @@ fn a_removed_member_raises_no_alarm() {
     let (leader, [full, _]) = world.roles();
     assert_eq!(world.ask(leader, removal(Caller::Nobody, full)), Some(Reply::Membership(Ok(()))));
     let raise = MemberChange::Raise(Alarm { member: full, kind: AlarmKind::NoSpace });
-    assert_eq!(world.ask(leader, Command::Member(raise)), Some(Reply::Completed));
+    assert_eq!(world.ask(leader, Command::Propose(Change::Cluster(None, raise))), Some(Reply::Completed));
     assert!(world.replica(leader).cluster().alarms.is_empty());
 }

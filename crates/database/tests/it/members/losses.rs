@@ -1,6 +1,6 @@
 //! Members that have lost data are noticed, and a store is brought up to its log.
 
-use synod_database::proposal::Change;
+use synod_database::change::Change;
 
 use super::*;
 
@@ -73,7 +73,7 @@ fn a_recovering_member_catches_up_and_continues_after_its_forgotten_boots() {
         (0..puts).for_each(|number| world.put(wiped, format!("k{number}")));
         world.wipe(wiped);
         world.start_with(wiped, Node::recover);
-        let refused = world.ask(wiped, Command::Propose(put("early", 0)));
+        let refused = world.ask(wiped, Command::Propose(Change::Store(put("early", 0))));
         assert_eq!(refused, Some(Reply::Refused(Refusal::Overloaded)));
         world.run(2_000);
         assert!(world.cluster.machine(wiped).unwrap().recovered_at().is_some());
@@ -98,7 +98,7 @@ fn a_recovering_member_and_one_other_do_nothing() {
         world.start_with(wiped, Node::recover);
         let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
         let timed_out = Some(Reply::Refused(Refusal::TimedOut { leader_known: false }));
-        world.cluster.command(left, Command::Propose(put("lonely", 0)));
+        world.cluster.command(left, Command::Propose(Change::Store(put("lonely", 0))));
         assert_eq!(world.ask(left, read), timed_out);
         assert!(world.replica(left).revision() <= 2 && world.group(wiped).is_recovering());
         world.start(away);
@@ -112,7 +112,7 @@ fn put_in(term: u64, index: u64) -> raft::Entry {
 }
 
 fn append(entries: Vec<raft::Entry>) -> Write {
-    Write::Raft { group: GROUP, write: raft::Write::Append(entries) }
+    Write::Raft(raft::Write::Append(entries))
 }
 
 // Guarantee (recovery): A restart applies only entries that are known to be committed.
@@ -148,7 +148,7 @@ fn a_forced_member_is_the_only_one_though_its_log_has_its_own_removal() {
     };
     let observed = Observed { in_touch: FOUNDERS.into(), in_sync: BTreeSet::new() };
     let removal =
-        Change::Membership(MembershipChange { observed, ..of_founders(MembershipAction::Remove(ME)) });
+        Change::Membership(None, MembershipChange { observed, ..of_founders(MembershipAction::Remove(ME)) });
     let mut log = vec![append(FOUNDERS.map(publish).into()), append(vec![entry(4, PEER, removal)])];
     let mut replica = open(config(ME, &FOUNDERS));
     let (writes, last) = replica.force(&log, founders());

@@ -7,6 +7,7 @@ mod observers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use synod_database::change::Change;
 use synod_database::*;
 use synod_machine::{Input, NodeId};
 use synod_sim::manual::{Cluster, Workers};
@@ -18,7 +19,7 @@ use crate::common::*;
 const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 struct World {
-    cluster: Cluster<Node, Workers<Replicas<MemoryKv>>>,
+    cluster: Cluster<Node, Workers<Replica<MemoryKv>>>,
     /// The engines of nodes that are down.
     engines: BTreeMap<NodeId, MemoryKv>,
     acknowledged: Vec<String>,
@@ -85,7 +86,7 @@ impl World {
         self.cluster.machines().map(|(id, _)| id).collect()
     }
 
-    fn group(&self, id: NodeId) -> &Group {
+    fn group(&self, id: NodeId) -> &Node {
         self.cluster.machine(id).unwrap().group(GROUP).unwrap()
     }
 
@@ -133,7 +134,7 @@ impl World {
 
     fn change(&mut self, node: NodeId, action: MembershipAction) -> Reply {
         let change = MembershipChange { founders: self.listed_founders(), ..of_founders(action) };
-        self.ask(node, Command::Membership(change)).expect("an answer")
+        self.ask(node, Command::Propose(Change::Membership(None, change))).expect("an answer")
     }
 
     fn listed_founders(&self) -> BTreeMap<NodeId, ListedMember> {
@@ -155,11 +156,13 @@ impl World {
     /// Publishes a node's name. The answer is lost if a snapshot has the change.
     fn publish(&mut self, id: NodeId) {
         let attributes = Attributes { member: id, name: format!("n{}", id.0), ..Attributes::default() };
-        while self.ask(id, Command::Publish(attributes.clone())) != Some(Reply::Completed) {}
+        while self.ask(id, Command::Propose(Change::Publish(attributes.clone()))) != Some(Reply::Completed) {}
     }
 
     fn put(&mut self, node: NodeId, key: String) {
-        if let Some(Reply::Applied { .. }) = self.ask(node, Command::Propose(put(key.clone(), 0))) {
+        if let Some(Reply::Applied { .. }) =
+            self.ask(node, Command::Propose(Change::Store(put(key.clone(), 0))))
+        {
             self.acknowledged.push(key);
         }
     }
@@ -240,7 +243,7 @@ fn a_learner_joins_and_is_promoted_and_the_leader_is_removed() {
 fn the_list_is_known_before_its_entry_counts_as_applied() {
     let change = proposal::Change::Membership(of_founders(MembershipAction::Retain(ME)));
     let out = apply(&mut open(config(ME, &[ME])), &[entry(1, ME, change)]);
-    let [Done::Listed { configuration, .. }, Done::Applied { .. }, ..] = &out.done[..] else {
+    let [Done::Listed(configuration), Done::Applied(_), ..] = &out.done[..] else {
         panic!("expected the list first, found {:?}", out.done)
     };
     assert_eq!(configuration, &raft::Configuration::of([ME]));
@@ -255,7 +258,7 @@ fn the_next_leader_finishes_what_the_list_asks_for() {
     // The leader dies as soon as the list has changed, before consensus has.
     let action = MembershipAction::Remove(lost);
     let change = of_founders(action);
-    world.cluster.command(leader, Command::Membership(change));
+    world.cluster.command(leader, Command::Propose(Change::Membership(None, change)));
     while world.replica(leader).member_list().is_none() {
         assert!(world.cluster.advance());
     }

@@ -1,6 +1,7 @@
 //! Members beyond five are observers, and get the votes of members that are lost or removed.
 
-use synod_database::auth::{AuthChange, Caller};
+use synod_database::auth::{Caller, UserChange};
+use synod_database::change::Change;
 use synod_database::codec::Codec;
 
 use super::MembershipAction::{Add, Promote, Remove};
@@ -71,7 +72,7 @@ impl World {
 
     fn change_votes(&mut self, change: VoteChange) -> Option<Reply> {
         let leader = self.leader();
-        self.ask(leader, Command::Auth(Caller::Member, AuthChange::Votes(change)))
+        self.ask(leader, Command::Propose(Change::Votes(Caller::Member, change)))
     }
 }
 
@@ -199,7 +200,7 @@ fn an_observer_that_fails_right_after_it_was_chosen_gives_the_vote_back() {
     let (leader, chosen, from) = (world.leader(), NodeId(6), world.follower());
     world.crash(chosen);
     for number in 0..=raft::Config::default().promotion_lag_entries_max {
-        world.cluster.command(leader, Command::Propose(put(number.to_string(), 0)));
+        world.cluster.command(leader, Command::Propose(Change::Store(put(number.to_string(), 0))));
     }
     world.run(1_000);
     let version = world.list().version;
@@ -256,10 +257,10 @@ fn a_cluster_grows_to_the_limit() {
 fn observers_are_compared_with_the_voters() {
     let mut world = World::with_observers(6);
     let leader = world.leader();
-    world.ask(leader, Command::Member(MemberChange::Compare));
+    world.ask(leader, Command::Propose(Change::Cluster(None, MemberChange::Compare)));
     let at = world.replica(leader).cluster().comparison.as_ref().expect("it has begun").at;
     for (id, hash) in [(6, 66), (1, 11), (2, 11), (3, 11)] {
-        world.ask(NodeId(id), Command::Member(MemberChange::Compared { at, hash }));
+        world.ask(NodeId(id), Command::Propose(Change::Cluster(None, MemberChange::Compared { at, hash })));
     }
     let alarm = Alarm { member: NodeId(6), kind: AlarmKind::Corrupt };
     assert_eq!(world.replica(leader).cluster().alarms, [alarm].into());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use synod_database::Group;
+use synod_database::node::Node;
 use synod_database::*;
 use synod_machine::*;
 use synod_sim::manual::{Cluster, Workers};
@@ -13,10 +13,10 @@ use synod_storage::kv::MemoryKv;
 use crate::common::*;
 
 /// A cluster of which only one node is there.
-pub struct Driver(Cluster<Node, Workers<Replicas<MemoryKv>>>);
+pub struct Driver(Cluster<Node, Workers<Replica<MemoryKv>>>);
 
 impl Deref for Driver {
-    type Target = Cluster<Node, Workers<Replicas<MemoryKv>>>;
+    type Target = Cluster<Node, Workers<Replica<MemoryKv>>>;
     fn deref(&self) -> &Self::Target {
         &self.0
     }
@@ -69,7 +69,7 @@ impl Driver {
         self.start(voters, raft::Config::default(), engine);
     }
 
-    pub fn group(&self) -> &Group {
+    pub fn group(&self) -> &Node {
         self.machine(ME).unwrap().group(GROUP).unwrap()
     }
 

@@ -5,7 +5,7 @@ mod sizes;
 
 use std::time::Duration;
 
-use synod_database::proposal::{Change, Envelope};
+use synod_database::change::{Change, Envelope};
 use synod_database::*;
 use synod_machine::*;
 
@@ -24,7 +24,7 @@ fn found(replies: &[Reply]) -> Option<&[u8]> {
 /// The changes in the log.
 fn logged(driver: &Driver) -> impl Iterator<Item = Change> {
     let entries = driver.log().filter_map(|write| match write {
-        Write::Raft { write: raft::Write::Append(entries), .. } => Some(entries),
+        Write::Raft(raft::Write::Append(entries)) => Some(entries),
         _ => None,
     });
     entries.flatten().filter_map(Envelope::of).map(|envelope| envelope.change)
@@ -41,7 +41,7 @@ fn following() -> Driver {
     driver.run();
     let message =
         raft::Message::Heartbeat { term: raft::Term(1), commit: raft::Index(0), round: 1, quiesce: false };
-    driver.receive(Message::Raft { group: GROUP, message });
+    driver.receive(Message::Raft(message));
     driver
 }
 
@@ -51,7 +51,7 @@ fn of_peer() -> Envelope {
 }
 
 fn forward(envelopes: impl Into<Vec<Bytes>>) -> Message {
-    Message::Forward { group: GROUP, envelopes: envelopes.into() }
+    Message::Forward(envelopes.into())
 }
 
 #[track_caller]
@@ -68,7 +68,7 @@ fn assert_waiting(driver: &Driver, proposals: usize) {
 #[test]
 fn nothing_leaves_before_the_boot_number_is_durable() {
     let mut driver = Driver::new(&[ME, PEER]);
-    driver.receive(Message::Lease { group: GROUP, boot: 1, id: RequestId(1), lease: 7, renew: true });
+    driver.receive(Message::Lease { boot: 1, id: RequestId(1), lease: 7, renew: true });
     driver.fire_next();
     assert_eq!(driver.network, [], "an election, and an answer to a peer, and no word of either");
     driver.sync();
@@ -80,7 +80,7 @@ fn nothing_leaves_before_the_boot_number_is_durable() {
 #[test]
 fn a_change_is_answered_when_it_is_durable_and_applied() {
     let mut driver = Driver::leading();
-    let id = driver.command(Command::Propose(put("k", 0)));
+    let id = driver.command(Command::Propose(Change::Store(put("k", 0))));
     assert!(
         driver.jobs().next().is_none() && driver.is_unsynced(),
         "one voter must not commit before its disk"
@@ -102,7 +102,7 @@ fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_of
     let flaws = raft::Flaws { reply_before_durable: true, ..Default::default() };
     let mut driver = Driver::configured(&[ME], raft::Config { flaws, ..Default::default() });
     driver.run();
-    let id = driver.command(Command::Propose(put("k", 0)));
+    let id = driver.command(Command::Propose(Change::Store(put("k", 0))));
     // The node is elected, commits its first entry, and then proposes what was waiting for a
     // leader.
     driver.fire_next();
@@ -120,11 +120,11 @@ fn entries_are_applied_in_the_order_of_the_log_whatever_the_news_of_them_sets_of
 #[test]
 fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     let mut driver = following();
-    let decided = driver.command(Command::Propose(put("k", 0)));
-    let undecided = driver.command(Command::Propose(put("k", 0)));
+    let decided = driver.command(Command::Propose(Change::Store(put("k", 0))));
+    let undecided = driver.command(Command::Propose(Change::Store(put("k", 0))));
     driver.run();
     let forwarded = driver.network.iter().filter_map(|sent| match &sent.message {
-        Message::Forward { envelopes, .. } => Some(envelopes),
+        Message::Forward(envelopes) => Some(envelopes),
         _ => None,
     });
     let first = forwarded.flatten().next().expect("it goes to the leader").clone();
@@ -134,7 +134,7 @@ fn a_change_that_a_snapshot_decided_is_answered_at_once() {
     apply(&mut leader, &[entry_with(1, raft::Payload::Noop), entry_with(2, raft::Payload::Command(first))]);
     for (point, chunk) in chunks(&mut leader) {
         let message = raft::Message::Snapshot { term: raft::Term(1), point, chunk };
-        driver.receive(Message::Raft { group: GROUP, message });
+        driver.receive(Message::Raft(message));
         driver.run();
     }
     assert_eq!(driver.replica().revision(), 2, "the snapshot is installed");
@@ -148,9 +148,14 @@ fn a_change_that_a_snapshot_decided_is_answered_at_once() {
 #[test]
 fn a_change_of_a_new_format_waits_until_every_member_reads_it() {
     let mut driver = following();
-    let raise = || Command::Member(MemberChange::Raise(Alarm { member: ME, kind: AlarmKind::NoSpace }));
+    let raise = || {
+        Command::Propose(Change::Cluster(
+            None,
+            MemberChange::Raise(Alarm { member: ME, kind: AlarmKind::NoSpace }),
+        ))
+    };
     let forwards = |driver: &Driver| {
-        driver.network.iter().filter(|sent| matches!(sent.message, Message::Forward { .. })).count()
+        driver.network.iter().filter(|sent| matches!(sent.message, Message::Forward(_))).count()
     };
     let outdated = [Reply::Refused(Refusal::Outdated(PEER))];
 
@@ -191,14 +196,17 @@ fn numbers_that_no_peer_can_have_reached_do_no_lasting_harm() {
     driver.receive(forward([of_peer().encode()]));
     driver.run();
     assert_eq!(driver.replica().revision(), 2, "the peer's next change counts");
-    assert!(matches!(driver.ask(Command::Propose(put("k", 0)))[..], [Reply::Applied { revision: 3, .. }]));
+    assert!(matches!(
+        driver.ask(Command::Propose(Change::Store(put("k", 0))))[..],
+        [Reply::Applied { revision: 3, .. }]
+    ));
 }
 
 // Guarantee (node): A linearizable read waits for all changes that were committed before it began.
 #[test]
 fn a_read_waits_for_what_was_committed_before_it() {
     let mut driver = Driver::leading();
-    driver.command(Command::Propose(put("k", 0)));
+    driver.command(Command::Propose(Change::Store(put("k", 0))));
     driver.sync();
     let read = driver.command(read("k"));
     assert!(!driver.jobs().any(|job| matches!(job, Job::Read { .. })), "the change is not applied yet");
@@ -221,8 +229,8 @@ fn a_serializable_read_waits_for_nothing() {
 fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     let mut driver = Driver::leading();
     let grant = Operation::LeaseGrant { id: 7, ttl_seconds: 10 };
-    driver.command(Command::Propose(grant));
-    driver.command(Command::Propose(put("leased", 7)));
+    driver.command(Command::Propose(Change::Store(grant)));
+    driver.command(Command::Propose(Change::Store(put("leased", 7))));
     driver.run();
     driver.pass(Duration::from_secs(6));
     let renewed = driver.command(Command::LeaseRenew(7));
@@ -253,12 +261,12 @@ fn remaining(driver: &mut Driver, command: Command) -> Duration {
 fn a_long_lease_ends_however_often_the_leader_changes() {
     let (minute, hour) = (Duration::from_secs(60), Duration::from_secs(3_600));
     let mut driver = Driver::leading();
-    driver.command(Command::Propose(Operation::LeaseGrant { id: 7, ttl_seconds: 3_600 }));
+    driver.command(Command::Propose(Change::Store(Operation::LeaseGrant { id: 7, ttl_seconds: 3_600 })));
     driver.run();
     driver.pass(30 * minute);
     assert_eq!(driver.notes.get("leases checkpointed"), None, "an older program could not read it");
     let alarm = Alarm { member: ME, kind: AlarmKind::NoSpace };
-    driver.command(Command::Member(MemberChange::Raise(alarm)));
+    driver.command(Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));
     driver.run();
     let restart = |driver: &mut Driver| {
         driver.crash(&[ME]);
@@ -286,8 +294,8 @@ fn a_long_lease_ends_however_often_the_leader_changes() {
 #[test]
 fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
     let mut driver = Driver::leading();
-    driver.command(Command::Propose(Operation::LeaseGrant { id: 7, ttl_seconds: 10 }));
-    driver.command(Command::Propose(put("leased", 7)));
+    driver.command(Command::Propose(Change::Store(Operation::LeaseGrant { id: 7, ttl_seconds: 10 })));
+    driver.command(Command::Propose(Change::Store(put("leased", 7))));
     driver.run();
     driver.replies.clear();
     driver.now = driver.now + Duration::from_secs(10);
@@ -311,8 +319,8 @@ fn who_is_told_that_a_lease_is_gone_finds_nothing_of_it() {
 #[test]
 fn a_crash_keeps_what_was_acknowledged_and_begins_another_session() {
     let mut driver = Driver::leading();
-    assert_eq!(driver.ask(Command::Propose(put("k", 0))).len(), 1);
-    driver.command(Command::Propose(put("lost", 0)));
+    assert_eq!(driver.ask(Command::Propose(Change::Store(put("k", 0)))).len(), 1);
+    driver.command(Command::Propose(Change::Store(put("lost", 0))));
     driver.crash(&[ME]);
     driver.run();
     assert!(driver.log().any(|write| matches!(write, Write::Boot { number: 2 })));
@@ -323,7 +331,10 @@ fn a_crash_keeps_what_was_acknowledged_and_begins_another_session() {
     assert_eq!(found(&driver.answers(kept)), Some(&b"v"[..]));
     assert_eq!(found(&driver.answers(lost)), None);
     // Its request ids begin again, and are not taken for copies of earlier ones.
-    assert!(matches!(driver.ask(Command::Propose(put("k", 0)))[..], [Reply::Applied { revision: 3, .. }]));
+    assert!(matches!(
+        driver.ask(Command::Propose(Change::Store(put("k", 0))))[..],
+        [Reply::Applied { revision: 3, .. }]
+    ));
 }
 
 // Guarantee (node): Every request ends with a result or a timeout.
@@ -332,7 +343,7 @@ fn without_a_leader_requests_are_answered_when_their_time_is_up() {
     let mut driver = Driver::new(&[ME, PEER]);
     driver.run();
     let ids = [
-        driver.command(Command::Propose(put("k", 0))),
+        driver.command(Command::Propose(Change::Store(put("k", 0)))),
         driver.command(read("k")),
         driver.command(Command::LeaseRenew(7)),
     ];
@@ -356,7 +367,7 @@ fn an_answer_to_an_earlier_life_is_not_taken_for_one_to_this() {
     let id = driver.command(Command::LeaseRenew(7));
     let full = Duration::from_secs(10);
     let time = Some(LeaseTime { granted: full, remaining: full });
-    let answer = |boot| Message::LeaseAnswer { group: GROUP, boot, id, lease: 7, time };
+    let answer = |boot| Message::LeaseAnswer { boot, id, lease: 7, time };
     driver.receive(answer(1));
     assert_eq!(driver.answers(id), [], "its renewal counts from before this life's question");
     driver.receive(answer(2));

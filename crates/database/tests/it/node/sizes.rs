@@ -18,7 +18,7 @@ fn put_of(bytes: usize) -> Operation {
 }
 
 fn puts(count: usize, bytes: usize) -> Command {
-    Command::Batch(vec![Command::Propose(put_of(bytes)); count])
+    Command::Batch(vec![Command::Propose(Change::Store(put_of(bytes))); count])
 }
 
 fn envelope_of_peer(sequence: u64, bytes: usize) -> Bytes {
@@ -52,7 +52,7 @@ fn append(driver: &mut Driver, envelopes: Vec<Bytes>) {
     let entries: Vec<_> = indexed.map(|(index, it)| entry_with(index, raft::Payload::Command(it))).collect();
     let commit = entries.last().map_or(previous.index, |entry| entry.index);
     let message = raft::Message::Append { term, previous, entries, commit };
-    driver.receive(Message::Raft { group: GROUP, message });
+    driver.receive(Message::Raft(message));
 }
 
 /// Takes the messages out of the network, and returns the forwarded changes.
@@ -60,9 +60,9 @@ fn take_forwarded(driver: &mut Driver) -> Vec<Bytes> {
     let mut forwarded = Vec::new();
     for sent in std::mem::take(&mut driver.network) {
         let mut frame = BytesMut::new();
-        wire::encode_message(&sent.message, &mut frame);
+        sent.message.encode(&mut frame);
         assert!(frame.len() <= MESSAGE_BYTES_MAX, "found a message of {} bytes", frame.len());
-        if let Message::Forward { envelopes, .. } = sent.message {
+        if let Message::Forward(envelopes) = sent.message {
             forwarded.extend(envelopes);
         }
     }
@@ -71,7 +71,7 @@ fn take_forwarded(driver: &mut Driver) -> Vec<Bytes> {
 
 #[track_caller]
 fn assert_writes_fit(driver: &Driver) {
-    let largest = driver.log().map(|write| wire::record_of(write).len()).max();
+    let largest = driver.log().map(|write| write.to_record().len()).max();
     assert!(largest <= Some(WRITE_BYTES_MAX), "found a write of {largest:?} bytes");
 }
 
@@ -110,7 +110,7 @@ fn a_full_frame_of_a_peer_is_written_in_pieces() {
 fn a_change_that_is_too_large_is_refused_alone() {
     let mut driver = Driver::leading();
     let largest = CHANGE_BYTES_MAX - (envelope_of_peer(1, 4 * MIB).len() - 4 * MIB);
-    let batch = [largest + 1, largest].map(|bytes| Command::Propose(put_of(bytes)));
+    let batch = [largest + 1, largest].map(|bytes| Command::Propose(Change::Store(put_of(bytes))));
     assert_eq!(driver.ask(Command::Batch(batch.into())), [Reply::Denied(AuthError::ChangeTooLarge)]);
     assert_eq!(outcomes(&driver), (1, 0));
     driver.receive(forward([envelope_of_peer(1, largest + 1), envelope_of_peer(2, 10)]));

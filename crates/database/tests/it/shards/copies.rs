@@ -1,5 +1,6 @@
 //! Shards that move: copies, and the keys that their former replicas clear away.
 
+use synod_database::change::Change;
 use synod_database::shard_map::SpanSet;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{DeleteRequest, Revision};
@@ -13,7 +14,9 @@ impl World {
     /// Puts keys with a prefix, and waits for the last of them.
     pub(super) fn fill(&mut self, prefix: &str, keys: usize) {
         let leader = self.leader();
-        (1..keys).for_each(|key| _ = self.send(leader, Command::Propose(put(format!("{prefix}{key}"), 0))));
+        (1..keys).for_each(|key| {
+            _ = self.send(leader, Command::Propose(Change::Store(put(format!("{prefix}{key}"), 0))))
+        });
         self.change(leader, put(format!("{prefix}0"), 0));
     }
 
@@ -108,7 +111,7 @@ fn move_under_load(flaw: Option<ShardFlaw>) {
         }
         let compaction = Operation::Compact { revision: world.replica(leader).revision() };
         let operation = if step % 10 == 9 { compaction } else { put(format!("a{}", step % 7), 0) };
-        world.send(leader, Command::Propose(operation));
+        world.send(leader, Command::Propose(Change::Store(operation)));
         world.run(1);
     }
     world.assert_replicas_agree();
@@ -134,7 +137,7 @@ fn a_pause_ends_when_the_source_fails() {
     let is_paused = |world: &World| world.replica(5).point().index < world.group(5).raft().commit();
     while !is_paused(&world) {
         assert_eq!(*world.replica(5).held_keys(), SpanSet::default(), "expected a pause before the end");
-        world.send(2, Command::Propose(put("d", 0)));
+        world.send(2, Command::Propose(Change::Store(put("d", 0))));
         world.run(1);
     }
     world.crash(1);
@@ -249,11 +252,11 @@ fn nothing_is_copied_from_a_corrupt_member() {
     let mut world = World::divided(8, &[("", &[1])], |_| ());
     world.fill("a", 3);
     let alarm = Alarm { member: NodeId(1), kind: AlarmKind::Corrupt };
-    world.ask(2, Command::Member(MemberChange::Raise(alarm)));
+    world.ask(2, Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));
     assert_eq!(world.plan(&[("", &[2])]), Reply::Completed);
     world.run(5_000);
     assert_eq!((world.stored_keys(1), world.stored_keys(2)), (3, 0));
-    world.ask(2, Command::Member(MemberChange::Lower(alarm)));
+    world.ask(2, Command::Propose(Change::Cluster(None, MemberChange::Lower(alarm))));
     world.assert_replicas_agree();
     assert_eq!((world.stored_keys(1), world.stored_keys(2)), (0, 3));
 }
@@ -267,7 +270,7 @@ fn a_plan_mends_a_shard_from_its_last_replica() {
     world.crash(3);
     world.run(3_000);
     let too_few = refused(ShardError::TooFewReplicas { in_touch: 1, replicas: 3 });
-    assert_eq!(world.ask(4, Command::Propose(put("b", 0))), too_few);
+    assert_eq!(world.ask(4, Command::Propose(Change::Store(put("b", 0)))), too_few);
     assert_eq!(world.plan(&[("", &[1, 4, 5])]), Reply::Completed);
     world.settle();
     world.change(4, put("b", 0));
@@ -317,7 +320,7 @@ impl World {
             for sent in self.cluster.network.iter_mut().filter(|sent| sent.to == NodeId(5)) {
                 if newest < Some(sent.id) {
                     let bytes = match &sent.message {
-                        Message::Forward { envelopes, .. } => envelopes.iter().map(|it| it.len()).sum(),
+                        Message::Forward(envelopes) => envelopes.iter().map(|it| it.len()).sum(),
                         _ => 0,
                     };
                     busy_until = busy_until.max(sent.arrives) + Duration::from_micros(5 * bytes as u64);

@@ -1,6 +1,7 @@
 //! Operations that depend on the keys of other shards.
 
 use synod_database::auth::{Access, ROOT};
+use synod_database::change::Change;
 use synod_storage::mvcc::{Compare, CompareResult, CompareTarget, PutRequest, RequestOp, TxnRequest};
 
 use super::*;
@@ -16,8 +17,10 @@ fn put_if(read: &'static str, result: CompareResult, written: &'static str) -> O
 fn keys_after_write_skew(flaw: Option<ShardFlaw>) -> i64 {
     let mut world = World::divided(1, SPREAD, |config| config.flaw = flaw);
     let followers: Vec<u64> = (1..=5).filter(|id| *id != world.leader()).collect();
-    let first = world.send(followers[2], Command::Propose(put_if("a", CompareResult::Equal, "g")));
-    let second = world.send(followers[3], Command::Propose(put_if("g", CompareResult::Equal, "a")));
+    let first =
+        world.send(followers[2], Command::Propose(Change::Store(put_if("a", CompareResult::Equal, "g"))));
+    let second =
+        world.send(followers[3], Command::Propose(Change::Store(put_if("g", CompareResult::Equal, "a"))));
     for id in [first, second] {
         assert!(matches!(world.wait(id), Reply::Applied { outcome: Ok(_), .. }));
     }
@@ -40,12 +43,12 @@ fn outdated_decisions(late_millis: u64) -> u64 {
     world.cluster.delay = synod_sim::Delay::Constant(Duration::from_millis(1));
     let late = synod_sim::Delay::Constant(Duration::from_millis(late_millis));
     world.cluster.delays.insert((NodeId(1), NodeId(5)), late);
-    let txn = world.send(5, Command::Propose(put_if("a", CompareResult::Greater, "g")));
+    let txn = world.send(5, Command::Propose(Change::Store(put_if("a", CompareResult::Greater, "g"))));
     world.run(late_millis);
     world.cluster.delays.clear();
     let mut puts = Vec::new();
     while world.cluster.reply(txn).is_none() {
-        puts.push(world.send(1, Command::Propose(put("a", 0))));
+        puts.push(world.send(1, Command::Propose(Change::Store(put("a", 0)))));
         world.cluster.run(Duration::from_micros(300), |_| ());
     }
     for id in puts.into_iter().chain([txn]) {
@@ -68,7 +71,7 @@ fn a_decision_without_replicas_fails_and_holds_nothing_up() {
     let mut world = World::divided(3, &[("", &[1]), ("c", &[2, 3, 4])], |_| ());
     world.crash(1);
     world.run(5_000);
-    let txn = world.send(5, Command::Propose(put_if("a", CompareResult::Equal, "d")));
+    let txn = world.send(5, Command::Propose(Change::Store(put_if("a", CompareResult::Equal, "d"))));
     world.change(5, put("e", 0));
     assert_eq!(world.cluster.reply(txn), None);
     assert_eq!(world.wait(txn), refused(ShardError::Unreachable));
@@ -82,20 +85,21 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     let mut world = World::divided(4, SPREAD, |_| ());
     let user = |name: &str| {
         let (user, role) = (name.to_owned(), name.to_owned());
-        let add = AuthChange::AddUser { name: user.clone(), password: None };
-        [add, AuthChange::AddRole(role.clone()), AuthChange::GrantRole { user, role }]
+        let add = UserChange::AddUser { name: user.clone(), password: None };
+        [add, UserChange::AddRole(role.clone()), UserChange::GrantRole { user, role }]
     };
     let range = KeyRange { key: "a".into(), end: "e".into() };
-    let permit = AuthChange::GrantPermission { role: "u".into(), range, access: Access::ReadWrite };
-    for change in user(ROOT).into_iter().chain(user("u")).chain([permit, AuthChange::Enable]) {
-        assert_eq!(world.ask(1, Command::Auth(Caller::Member, change)), Reply::Completed);
+    let permit = UserChange::GrantPermission { role: "u".into(), range, access: Access::ReadWrite };
+    for change in user(ROOT).into_iter().chain(user("u")).chain([permit, UserChange::Enable]) {
+        assert_eq!(world.ask(1, Command::Propose(Change::Users(Caller::Member, change))), Reply::Completed);
     }
-    let mut is_done =
-        |name, operation| match world.ask(5, Command::ProposeFor(Caller::certified(name), operation)) {
-            Reply::Applied { outcome: Ok(_), .. } => true,
-            Reply::Denied(AuthError::Denied) => false,
-            reply => panic!("expected an outcome or a denial, found {reply:?}"),
-        };
+    let mut is_done = |name, operation| match world
+        .ask(5, Command::Propose(Change::Guarded(Caller::certified(name), operation)))
+    {
+        Reply::Applied { outcome: Ok(_), .. } => true,
+        Reply::Denied(AuthError::Denied) => false,
+        reply => panic!("expected an outcome or a denial, found {reply:?}"),
+    };
     assert!(is_done("u", Operation::LeaseGrant { id: 7, ttl_seconds: 600 }));
     assert!(is_done("u", put("a", 7)) && is_done("u", put("d", 7)) && is_done(ROOT, put("g", 7)));
     assert!(!is_done("u", put("b", 7)) && !is_done("u", Operation::LeaseRevoke { id: 7 }));
@@ -104,8 +108,11 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
 
     // A transaction without permission holds up no change of its keys.
     let (began, leader) = (world.cluster.now, world.leader());
-    world.send(leader, Command::ProposeFor(Caller::certified("u"), put_if("g", CompareResult::Equal, "a")));
-    world.ask(leader, Command::ProposeFor(Caller::certified(ROOT), put("g", 0)));
+    world.send(
+        leader,
+        Command::Propose(Change::Guarded(Caller::certified("u"), put_if("g", CompareResult::Equal, "a"))),
+    );
+    world.ask(leader, Command::Propose(Change::Guarded(Caller::certified(ROOT), put("g", 0))));
     assert!(world.cluster.now.since(began) < Duration::from_millis(100));
 }
 

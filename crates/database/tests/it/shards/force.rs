@@ -22,7 +22,7 @@ impl World {
         let node = self.cluster.node(me);
         let saved: Vec<Write> = node.log.iter().map(|(_, write)| write.clone()).collect();
         let members = self.members.iter().map(|id| (*id, listed(id.0, false))).collect();
-        let forced = replica.force_with(&saved, members, &survivors);
+        let forced = replica.force(&saved, members, &survivors);
         for write in forced.iter().flat_map(|(writes, _)| writes) {
             node.durable = Ticket(node.durable.0 + 1);
             node.log.push((node.durable, write.clone()));

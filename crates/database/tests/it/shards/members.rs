@@ -12,14 +12,17 @@ impl World {
         let founders = self.members.iter().map(|id| (*id, listed(id.0, false))).collect();
         let change = MembershipChange { founders, observed: Observed::default(), action };
         let leader = self.leader();
-        self.send(leader, Command::Membership(change))
+        self.send(leader, Command::Propose(Change::Membership(None, change)))
     }
 
     /// Like [`World::divided`], with members that have published themselves.
     pub(super) fn started(seed: u64, shards: Shards) -> World {
         let mut world = World::divided(seed, shards, |_| ());
         for member in world.up() {
-            world.ask(member.0, Command::Publish(Attributes { member, ..Attributes::default() }));
+            world.ask(
+                member.0,
+                Command::Propose(Change::Publish(Attributes { member, ..Attributes::default() })),
+            );
         }
         world
     }
@@ -61,7 +64,7 @@ fn a_replacement_is_in_another_zone() {
     let mut world = World::started(2, &[("", &[1, 2, 3]), ("c", &[2, 3, 5])]);
     let mut plan = world.replica(1).shard_map().unchanged();
     plan.zones = (1..).map(NodeId).zip(["x", "y", "z", "z", "x"].map(String::from)).collect();
-    world.ask(1, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))));
+    world.ask(1, Command::Propose(Change::Shards(Caller::Member, ShardChange::Plan(plan))));
     assert_eq!(world.lose(1), ACCEPTED);
     assert_eq!(world.targets()[0], [2, 3, 5]);
 }
@@ -150,7 +153,7 @@ fn a_corrupt_replica_does_not_stand_in_for_a_removed_one() {
     let mut world = World::started(7, &[("", &[1, 2, 3]), ("c", &[4, 5])]);
     world.run(2_000);
     let corrupt = Alarm { member: NodeId(5), kind: AlarmKind::Corrupt };
-    world.ask(1, Command::Member(MemberChange::Raise(corrupt)));
+    world.ask(1, Command::Propose(Change::Cluster(None, MemberChange::Raise(corrupt))));
     world.run(200);
     let remove = |id| MembershipAction::Remove(NodeId(id));
     assert_eq!(world.change_members(remove(4)), refused(ShardError::OnlyReplica { shard: 2 }));
@@ -162,7 +165,7 @@ fn a_new_member_gets_the_shards_with_too_few_copies_unless_it_is_a_learner() {
     let mut world = World::started(4, &[("", &[1, 2, 3, 4]), ("c", &[1, 2, 3, 4, 5])]);
     let mut plan = world.replica(1).shard_map().unchanged();
     plan.copies = 6;
-    world.ask(1, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))));
+    world.ask(1, Command::Propose(Change::Shards(Caller::Member, ShardChange::Plan(plan))));
     world.fill("a", 30);
     world.run(2_000);
     assert_eq!(world.change_members(MembershipAction::Add(NodeId(6), listed(6, true))), ACCEPTED);

@@ -12,7 +12,8 @@ mod watches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_database::auth::{AuthChange, AuthError, Caller};
+use synod_database::auth::{AuthError, Caller, UserChange};
+use synod_database::change::Change;
 use synod_database::shard_map::{ShardChange, ShardError};
 use synod_database::*;
 use synod_machine::{Input, NodeId, Output, RequestId};
@@ -29,7 +30,7 @@ type Shards<'s> = &'s [(&'static str, &'s [u64])];
 const SPREAD: Shards = &[("", &[1, 2, 3]), ("c", &[2, 3, 4]), ("f", &[1, 4])];
 
 struct World {
-    cluster: Cluster<Node, Workers<Replicas<MemoryKv>>>,
+    cluster: Cluster<Node, Workers<Replica<MemoryKv>>>,
     members: Vec<NodeId>,
     /// The engines of nodes that are down.
     engines: BTreeMap<NodeId, MemoryKv>,
@@ -121,7 +122,7 @@ impl World {
         self.cluster.machines().map(|(id, _)| id).collect()
     }
 
-    fn group(&self, id: u64) -> &Group {
+    fn group(&self, id: u64) -> &Node {
         self.cluster.machine(NodeId(id)).unwrap().group(GROUP).unwrap()
     }
 
@@ -155,7 +156,7 @@ impl World {
 
     #[track_caller]
     fn change(&mut self, node: u64, operation: Operation) -> Outcome {
-        match self.ask(node, Command::Propose(operation)) {
+        match self.ask(node, Command::Propose(Change::Store(operation))) {
             Reply::Applied { outcome: Ok(outcome), .. } => outcome,
             reply => panic!("expected an outcome, found {reply:?}"),
         }
@@ -176,7 +177,7 @@ impl World {
         let mut plan = self.replica(leader).shard_map().unchanged();
         let ids = |members: &[u64]| members.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         plan.shards = shards.iter().map(|(start, members)| ((*start).into(), ids(members))).collect();
-        self.ask(leader, Command::Auth(Caller::Member, AuthChange::Shards(ShardChange::Plan(plan))))
+        self.ask(leader, Command::Propose(Change::Shards(Caller::Member, ShardChange::Plan(plan))))
     }
 
     /// Runs until all members that are up know that each shard is where it shall be.
@@ -193,5 +194,5 @@ impl World {
 }
 
 fn refused(error: ShardError) -> Reply {
-    Reply::Denied(AuthError::Shards(error))
+    Reply::ShardError(error)
 }

@@ -1,6 +1,7 @@
 //! Plans, reads and changes through members that lack the keys.
 
 use bytes::Bytes;
+use synod_database::change::Change;
 use synod_sim::Stream;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::*;
@@ -97,7 +98,7 @@ fn every_member_answers_as_a_store_of_all_keys() {
         for _ in 0..120 {
             let operation = operation(&mut draw, whole.revision());
             if check_operation(&operation, TXN_OPERATIONS_MAX).is_ok() {
-                let found = world.ask(draw.between(1, 5), Command::Propose(operation.clone()));
+                let found = world.ask(draw.between(1, 5), Command::Propose(Change::Store(operation.clone())));
                 assert!(
                     found == apply_whole(&mut whole, &operation),
                     "seed {seed}: {found:?} to {operation:?}"
@@ -140,7 +141,7 @@ fn a_plan_that_does_not_fit_is_refused() {
     assert_eq!(world.plan(&[("", &[1, 2, 3])]), refused(ShardError::DifferentReplicas));
     let outdated = ShardChange::Plan(world.replica(1).shard_map().unchanged());
     assert_eq!(world.plan(SPREAD), Reply::Completed);
-    let again = world.ask(1, Command::Auth(Caller::Member, AuthChange::Shards(outdated)));
+    let again = world.ask(1, Command::Propose(Change::Shards(Caller::Member, outdated)));
     assert_eq!(again, refused(ShardError::MapChanged));
 }
 
@@ -153,7 +154,7 @@ fn a_shard_without_most_replicas_refuses_changes() {
     [1, 2].into_iter().for_each(|id| world.crash(id));
     world.run(5_000);
     let too_few = refused(ShardError::TooFewReplicas { in_touch: 1, replicas: 3 });
-    assert_eq!(world.ask(5, Command::Propose(put("b", 0))), too_few);
+    assert_eq!(world.ask(5, Command::Propose(Change::Store(put("b", 0)))), too_few);
     world.change(5, put("d", 0));
     assert_eq!(world.list(5, KeyRange { key: "a".into(), end: "f".into() }).count, 2);
     assert_eq!(world.ask(5, read("g")), refused(ShardError::Unreachable));
@@ -226,7 +227,7 @@ fn the_bounds_of_a_range_are_cut_for_a_call() {
     let query = Query::Range(RangeRequest { range, ..RangeRequest::default() });
     let id = world.send(5, Command::Read { query, consistency: Consistency::Serializable });
     let calls = world.cluster.network.iter().filter_map(|sent| match &sent.message {
-        Message::Forward { envelopes, .. } => envelopes.iter().map(|bytes| bytes.len()).max(),
+        Message::Forward(envelopes) => envelopes.iter().map(|bytes| bytes.len()).max(),
         _ => None,
     });
     assert!((32_000..64_000).contains(&calls.max().expect("a call")));

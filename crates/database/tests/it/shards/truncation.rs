@@ -1,5 +1,6 @@
 //! The log that is kept for replicas, and members that come back after it has gone on.
 
+use synod_database::change::Change;
 use synod_database::raft::Index;
 use synod_storage::mvcc::DeleteRequest;
 
@@ -32,9 +33,7 @@ impl World {
     /// Goes on event by event until a chunk of a snapshot is on its way, and returns it.
     fn await_chunk(&mut self) -> (raft::SnapshotMeta, Message) {
         let chunk = |message: &Message| match message {
-            Message::Raft { message: raft::Message::Snapshot { point, .. }, .. } => {
-                Some((point.clone(), message.clone()))
-            }
+            Message::Raft(raft::Message::Snapshot { point, .. }) => Some((point.clone(), message.clone())),
             _ => None,
         };
         let next = |_| {
@@ -128,7 +127,7 @@ fn a_full_log_refuses_changes_until_a_replica_is_back() {
         World::divided(3, &[("", &[1, 2]), ("c", &[3, 4, 5])], |config| config.log_bytes_max = 10_000);
     world.crash(1);
     world.crash(2);
-    let refusal = (0..500).map(|_| world.ask(4, Command::Propose(put("d", 0))));
+    let refusal = (0..500).map(|_| world.ask(4, Command::Propose(Change::Store(put("d", 0)))));
     let refusal = refusal.into_iter().find(|reply| !matches!(reply, Reply::Applied { .. }));
     assert_eq!(refusal, Some(Reply::Refused(Refusal::Overloaded)));
     world.start(1);
@@ -221,7 +220,7 @@ fn versions_after_snapshot(flaw: Option<ShardFlaw>) -> Vec<i64> {
     let mut world = World::divided(8, THREE_COPIES, |config| config.flaw = flaw);
     world.elect(3);
     world.cluster.cut.extend((2..=5).map(|other| (NodeId(other), NodeId(1))));
-    let change = world.send(1, Command::Propose(put("a", 0)));
+    let change = world.send(1, Command::Propose(Change::Store(put("a", 0))));
     let read = world.send(1, Command::Read { query: get("e"), consistency: Consistency::Serializable });
     world.outrun();
     world.cluster.cut.clear();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use synod_database::change::Change;
 use synod_database::watch::*;
 use synod_sim::Stream;
 use synod_storage::kv::Span;
@@ -101,11 +102,11 @@ fn puts(keys: impl IntoIterator<Item = String>, lease: LeaseId) -> Operation {
 /// Applies an operation and runs for a second. Returns the sizes in bytes of the messages that ask
 /// for events, and of those that carry them.
 fn traffic(world: &mut World, operation: Operation) -> (Vec<usize>, Vec<usize>) {
-    world.send(1, Command::Propose(operation));
+    world.send(1, Command::Propose(Change::Store(operation)));
     let (mut known, mut requests, mut responses) = (BTreeSet::new(), Vec::new(), Vec::new());
     world.cluster.run(Duration::from_secs(1), |cluster| {
         for sent in cluster.network.iter().filter(|sent| known.insert(sent.id)) {
-            let Message::Forward { envelopes, .. } = &sent.message else { continue };
+            let Message::Forward(envelopes) = &sent.message else { continue };
             let text = format!("{:?}", sent.message);
             if text.contains("events") {
                 let sizes = if text.contains('?') { &mut requests } else { &mut responses };
@@ -147,7 +148,7 @@ fn watches_agree(seed: u64, world: &mut World, mut disturb: impl FnMut(&mut Worl
             }
         }
         let leader = world.leader();
-        world.ask(leader, Command::Propose(operation));
+        world.ask(leader, Command::Propose(Change::Store(operation)));
     }
     for _ in 0..4 {
         (1..=5).for_each(|node| Client::at(node).take(world));
@@ -430,7 +431,7 @@ fn an_event_that_is_larger_than_a_frame_travels_in_pieces() {
     let mut largest = 0;
     world.cluster.run(Duration::from_millis(100), |cluster| {
         for sent in &cluster.network {
-            if let Message::Forward { envelopes, .. } = &sent.message {
+            if let Message::Forward(envelopes) = &sent.message {
                 largest = largest.max(envelopes[0].len());
             }
         }

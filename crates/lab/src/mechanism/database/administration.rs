@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_database::auth::AuthChange;
-use synod_database::{Alarm, MemberChange, Replica};
+use synod_database::replica::Replica;
+use synod_database::{Alarm, MemberChange};
 use synod_storage::kv::MemoryKv;
 
 /// The history of alarms and of denied changes of members.
@@ -17,13 +17,9 @@ pub struct Administration {
 }
 
 impl Administration {
-    /// Records the change of an entry.
-    pub fn change(&mut self, entry: u64, change: &AuthChange, is_permitted: bool) {
-        match (change, is_permitted) {
-            (AuthChange::Alarm(change), true) => self.change_alarms(entry, change),
-            (AuthChange::Membership(_), false) => _ = self.denied.insert(entry),
-            _ => {}
-        }
+    /// Records a change of the members whose caller was denied.
+    pub fn deny_members(&mut self, entry: u64) {
+        self.denied.insert(entry);
     }
 
     /// Records a permitted change of the alarms. Comparisons of sound replicas raise none.

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_database::Command;
+use synod_database::change::Change;
 use synod_database::limits::MESSAGE_BYTES_MAX;
+use synod_database::node::Command;
 use synod_sim::{CONNECTIONS_MAX, Plan, Stream};
 use synod_storage::mvcc::{
     Compare, CompareResult, CompareTarget, KeyRange, Operation, PutRequest, RequestOp, TxnRequest,
@@ -67,7 +68,7 @@ impl Bursts {
             let Some(left) = self.bytes_left.checked_sub(bytes) else { break };
             (self.bytes_left, self.bytes) = (left, self.bytes + bytes);
             known.operations += 1;
-            commands.push(Command::Propose(self.draw_change(bytes, keys, known.operations)));
+            commands.push(Command::Propose(Change::Store(self.draw_change(bytes, keys, known.operations))));
         }
         self.count += 1;
         Some(commands)

@@ -1,4 +1,4 @@
-//! Reads on behalf of users: [`GuardedReplicas`] makes them, and [`judge`] checks them.
+//! Reads on behalf of users: [`GuardedReplica`] makes them, and [`judge`] checks them.
 //!
 //! The database itself answers every query. Its driver checks whether the caller may read that,
 //! with the users and roles in the view that it reads (`MemberBackend::permit` in the server). The
@@ -9,13 +9,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use synod_database::Query;
 use synod_database::auth::{AuthError, Caller, auth_of};
-use synod_database::{Job, Node, Query, Replicas, Reply};
+use synod_database::node::{Job, Node, Reply};
+use synod_database::replica::Replica;
 use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
-use super::nodes::GROUP;
 use super::oracle::{IN_MEMORY, Oracle};
 use super::properties::AUTHORIZATION;
 
@@ -44,37 +45,18 @@ impl Readers {
         self.passed_on.borrow().contains(&id)
     }
 
-    /// Forgets all requests before this one.
-    pub fn forget(&self, horizon: RequestId) {
-        let mut readers = self.callers.borrow_mut();
-        *readers = readers.split_off(&horizon);
-        self.passed_on.borrow_mut().retain(|id| *id >= horizon);
-    }
-}
-
-/// The replicas of a node, with the checks of its driver.
-pub struct GuardedReplicas {
-    /// The database's own worker.
-    pub replicas: Replicas<MemoryKv>,
-    readers: Readers,
-}
-
-impl GuardedReplicas {
-    /// Guards the reads of these readers.
-    pub fn new(replicas: Replicas<MemoryKv>, readers: Readers) -> Self {
-        GuardedReplicas { replicas, readers }
-    }
-
-    /// Whether a read is permitted in the present view.
-    fn permit(&self, job: &Job) -> Result<(), AuthError> {
-        let (Job::Read { id, query, .. }, Some(replica)) = (job, self.replicas.get(GROUP)) else {
-            return Ok(());
-        };
+    /// Whether a read is permitted in the present view of a replica.
+    pub(super) fn permit(
+        &self,
+        replica: &Replica<MemoryKv>,
+        id: RequestId,
+        query: &Query,
+    ) -> Result<(), AuthError> {
         if replica.is_divided() && !query.is_within(replica.held_keys()) {
-            self.readers.passed_on.borrow_mut().insert(*id);
+            self.passed_on.borrow_mut().insert(id);
         }
-        let readers = self.readers.callers.borrow();
-        let Some(caller) = readers.get(id) else { return Ok(()) };
+        let readers = self.callers.borrow();
+        let Some(caller) = readers.get(&id) else { return Ok(()) };
         let state = auth_of(&replica.view()).expect(IN_MEMORY);
         match query {
             Query::Range(request) => state.rights(caller)?.read(&request.range),
@@ -83,18 +65,34 @@ impl GuardedReplicas {
             _ => Ok(()),
         }
     }
+
+    /// Forgets all requests before this one.
+    pub fn forget(&self, horizon: RequestId) {
+        let mut readers = self.callers.borrow_mut();
+        *readers = readers.split_off(&horizon);
+        self.passed_on.borrow_mut().retain(|id| *id >= horizon);
+    }
 }
 
-impl Worker<Node> for GuardedReplicas {
+/// The replica of a node, with the checks of its driver.
+pub struct GuardedReplica {
+    /// The database's own worker.
+    pub replica: Replica<MemoryKv>,
+    pub(super) readers: Readers,
+}
+
+impl Worker<Node> for GuardedReplica {
     fn work(&mut self, now: Mono, job: Job, out: &mut Output<Node>) {
-        match (self.permit(&job), &job) {
-            (Err(error), Job::Read { id, .. }) => out.reply(*id, Reply::Denied(error)),
-            _ => self.replicas.work(now, job, out),
+        if let Job::Read { id, query, .. } = &job
+            && let Err(error) = self.readers.permit(&self.replica, *id, query)
+        {
+            return out.reply(*id, Reply::Denied(error));
         }
+        self.replica.work(now, job, out)
     }
 
     fn idle(&mut self, now: Mono, out: &mut Output<Node>) -> bool {
-        self.replicas.idle(now, out)
+        self.replica.idle(now, out)
     }
 }
 

@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_database::change::Change;
+use synod_database::node::{Command, Message, Node};
 use synod_database::raft::{self, Index, Term};
-use synod_database::{Command, Consistency, GroupConfig, Message, Node, Query};
+use synod_database::{Consistency, GroupConfig, Query};
 use synod_machine::{Effect, NodeId};
 use synod_sim::{Delay, FaultKind, NetworkShape, Plan, Script, Step, Stream, Violation};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
@@ -215,14 +217,14 @@ impl Illness {
             let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
             let query = Query::Range(RangeRequest { range: KeyRange::key(key), ..RangeRequest::default() });
             let read = Command::Read { query, consistency: Consistency::Linearizable };
-            (node, pool.add_probes(node, vec![Command::Propose(Operation::Put(put)), read]))
+            (node, pool.add_probes(node, vec![Command::Propose(Change::Store(Operation::Put(put))), read]))
         };
         let clients: BTreeMap<NodeId, usize> = nodes.map(add).collect();
         Ok(self.round.insert((now, clients)).1.values().copied().collect())
     }
 
     fn check_elections(&mut self, view: &dyn Nodes) -> Result<(), Violation> {
-        let rafts = || (1..=self.nodes).filter_map(|node| Some(view.group(NodeId(node))?.raft()));
+        let rafts = || (1..=self.nodes).filter_map(|node| Some(view.node(NodeId(node))?.raft()));
         self.first_term =
             self.first_term.or(rafts().find(|raft| raft.is_established()).map(|raft| raft.term()));
         let most = match self.ailment {
@@ -243,7 +245,7 @@ impl Illness {
         let has_lasted = |time| (self.onset() + time..self.onset() + LENGTH).contains(&view.time());
         let is_slow = matches!(self.ailment, Ailment::HungDisk | Ailment::Far | Ailment::Starved);
         for (node, group) in
-            (1..=self.nodes).filter_map(|node| Some((NodeId(node), view.group(NodeId(node))?)))
+            (1..=self.nodes).filter_map(|node| Some((NodeId(node), view.node(NodeId(node))?)))
         {
             let hangs = self.ailment == Ailment::HungDisk && node == self.patient;
             let found = match group.sheds_clients() {
@@ -267,7 +269,7 @@ impl Illness {
     /// Checks that a step sends no large entry a second time.
     pub fn check_step(&mut self, step: &Step<'_, Node>) -> Result<(), Violation> {
         for effect in step.effects.iter().filter(|_| self.ailment == Ailment::ThinLinks) {
-            let Effect::Send { to, message: Message::Raft { message, .. }, .. } = effect else { continue };
+            let Effect::Send { to, message: Message::Raft(message), .. } = effect else { continue };
             let raft::Message::Append { entries, .. } = message else { continue };
             for entry in entries.iter().filter(|entry| entry.bytes() >= LARGE_BYTES) {
                 if self.sent.insert(*to, entry.index).is_some_and(|last| last >= entry.index) {

@@ -6,16 +6,17 @@
 
 use std::time::Duration;
 
+use synod_database::node::Node;
 use synod_database::raft::Configuration;
-use synod_database::{Group, MemberList, MembershipAction, Node, Replica, VOTERS_MAX};
+use synod_database::replica::Replica;
+use synod_database::{MemberList, MembershipAction, VOTERS_MAX};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 
-use super::driver::{Backup, DirectoryCopy, Driver, Start};
+use super::driver::{Backup, DirectoryCopy, Driver, Start, votes};
 use super::nodes::Nodes;
 use super::operator::{Operator, VOTERS_MIN};
 use super::scenario::Scenario;
-use super::votes;
 
 /// The incidents of a run.
 pub struct Incidents {
@@ -211,7 +212,7 @@ impl Incidents {
             operator.remove(lost);
             return Stage::Over;
         }
-        let leads = |node: &NodeId| view.group(*node).and_then(Group::leader) == Some(*node);
+        let leads = |node: &NodeId| view.node(*node).and_then(Node::leader) == Some(*node);
         if let Some(leader) = operator.members.iter().copied().find(leads)
             && self.draw.below(4) > 0
         {

@@ -7,8 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use synod_database::auth::{AuthChange, AuthError, Caller, ROOT};
-use synod_database::{Alarm, AlarmKind, Command, ListedMember, MemberChange, MembershipAction, Reply};
+use synod_database::auth::{AuthError, Caller, ROOT, UserChange};
+use synod_database::change::Change;
+use synod_database::node::{Command, Reply};
+use synod_database::{Alarm, AlarmKind, ListedMember, MemberChange, MembershipAction};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::Stream;
 
@@ -85,17 +87,17 @@ impl Logins {
         }
         // An alarm of member 0 outlasts every change of the members.
         let alarm = Alarm { member: NodeId(0), kind: *draw.pick(&[AlarmKind::NoSpace, AlarmKind::Corrupt]) };
-        let change = match draw.below(6) {
-            0 => AuthChange::Alarm(MemberChange::Raise(alarm)),
-            1 => AuthChange::Alarm(MemberChange::Lower(alarm)),
-            2 => AuthChange::AddRole("spare".to_owned()),
-            3 => AuthChange::DeleteRole("spare".to_owned()),
+        let caller = self.caller(client);
+        Some(Command::Propose(match draw.below(6) {
+            0 => Change::Cluster(Some(caller), MemberChange::Raise(alarm)),
+            1 => Change::Cluster(Some(caller), MemberChange::Lower(alarm)),
+            2 => Change::Users(caller, UserChange::AddRole("spare".to_owned())),
+            3 => Change::Users(caller, UserChange::DeleteRole("spare".to_owned())),
             _ => {
                 let urls = vec![format!("http://{member}:{}", draw.between(2_380, 2_389))];
-                operator::change(founders, MembershipAction::Update(member, urls))
+                operator::change(caller, founders, MembershipAction::Update(member, urls))
             }
-        };
-        Some(Command::Auth(self.caller(client), change))
+        }))
     }
 
     /// Records the caller of a read, which only the driver of the node knows.
@@ -109,10 +111,14 @@ impl Logins {
     /// its login.
     pub fn answered(&mut self, client: usize, command: &Command, reply: &Reply, login: Option<u64>) {
         match (command, reply, login) {
-            (Command::Auth(_, AuthChange::Login { user, .. }), Reply::Completed, Some(revision)) => {
+            (
+                Command::Propose(Change::Users(_, UserChange::Login { user, .. })),
+                Reply::Completed,
+                Some(revision),
+            ) => {
                 self.tokens.insert(client, (user.clone(), revision));
             }
-            (_, Reply::Denied(error), _) if !matches!(error, AuthError::Shards(_)) => {
+            (_, Reply::Denied(error), _) => {
                 self.denied += 1;
                 if *error == AuthError::OldRevision {
                     self.tokens.remove(&client);
@@ -126,14 +132,17 @@ impl Logins {
 /// The command of a member that has checked a password with the users of that revision.
 fn log_in(client: usize, user: &str, checked: u64) -> Command {
     let token = format!("token of client {client}").into();
-    Command::Auth(Caller::Member, AuthChange::Login { token, user: user.to_owned(), checked })
+    Command::Propose(Change::Users(
+        Caller::Member,
+        UserChange::Login { token, user: user.to_owned(), checked },
+    ))
 }
 
 /// The form of a command by a caller, as the server makes it.
 pub fn on_behalf_of(caller: &Caller, command: Command) -> Command {
     match command {
-        Command::Propose(operation) if *caller != Caller::Nobody => {
-            Command::ProposeFor(caller.clone(), operation)
+        Command::Propose(Change::Store(operation)) if *caller != Caller::Nobody => {
+            Command::Propose(Change::Guarded(caller.clone(), operation))
         }
         command => command,
     }

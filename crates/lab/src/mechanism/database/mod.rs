@@ -75,11 +75,10 @@
 
 mod about;
 mod administration;
-mod answers;
 mod bursts;
-mod checks;
 mod clients;
 mod disk;
+mod draw;
 mod driver;
 mod guarded_reads;
 mod illness;
@@ -96,20 +95,20 @@ pub mod planted;
 mod progress;
 mod properties;
 mod recovery;
+mod released;
 mod replicas;
 mod run_config;
 mod scenario;
 mod shards;
 mod sizes;
 mod subject;
-mod timers;
 mod users;
-mod votes;
 mod watchers;
 mod workload;
 
 use std::time::Duration;
 
+use synod_database::node::Node;
 use synod_machine::Machine;
 use synod_sim::{Delay, Plan, Swarm, Tolerance};
 
@@ -122,8 +121,10 @@ use shards::Layout;
 use sizes::Sizes;
 
 pub use disk::WalFormat;
+#[allow(deprecated)]
+pub use released::{Database, DatabaseEntry, Scene, Setting};
 pub use run_config::{Load, Mix, RunConfig};
-pub use subject::Database;
+pub use subject::DatabaseSubject;
 
 /// The default bound on clock drift, in parts per million.
 pub const DRIFT_PPM_BOUND: u32 = 500;
@@ -141,14 +142,7 @@ const USUAL_LENGTH_MAX: Duration = Duration::from_secs(20);
 const TOLERANCE: Tolerance = Tolerance { wipes_max: 0, lost_max: 1 };
 
 /// The catalogue entry.
-pub struct DatabaseEntry;
-
-#[doc(hidden)]
-pub use DatabaseEntry as Scene;
-
-#[deprecated(note = "renamed to RunConfig")]
-#[doc(hidden)]
-pub type Setting = RunConfig;
+pub struct DatabaseMechanism;
 
 /// The length that was set, if any.
 fn length_of(settings: &Settings) -> Option<Duration> {
@@ -171,14 +165,14 @@ fn scaled(bound: u64, length: Duration) -> u64 {
     bound * (length.as_secs() / USUAL_LENGTH_MAX.as_secs()).max(1)
 }
 
-impl DatabaseEntry {
+impl DatabaseMechanism {
     /// The subject of a plan, optionally with a known bug.
-    pub fn database(plan: &Plan, bug: Option<&Planted>) -> Database {
+    pub fn database(plan: &Plan, bug: Option<&Planted>) -> DatabaseSubject {
         let mut config = RunConfig::draw(plan);
         if let Some(bug) = bug {
             (bug.setting)(&mut config);
         }
-        let mut database = Database::new(plan, config);
+        let mut database = DatabaseSubject::new(plan, config);
         database.driver.flaw = bug.and_then(Planted::driver_flaw);
         database.maintainers.flaw = bug.and_then(Planted::maintenance_flaw);
         database.detector_flaw = bug.and_then(Planted::detector_flaw);
@@ -187,12 +181,12 @@ impl DatabaseEntry {
     }
 }
 
-impl Mechanism for DatabaseEntry {
-    type Subject = Database;
+impl Mechanism for DatabaseMechanism {
+    type Subject = DatabaseSubject;
 
     const ABOUT: &'static About = &about::ABOUT;
 
-    fn client_history(subject: &mut Database) -> Result<&mut ClientHistory, &'static str> {
+    fn client_history(subject: &mut DatabaseSubject) -> Result<&mut ClientHistory, &'static str> {
         Ok(subject.client_history())
     }
 
@@ -203,7 +197,7 @@ impl Mechanism for DatabaseEntry {
             None => ((Duration::from_secs(2), USUAL_LENGTH_MAX), usual.faults_max),
         };
         Swarm {
-            needs: synod_database::Node::NEEDS,
+            needs: Node::NEEDS,
             nodes: settings.sizes(&[1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 6, 6, 7, 8, 9]),
             safety,
             faults_max,
@@ -249,7 +243,10 @@ impl Mechanism for DatabaseEntry {
         plan.tolerance = TOLERANCE;
     }
 
-    fn subject(&self, plan: &Plan, settings: &Settings) -> Database {
-        DatabaseEntry::database(plan, settings.weakness().and_then(|weakness| planted::named(weakness.name)))
+    fn subject(&self, plan: &Plan, settings: &Settings) -> DatabaseSubject {
+        DatabaseMechanism::database(
+            plan,
+            settings.weakness().and_then(|weakness| planted::named(weakness.name)),
+        )
     }
 }

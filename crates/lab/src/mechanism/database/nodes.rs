@@ -2,17 +2,13 @@
 
 use std::time::Duration;
 
-use synod_database::{Group, GroupId, Node, Replica};
+use synod_database::node::Node;
+use synod_database::replica::Replica;
 use synod_machine::NodeId;
 use synod_sim::{ClusterView, Subject};
 use synod_storage::kv::MemoryKv;
 
-use super::guarded_reads::GuardedReplicas;
-
-/// The group that has all keys.
-pub const GROUP: GroupId = GroupId(0);
-/// The id of a replica that follows the log without being a member.
-pub const OUTSIDER: NodeId = NodeId(u64::MAX);
+use super::guarded_reads::GuardedReplica;
 
 /// The nodes of a world, without the type of its subject.
 pub trait Nodes {
@@ -20,15 +16,15 @@ pub trait Nodes {
     fn time(&self) -> Duration;
     /// A node that is up.
     fn node(&self, node: NodeId) -> Option<&Node>;
-    /// The group of a node that is up.
-    fn group(&self, node: NodeId) -> Option<&Group>;
+    /// All nodes, also those that are down.
+    fn ids(&self) -> Vec<NodeId>;
     /// The replica of a node that is up.
     fn replica(&self, node: NodeId) -> Option<&Replica<MemoryKv>>;
     /// The number of durable records that were written to a node's log.
     fn records(&self, node: NodeId) -> u64;
 }
 
-impl<S: Subject<Machine = Node, Worker = GuardedReplicas>> Nodes for ClusterView<'_, S> {
+impl<S: Subject<Machine = Node, Worker = GuardedReplica>> Nodes for ClusterView<'_, S> {
     fn time(&self) -> Duration {
         self.now().since_start()
     }
@@ -37,12 +33,12 @@ impl<S: Subject<Machine = Node, Worker = GuardedReplicas>> Nodes for ClusterView
         self.machine(node)
     }
 
-    fn group(&self, node: NodeId) -> Option<&Group> {
-        self.machine(node)?.group(GROUP)
+    fn ids(&self) -> Vec<NodeId> {
+        self.nodes().collect()
     }
 
     fn replica(&self, node: NodeId) -> Option<&Replica<MemoryKv>> {
-        self.worker(node)?.replicas.get(GROUP)
+        Some(&self.worker(node)?.replica)
     }
 
     fn records(&self, node: NodeId) -> u64 {

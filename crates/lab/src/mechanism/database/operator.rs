@@ -9,10 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use synod_database::auth::{AuthChange, Caller, ROOT};
+use synod_database::auth::{Caller, ROOT};
+use synod_database::change::Change;
+use synod_database::node::{Command, Node, Reply};
 use synod_database::{
-    Attributes, Command, ListedMember, MembershipAction, MembershipChange, MembershipRefusal, Node, Observed,
-    Reply, VOTERS_MAX, raft,
+    Attributes, ListedMember, MembershipAction, MembershipChange, MembershipRefusal, Observed, VOTERS_MAX,
+    raft,
 };
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
@@ -192,7 +194,7 @@ impl Operator {
             let command = match task {
                 Task::Publish(id) => publish(*id),
                 Task::Change(action) | Task::Attempt(action) => {
-                    Command::Auth(Caller::certified(ROOT), change(&self.founders, action.clone()))
+                    Command::Propose(change(Caller::certified(ROOT), &self.founders, action.clone()))
                 }
             };
             if let Task::Change(MembershipAction::Add(id, _)) = task {
@@ -245,12 +247,11 @@ impl Operator {
 }
 
 /// A change of the members of a cluster with these `founders`.
-pub fn change(founders: &BTreeMap<NodeId, ListedMember>, action: MembershipAction) -> AuthChange {
-    AuthChange::Membership(MembershipChange {
-        founders: founders.clone(),
-        observed: Observed::default(),
-        action,
-    })
+pub fn change(caller: Caller, founders: &BTreeMap<NodeId, ListedMember>, action: MembershipAction) -> Change {
+    Change::Membership(
+        Some(caller),
+        MembershipChange { founders: founders.clone(), observed: Observed::default(), action },
+    )
 }
 
 /// A node as an entry of the list of members.
@@ -259,10 +260,10 @@ pub fn listed(id: NodeId, is_learner: bool) -> ListedMember {
 }
 
 fn publish(id: NodeId) -> Command {
-    Command::Publish(Attributes {
+    Command::Propose(Change::Publish(Attributes {
         member: id,
         home: id.0,
         name: id.to_string(),
         client_urls: vec![format!("http://{id}:2379")],
-    })
+    }))
 }

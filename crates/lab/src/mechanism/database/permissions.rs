@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_database::auth::{Access, AuthChange, AuthError, Caller, ROOT};
-use synod_database::{Query, Reply};
+use synod_database::Query;
+use synod_database::auth::{Access, AuthError, Caller, ROOT, UserChange};
+use synod_database::node::Reply;
 use synod_storage::mvcc::{KeyRange, LeaseId, Operation, PutRequest, RequestOp, Revision, TxnRequest};
 
 /// The keys that are attached to a lease.
@@ -117,36 +118,37 @@ impl Permissions {
         self.check(caller, &needs)
     }
 
+    /// Whether a caller may do everything.
+    pub fn check_root(&self, caller: &Caller) -> Result<(), AuthError> {
+        if self.roles_of(caller)?.is_some() { Err(AuthError::Denied) } else { Ok(()) }
+    }
+
     /// Makes a change of the users and roles.
-    fn change(&mut self, caller: &Caller, change: &AuthChange) -> Result<(), AuthError> {
-        if let AuthChange::Login { user, checked, .. } = change {
+    fn change(&mut self, caller: &Caller, change: &UserChange) -> Result<(), AuthError> {
+        if let UserChange::Login { user, checked, .. } = change {
             return self.log_in(user, *checked);
         }
-        if self.roles_of(caller)?.is_some() {
-            return Err(AuthError::Denied);
-        }
+        self.check_root(caller)?;
         let next = self.revision + 1;
         match change {
-            AuthChange::Membership(_) | AuthChange::Alarm(_) => return Ok(()),
-            AuthChange::Votes(_) | AuthChange::Shards(_) => return Ok(()),
-            AuthChange::Enable => {
+            UserChange::Enable => {
                 let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
                 self.enabled = root.roles.contains(ROOT);
                 // This alone does not raise the revision.
                 return if self.enabled { Ok(()) } else { Err(AuthError::NoRootRole) };
             }
-            AuthChange::Disable if !self.enabled => return Ok(()),
-            AuthChange::Disable => (self.enabled, self.logins_since) = (false, next),
-            AuthChange::AddUser { name, .. } if self.users.contains_key(name) => {
+            UserChange::Disable if !self.enabled => return Ok(()),
+            UserChange::Disable => (self.enabled, self.logins_since) = (false, next),
+            UserChange::AddUser { name, .. } if self.users.contains_key(name) => {
                 return Err(AuthError::UserExists);
             }
-            AuthChange::AddUser { name, .. } => {
+            UserChange::AddUser { name, .. } => {
                 let user = User { logins_since: next, roles: BTreeSet::new() };
                 self.users.insert(name.clone(), user);
             }
-            AuthChange::DeleteUser(name) => drop(self.users.remove(name).ok_or(AuthError::UserNotFound)?),
-            AuthChange::ChangePassword { name, .. } => self.user(name)?.logins_since = next,
-            AuthChange::GrantRole { user, role } => {
+            UserChange::DeleteUser(name) => drop(self.users.remove(name).ok_or(AuthError::UserNotFound)?),
+            UserChange::ChangePassword { name, .. } => self.user(name)?.logins_since = next,
+            UserChange::GrantRole { user, role } => {
                 let exists = role == ROOT || self.roles.contains_key(role);
                 let roles = &mut self.user(user)?.roles;
                 if !exists {
@@ -156,25 +158,25 @@ impl Permissions {
                     return Ok(());
                 }
             }
-            AuthChange::RevokeRole { user, role } => {
+            UserChange::RevokeRole { user, role } => {
                 if !self.user(user)?.roles.remove(role) {
                     return Err(AuthError::RoleNotGranted);
                 }
             }
-            AuthChange::AddRole(name) if self.roles.contains_key(name) => return Err(AuthError::RoleExists),
-            AuthChange::AddRole(name) => drop(self.roles.insert(name.clone(), Vec::new())),
-            AuthChange::DeleteRole(name) => {
+            UserChange::AddRole(name) if self.roles.contains_key(name) => return Err(AuthError::RoleExists),
+            UserChange::AddRole(name) => drop(self.roles.insert(name.clone(), Vec::new())),
+            UserChange::DeleteRole(name) => {
                 self.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
                 for user in self.users.values_mut() {
                     user.roles.remove(name);
                 }
             }
-            AuthChange::GrantPermission { role, range, access } => {
+            UserChange::GrantPermission { role, range, access } => {
                 let ranges = self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
                 ranges.retain(|(known, _)| known != range);
                 ranges.push((range.clone(), *access));
             }
-            AuthChange::RevokePermission { role, range } => {
+            UserChange::RevokePermission { role, range } => {
                 let ranges = self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
                 let index = ranges.iter().position(|(known, _)| known == range);
                 ranges.remove(index.ok_or(AuthError::PermissionNotGranted)?);
@@ -274,7 +276,7 @@ impl PermissionHistory {
     }
 
     /// Applies a change of the users and roles. Returns the answer to it.
-    pub fn change(&mut self, entry: u64, revision: Revision, caller: &Caller, change: &AuthChange) -> Reply {
+    pub fn change(&mut self, entry: u64, revision: Revision, caller: &Caller, change: &UserChange) -> Reply {
         let mut permissions = self.newest().clone();
         if let Err(error) = permissions.change(caller, change) {
             return Reply::Denied(error);

@@ -16,7 +16,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_database::{Command, Consistency, Query, VOTERS_MAX};
+use synod_database::change::Change;
+use synod_database::node::Command;
+use synod_database::{Consistency, Query, VOTERS_MAX};
 use synod_machine::NodeId;
 use synod_sim::{Fault, FaultKind, Odds, Plan, Violation};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
@@ -113,7 +115,7 @@ impl ProgressJudge {
         let burst_bytes = pool.bursts.as_ref().map_or(0, |bursts| bursts.bytes);
         self.add_load(now, burst_bytes - self.burst_bytes);
         self.burst_bytes = burst_bytes;
-        let up = (1..=self.nodes).map(NodeId).filter(|node| view.group(*node).is_some());
+        let up = (1..=self.nodes).map(NodeId).filter(|node| view.node(*node).is_some());
         let up = up.map(|node| (node, pool.process_ends.get(&node).copied().unwrap_or(0))).collect();
         let has_changed = std::mem::replace(&mut self.up, up) != self.up;
         let is_calm = self.is_calm(view);
@@ -138,7 +140,7 @@ impl ProgressJudge {
     fn is_calm(&self, view: &dyn Nodes) -> bool {
         let has_room = |node: &NodeId| {
             view.replica(*node).is_some_and(|replica| replica.cluster().alarms.is_empty())
-                && view.group(*node).is_some_and(|group| !group.is_log_full())
+                && view.node(*node).is_some_and(|group| !group.is_log_full())
         };
         self.up.len() >= self.up_min
             && self.up.keys().all(has_room)
@@ -178,7 +180,7 @@ impl ProgressJudge {
             let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
             let query = Query::Range(RangeRequest { range: KeyRange::key(key), ..RangeRequest::default() });
             let read = Command::Read { query, consistency: Consistency::Linearizable };
-            (*node, pool.add_probes(*node, vec![Command::Propose(Operation::Put(put)), read]))
+            (*node, pool.add_probes(*node, vec![Command::Propose(Change::Store(Operation::Put(put))), read]))
         };
         let clients: BTreeMap<NodeId, usize> = self.up.keys().map(add).collect();
         let indices = clients.values().copied().collect();

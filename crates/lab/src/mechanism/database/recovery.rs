@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_database::{Command, Consistency, Query, raft};
+use synod_database::change::Change;
+use synod_database::node::Command;
+use synod_database::{Consistency, Query, raft};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
@@ -34,7 +36,7 @@ pub fn probes(node: NodeId) -> Vec<Command> {
     let put = PutRequest { key: key.clone(), value: Bytes::from_static(b"yes"), ..PutRequest::default() };
     let range = RangeRequest { range: KeyRange::key(key), ..RangeRequest::default() };
     vec![
-        Command::Propose(Operation::Put(put)),
+        Command::Propose(Change::Store(Operation::Put(put))),
         Command::Read { query: Query::Range(range), consistency: Consistency::Linearizable },
     ]
 }
@@ -81,7 +83,7 @@ impl Recovery {
         self.survivors = up().filter(|node| expected.members().any(|member| member == *node)).collect();
         list.map_or(Ok(()), |list| driver.has_given_out_votes(list, &self.survivors))?;
         for node in &self.survivors {
-            let found = view.group(*node).map(|group| group.raft().configuration());
+            let found = view.node(*node).map(|group| group.raft().configuration());
             if found != Some(&expected) {
                 return Err(format!("consensus at {node} has {found:?}, and the members are {expected:?}"));
             }

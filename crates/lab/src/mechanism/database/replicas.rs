@@ -6,17 +6,16 @@
 //! after a snapshot was installed, and at the end.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 
-use synod_database::Replica;
+use synod_database::replica::Replica;
 use synod_machine::{Fingerprint, NodeId};
 use synod_sim::Violation;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::View;
 
 use super::nodes::Nodes;
-use super::oracle::{IN_MEMORY, Oracle};
+use super::oracle::{IN_MEMORY, Oracle, differs};
 use super::properties::EQUAL_REPLICAS;
 use super::shards::copies;
 
@@ -115,9 +114,4 @@ fn hash_shared(replica: &Replica<MemoryKv>) -> u64 {
     (replica.sessions(), replica.shard_map()).hash(&mut hasher);
     format!("{:?}", (replica.point(), replica.member_list(), replica.attributes())).hash(&mut hasher);
     hasher.finish()
-}
-
-/// Describes how a part of a replica differs from the oracle's, if it does.
-pub fn differs<T: Debug + PartialEq>(part: &str, found: T, expected: T) -> Option<String> {
-    (found != expected).then(|| format!("has the {part} {found:?}, and the oracle has {expected:?}"))
 }

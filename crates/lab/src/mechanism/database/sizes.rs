@@ -14,7 +14,8 @@ use bytes::BytesMut;
 use synod_database::limits::{
     CHANGE_BYTES_MAX, MESSAGE_BYTES_MAX, SEND_QUEUE_BYTES_MAX, SEND_QUEUE_MESSAGES_MAX, WRITE_BYTES_MAX,
 };
-use synod_database::{GroupConfig, Job, Message, Node, ShardingConfig, Write, raft, wire};
+use synod_database::node::{Job, Message, Node, Write};
+use synod_database::{GroupConfig, ShardingConfig, raft};
 use synod_machine::{Effect, NodeId};
 use synod_sim::{Delay, NetworkShape, Plan, Step, Stream, Violation};
 
@@ -149,7 +150,7 @@ impl Sizes {
     pub fn job_time(&self, node: NodeId, job: &Job) -> Duration {
         let bytes = match job {
             Job::Apply { entries, .. } => entries.iter().map(raft::Entry::bytes).sum(),
-            Job::Snapshot { job: raft::Job::Install { chunk, .. }, .. } => chunk.data.len(),
+            Job::Snapshot(raft::Job::Install { chunk, .. }) => chunk.data.len(),
             _ => 0,
         };
         time_for(bytes, self.speeds[node.0 as usize - 1].1)
@@ -179,11 +180,12 @@ pub fn message_bytes(message: &Message) -> usize {
     const HEADER_BYTES: usize = 64;
     HEADER_BYTES
         + match message {
-            Message::Raft { message: raft::Message::Append { entries, .. }, .. } => {
+            Message::Raft(raft::Message::Append { entries, .. }) => {
                 entries.iter().map(raft::Entry::bytes).sum()
             }
-            Message::Raft { message: raft::Message::Snapshot { chunk, .. }, .. } => chunk.data.len(),
-            Message::Forward { envelopes, .. } => envelopes.iter().map(|envelope| envelope.len()).sum(),
+            Message::Raft(raft::Message::Snapshot { chunk, .. }) => chunk.data.len(),
+            Message::Forward(envelopes) => envelopes.iter().map(|envelope| envelope.len()).sum(),
+            Message::Shards(messages) => messages.bytes(),
             _ => 0,
         }
 }
@@ -203,17 +205,17 @@ pub fn check_limits(sizes: Option<&Sizes>, step: &Step<'_, Node>) -> Result<(), 
     for effect in step.effects {
         // Only what comes near a limit is worth encoding.
         match effect {
-            Effect::Write {
-                write: write @ Write::Raft { write: raft::Write::Append(entries), .. }, ..
-            } if entries.iter().map(raft::Entry::bytes).sum::<usize>() > limit(WRITE_BYTES_MAX) / 2 => {
-                check("bytes in a record of the log", wire::record_of(write).len(), limit(WRITE_BYTES_MAX))?;
+            Effect::Write { write: write @ Write::Raft(raft::Write::Append(entries)), .. }
+                if entries.iter().map(raft::Entry::bytes).sum::<usize>() > limit(WRITE_BYTES_MAX) / 2 =>
+            {
+                check("bytes in a record of the log", write.to_record().len(), limit(WRITE_BYTES_MAX))?;
             }
             Effect::Send { to, message, .. } => {
                 let bytes = message_bytes(message);
                 sent.push((*to, bytes));
                 if bytes > limit(MESSAGE_BYTES_MAX) / 2 {
                     let mut frame = BytesMut::new();
-                    wire::encode_message(message, &mut frame);
+                    message.encode(&mut frame);
                     check("bytes in a frame", frame.len(), limit(MESSAGE_BYTES_MAX))?;
                 }
             }

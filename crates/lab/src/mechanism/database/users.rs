@@ -9,8 +9,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_database::auth::{Access, AuthChange, Caller, ROOT};
-use synod_database::{Command, Node, Reply};
+use synod_database::auth::{Access, Caller, ROOT, UserChange};
+use synod_database::change::Change;
+use synod_database::node::{Command, Node, Reply};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
 use synod_storage::mvcc::KeyRange;
@@ -29,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub struct Administrator {
     /// The remaining changes, the next one last.
-    tasks: Vec<AuthChange>,
+    tasks: Vec<UserChange>,
     /// How many of them come after the set-up.
     later: usize,
     waiting: Option<(RequestId, Duration)>,
@@ -62,7 +63,7 @@ impl Administrator {
         let now = clients.now().since_start();
         let task = self.tasks.last()?;
         if self.waiting.is_none_or(|(_, since)| now > since + PATIENCE) {
-            let command = Command::Auth(Caller::certified(ROOT), task.clone());
+            let command = Command::Propose(Change::Users(Caller::certified(ROOT), task.clone()));
             let node = *clients.draw.pick(nodes);
             self.waiting = Some((clients.send(LANE, node, command), now));
         }
@@ -87,9 +88,9 @@ impl Administrator {
 }
 
 /// Adds the users, with roles and permissions, and enables authentication.
-fn set_up(draw: &mut Stream) -> Vec<AuthChange> {
+fn set_up(draw: &mut Stream) -> Vec<UserChange> {
     let mut changes = vec![add_user(ROOT), grant_role(ROOT, ROOT)];
-    changes.extend(ROLES.map(|role| AuthChange::AddRole(role.to_owned())));
+    changes.extend(ROLES.map(|role| UserChange::AddRole(role.to_owned())));
     for (role, letter, access) in [
         ("left", 'a', Access::ReadWrite),
         ("right", 'b', Access::ReadWrite),
@@ -101,12 +102,12 @@ fn set_up(draw: &mut Stream) -> Vec<AuthChange> {
         let (one, other) = (*draw.pick(&ROLES), *draw.pick(&ROLES));
         changes.extend([add_user(user), grant_role(user, one), grant_role(user, other)]);
     }
-    changes.push(AuthChange::Enable);
+    changes.push(UserChange::Enable);
     changes
 }
 
 /// Draws the changes after the set-up.
-fn draw_changes(draw: &mut Stream) -> Vec<AuthChange> {
+fn draw_changes(draw: &mut Stream) -> Vec<UserChange> {
     let mut changes = Vec::new();
     for _ in 0..draw.between(5, 40) {
         let (user, role) = (*draw.pick(&USERS), *draw.pick(&ROLES));
@@ -116,31 +117,31 @@ fn draw_changes(draw: &mut Stream) -> Vec<AuthChange> {
                 let access = *draw.pick(&[Access::Read, Access::Write, Access::ReadWrite, Access::ReadWrite]);
                 changes.push(grant(role, range, access));
             }
-            4 | 5 => changes.push(AuthChange::RevokePermission { role: role.to_owned(), range }),
+            4 | 5 => changes.push(UserChange::RevokePermission { role: role.to_owned(), range }),
             6..=8 => changes.push(grant_role(user, role)),
             9 | 10 => {
-                changes.push(AuthChange::RevokeRole { user: user.to_owned(), role: role.to_owned() });
+                changes.push(UserChange::RevokeRole { user: user.to_owned(), role: role.to_owned() });
             }
-            11 => changes.push(AuthChange::ChangePassword { name: user.to_owned(), password: hash() }),
+            11 => changes.push(UserChange::ChangePassword { name: user.to_owned(), password: hash() }),
             12 => {
-                changes.extend([AuthChange::DeleteUser(user.to_owned()), add_user(user)]);
+                changes.extend([UserChange::DeleteUser(user.to_owned()), add_user(user)]);
                 changes.push(grant_role(user, role));
             }
             13 => {
                 let (deleted, name) = (role.to_owned(), role.to_owned());
-                changes.extend([AuthChange::DeleteRole(deleted), AuthChange::AddRole(name)]);
+                changes.extend([UserChange::DeleteRole(deleted), UserChange::AddRole(name)]);
                 changes.extend([grant(role, range, Access::ReadWrite), grant_role(user, role)]);
             }
-            _ => changes.extend([AuthChange::Disable, grant_role(user, role), AuthChange::Enable]),
+            _ => changes.extend([UserChange::Disable, grant_role(user, role), UserChange::Enable]),
         }
     }
     // Otherwise, clients of a long run could do little from now on.
-    changes.push(AuthChange::Disable);
+    changes.push(UserChange::Disable);
     changes
 }
 
-fn add_user(name: &str) -> AuthChange {
-    AuthChange::AddUser { name: name.to_owned(), password: Some(hash()) }
+fn add_user(name: &str) -> UserChange {
+    UserChange::AddUser { name: name.to_owned(), password: Some(hash()) }
 }
 
 /// The hash of some password. The server checks passwords, not the database.
@@ -148,10 +149,10 @@ fn hash() -> Bytes {
     Bytes::from_static(b"hash")
 }
 
-fn grant(role: &str, range: KeyRange, access: Access) -> AuthChange {
-    AuthChange::GrantPermission { role: role.to_owned(), range, access }
+fn grant(role: &str, range: KeyRange, access: Access) -> UserChange {
+    UserChange::GrantPermission { role: role.to_owned(), range, access }
 }
 
-fn grant_role(user: &str, role: &str) -> AuthChange {
-    AuthChange::GrantRole { user: user.to_owned(), role: role.to_owned() }
+fn grant_role(user: &str, role: &str) -> UserChange {
+    UserChange::GrantRole { user: user.to_owned(), role: role.to_owned() }
 }

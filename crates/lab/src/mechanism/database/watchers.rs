@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_check::specification::key_value::Span;
+use synod_database::node::{Command, Node};
 use synod_database::watch::{WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput};
-use synod_database::{Command, Node};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Stream, Violation};
 use synod_storage::mvcc::{Event, EventKind, KeyRange, Revision};

@@ -4,7 +4,9 @@
 //! Every value is written only once in a run, so that a read identifies the write that it saw.
 
 use bytes::Bytes;
-use synod_database::{Command, Consistency, Query};
+use synod_database::change::Change;
+use synod_database::node::Command;
+use synod_database::{Consistency, Query};
 use synod_machine::NodeId;
 use synod_sim::Stream;
 use synod_storage::mvcc::{
@@ -100,8 +102,8 @@ pub fn draw_command(load: &Load, known: &mut Knowledge, nodes: u64, draw: &mut S
     let kind = (0..shares.len()).find(|kind| ticket < shares[..=*kind].iter().sum());
     let keys = Keys { count: load.keys };
     match kind.unwrap_or_default() {
-        0 => Command::Propose(Operation::Put(draw_put(load, known, draw))),
-        1 => Command::Propose(Operation::Delete(draw_delete(keys, draw))),
+        0 => Command::Propose(Change::Store(Operation::Put(draw_put(load, known, draw)))),
+        1 => Command::Propose(Change::Store(Operation::Delete(draw_delete(keys, draw)))),
         2 => draw_txn(load, known, draw),
         3 => Command::Read {
             query: Query::Range(draw_range(keys, draw)),
@@ -113,7 +115,7 @@ pub fn draw_command(load: &Load, known: &mut Knowledge, nodes: u64, draw: &mut S
             let back = draw.below(60) as Revision;
             let revision = (known.revision - back).max(1);
             known.compaction = known.compaction.max(revision);
-            Command::Propose(Operation::Compact { revision })
+            Command::Propose(Change::Store(Operation::Compact { revision }))
         }
         _ => draw_upkeep(nodes, draw),
     }
@@ -196,7 +198,7 @@ fn draw_txn(load: &Load, known: &Knowledge, draw: &mut Stream) -> Command {
         0 => vec![RequestOp::Range(draw_range(keys, draw))],
         _ => draw_writes(load, known, draw),
     };
-    Command::Propose(Operation::Txn(TxnRequest { compare, success, failure }))
+    Command::Propose(Change::Store(Operation::Txn(TxnRequest { compare, success, failure })))
 }
 
 /// Draws changes of different keys, with reads between them.
@@ -238,11 +240,14 @@ fn draw_local_read(keys: Keys, known: &Knowledge, draw: &mut Stream) -> Command 
 fn draw_lease(known: &mut Knowledge, draw: &mut Stream) -> Command {
     if known.leases.is_empty() || draw.below(4) == 0 {
         let id = known.fresh_lease();
-        return Command::Propose(Operation::LeaseGrant { id, ttl_seconds: draw.between(1, 4) as i64 });
+        return Command::Propose(Change::Store(Operation::LeaseGrant {
+            id,
+            ttl_seconds: draw.between(1, 4) as i64,
+        }));
     }
     let lease = *draw.pick(&known.leases);
     match draw.below(12) {
-        0 => Command::Propose(Operation::LeaseRevoke { id: lease }),
+        0 => Command::Propose(Change::Store(Operation::LeaseRevoke { id: lease })),
         1..=3 => Command::LeaseTime(lease),
         _ => Command::LeaseRenew(lease),
     }
@@ -252,12 +257,12 @@ fn draw_upkeep(nodes: u64, draw: &mut Stream) -> Command {
     let node = NodeId(draw.between(1, nodes));
     match draw.below(4) {
         0 => Command::Persist,
-        1 => Command::Publish(synod_database::Attributes {
+        1 => Command::Propose(Change::Publish(synod_database::Attributes {
             member: node,
             home: node.0,
             name: format!("member {}", draw.below(100)),
             client_urls: vec![format!("http://{node}:2379")],
-        }),
+        })),
         _ => Command::Transfer(node),
     }
 }

@@ -154,12 +154,8 @@ pub use super::{
 
 pub use crate::config_error::ConfigError;
 
-/// The former name of [`LogState`].
-#[deprecated(note = "renamed to LogState")]
-pub type Ledger<R> = LogState<R>;
-/// The former name of [`Phase`].
-#[deprecated(note = "renamed to Phase")]
-pub type Round<W> = Phase<W>;
+#[allow(deprecated)]
+pub use crate::released::{Ledger, Round};
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
@@ -223,24 +219,6 @@ impl<R: Resource> TwoPhase<R> {
     /// Whether a transaction's newest record is not durable yet.
     pub fn has_unsynced_record(&self, transaction: TransactionId) -> bool {
         self.journal.unsynced(transaction).is_some()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to has_unsynced_record")]
-    pub fn is_underway(&self, transaction: TransactionId) -> bool {
-        self.has_unsynced_record(transaction)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to log_state")]
-    pub fn ledger(&self) -> &LogState<R> {
-        &self.log_state
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to coordinating")]
-    pub fn rounds(&self) -> &BTreeMap<TransactionId, Phase<R::Work>> {
-        &self.coordinating
     }
 
     fn start(&mut self, saved: Vec<Record<R>>, fx: &mut Fx<R>) {

@@ -65,14 +65,6 @@ pub struct Sealed<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct IntegrityError;
 
-/// The former name of [`IntegrityError`].
-#[deprecated(note = "renamed to IntegrityError")]
-pub type Shut = IntegrityError;
-#[doc(hidden)]
-#[allow(non_upper_case_globals)]
-#[deprecated(note = "renamed to IntegrityError")]
-pub const Shut: IntegrityError = IntegrityError;
-
 impl<T> Sealed<T> {
     /// Encrypts data.
     pub fn seal(key: Key, usage: Usage, body: T) -> Self {

@@ -7,6 +7,9 @@ use alloc::string::String;
 
 use super::{Event, Key, Principal, Reply, Stamp};
 
+#[allow(deprecated)]
+pub use crate::released::kerberos::Ledger;
+
 /// Remembers which authenticators were made and accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
@@ -18,10 +21,6 @@ pub struct History {
 
 /// A property that does not hold, and a sentence.
 pub type Broken = (&'static str, String);
-
-/// The former name of [`History`].
-#[deprecated(note = "renamed to History")]
-pub type Ledger = History;
 
 impl History {
     /// Observes an event.

@@ -102,10 +102,11 @@ pub use types::{
     Authenticator, Body, Command, ErrorCode, Event, KdcPart, Packet, Reply, Seen, Stamp, TgsBody, Ticket,
     Timer, Write,
 };
-#[allow(deprecated)] // the former names
-pub use {encryption::Shut, servers::Centre};
 
 use crate::role::{Same, input};
+
+#[allow(deprecated)]
+pub use crate::released::{Centre, Shut};
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");

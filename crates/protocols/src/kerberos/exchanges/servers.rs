@@ -76,10 +76,6 @@ pub struct Kdc {
     log: Log,
 }
 
-/// The former name of [`Kdc`].
-#[deprecated(note = "renamed to Kdc")]
-pub type Centre = Kdc;
-
 impl Kdc {
     /// A key distribution centre with its database. `granting` is the acceptor of the
     /// ticket-granting service.

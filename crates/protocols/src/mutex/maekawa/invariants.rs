@@ -9,6 +9,9 @@ use synod_machine::NodeId;
 
 use super::{DeadlockHandling, Maekawa, Request};
 
+#[allow(deprecated)]
+pub use crate::released::the_overtaken_know;
+
 /// How often another process may enter before one whose request is known to all its arbiters.
 ///
 /// Any other process shares an arbiter with the waiting one. Once that arbiter has granted it, it
@@ -84,14 +87,6 @@ pub fn waiting_were_sent_failed<'a>(
         }
     }
     Ok(())
-}
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to waiting_were_sent_failed")]
-pub fn the_overtaken_know<'a>(
-    processes: impl IntoIterator<Item = (NodeId, &'a Maekawa)>,
-) -> Result<(), String> {
-    waiting_were_sent_failed(processes)
 }
 
 /// Fairness: counts which processes enter before others.

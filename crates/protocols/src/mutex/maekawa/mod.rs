@@ -109,6 +109,9 @@ pub use invariants::BYPASSES_MAX;
 pub use message::{Body, Message, Request};
 pub use projective_plane::{ORDER_MAX, difference_set, points};
 
+#[allow(deprecated)]
+pub use crate::released::Handling;
+
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
@@ -150,10 +153,6 @@ pub enum DeadlockHandling {
     /// They are not prevented: a locked arbiter only queues requests.
     None,
 }
-
-/// The former name of [`DeadlockHandling`].
-#[deprecated(note = "renamed to DeadlockHandling")]
-pub type Handling = DeadlockHandling;
 
 /// A report to the program that embeds the process.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

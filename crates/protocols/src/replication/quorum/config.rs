@@ -121,10 +121,4 @@ impl Config {
     pub fn quorums_intersect(&self) -> bool {
         self.read + self.write > self.copies && !self.sloppy
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to quorums_intersect")]
-    pub fn meets(&self) -> bool {
-        self.quorums_intersect()
-    }
 }

@@ -109,11 +109,12 @@ use crate::routing::hash_ring::HashRing;
 
 pub use config::{Config, ConfigError, Versions};
 pub use types::*;
-#[allow(deprecated)] // the former name
-pub use versioned_value::Copy;
 pub use versioned_value::{Tag, VersionedValue};
 
 use coordinator::Operation;
+
+#[allow(deprecated)]
+pub use crate::released::Copy;
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");

@@ -37,10 +37,6 @@ pub enum VersionedValue {
     Siblings(Siblings<Bytes>),
 }
 
-/// The former name of [`VersionedValue`].
-#[deprecated(note = "renamed to VersionedValue")]
-pub type Copy = VersionedValue;
-
 impl VersionedValue {
     /// Merges another copy into this one. Returns whether this one changed. Copies of different
     /// kinds do not occur on one ring; they are not merged.

@@ -14,6 +14,9 @@ use synod_machine::NodeId;
 
 use super::{Chord, Identifier, Peer};
 
+#[allow(deprecated)]
+pub use crate::released::Disorder;
+
 /// An invariant that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RingViolation {
@@ -22,10 +25,6 @@ pub struct RingViolation {
     /// A sentence with the expected and the found state.
     pub sentence: String,
 }
-
-/// The former name of [`RingViolation`].
-#[deprecated(note = "renamed to RingViolation")]
-pub type Disorder = RingViolation;
 
 impl RingViolation {
     fn at<'p>(peers: impl IntoIterator<Item = &'p Peer>, sentence: String) -> Self {

@@ -139,6 +139,9 @@ pub use types::*;
 use operations::Operation;
 use recursive::Hop;
 
+#[allow(deprecated)]
+pub use crate::released::Standing;
+
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
@@ -180,10 +183,6 @@ pub enum Membership {
         id: RequestId,
     },
 }
-
-/// The former name of [`Membership`].
-#[deprecated(note = "renamed to Membership")]
-pub type Standing = Membership;
 
 /// A question that was not answered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -276,12 +275,6 @@ impl Chord {
 
     /// Whether it is part of the ring.
     pub fn membership(&self) -> Membership {
-        self.membership
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to membership")]
-    pub fn standing(&self) -> Membership {
         self.membership
     }
 

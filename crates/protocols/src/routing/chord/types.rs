@@ -7,6 +7,9 @@ use synod_machine::NodeId;
 
 use super::{Advice, Identifier, Peer};
 
+#[allow(deprecated)]
+pub use crate::released::Manner;
+
 /// Number of a question or an operation at its node.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Call(pub u64);
@@ -157,10 +160,6 @@ pub enum LookupMode {
     /// Each node forwards the request to the next one.
     Recursive,
 }
-
-/// The former name of [`LookupMode`].
-#[deprecated(note = "renamed to LookupMode")]
-pub type Manner = LookupMode;
 
 /// A request to a node.
 #[derive(Clone, PartialEq, Eq, Hash)]

@@ -158,12 +158,6 @@ impl HashRing {
         position::of_bytes(key, self.config.seed)
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to position")]
-    pub fn place(&self, key: &[u8]) -> u64 {
-        self.position(key)
-    }
-
     /// Adds a node or changes its weight and zone. Returns the old ones.
     ///
     /// # Panics

@@ -42,6 +42,9 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View
 use super::chandy_lamport::Recordable;
 use super::stable_property::Activity;
 
+#[allow(deprecated)]
+pub use crate::released::Setting;
+
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
@@ -59,10 +62,6 @@ pub struct Config {
     /// One in this many transfers is logged; zero: none.
     pub logged_one_in: u32,
 }
-
-/// The former name of [`Config`].
-#[deprecated(note = "renamed to Config")]
-pub type Setting = Config;
 
 /// Money for the receiver, possibly with a task.
 #[derive(Clone, PartialEq, Eq, Hash)]

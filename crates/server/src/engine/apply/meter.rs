@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use synod_database::routing::{ROUTER, decided_sequence};
-use synod_database::{Done, Job, Tally, raft};
+use synod_database::node::{Done, Job};
+use synod_database::{Tally, raft};
 use synod_machine::NodeId;
 
 use crate::metrics::{Metrics, SnapshotMetrics, signed};
@@ -61,12 +61,11 @@ impl Meter {
     /// Notes a job that begins at `now`.
     pub fn begin(&mut self, job: &Job, now: Instant) {
         match job {
-            Job::Snapshot { group: ROUTER, .. } => {}
-            Job::Snapshot { job: raft::Job::Read { peer, .. }, .. } => {
+            Job::Snapshot(raft::Job::Read { peer, .. }) => {
                 self.sending.entry(*peer).or_insert((now, false));
                 self.metrics.snapshots_sent.set_running(peer.0, true);
             }
-            Job::Snapshot { job: raft::Job::Release { peer }, .. } => {
+            Job::Snapshot(raft::Job::Release { peer }) => {
                 if let Some((began, is_read)) = self.sending.remove(peer) {
                     if is_read {
                         tracing::info!(to = format!("{:x}", peer.0), "sent database snapshot");
@@ -74,7 +73,7 @@ impl Meter {
                     end(&self.metrics.snapshots_sent, *peer, is_read.then(|| now - began));
                 }
             }
-            Job::Snapshot { job: raft::Job::Install { from, chunk, .. }, .. } => {
+            Job::Snapshot(raft::Job::Install { from, chunk, .. }) => {
                 if chunk.cursor.is_empty() {
                     self.end_receiving(false);
                 }
@@ -97,15 +96,13 @@ impl Meter {
     /// Notes the result of a job that took this long.
     pub fn done(&mut self, done: &Done, took: Duration) {
         match done {
-            Done::Snapshot { group: ROUTER, .. } => {
-                if let Some(sequence) = decided_sequence(done) {
-                    self.deciding.entry(sequence).or_insert_with(Instant::now);
-                }
+            Done::Decided { sequence, .. } => {
+                self.deciding.entry(*sequence).or_insert_with(Instant::now);
                 if self.deciding.len() > DECIDING_MAX {
                     self.deciding.pop_first();
                 }
             }
-            Done::Applied { applied, .. } => {
+            Done::Applied(applied) => {
                 if !self.deciding.is_empty() {
                     for since in
                         applied.sequences.iter().filter_map(|sequence| self.deciding.remove(sequence))
@@ -122,15 +119,15 @@ impl Meter {
                     }
                 }
             }
-            Done::Snapshot { done: raft::Done::Read { peer, chunk, .. }, .. } => {
+            Done::Snapshot(raft::Done::Read { peer, chunk, .. }) => {
                 self.sending.entry(*peer).and_modify(|(_, is_read)| *is_read = chunk.next.is_none());
             }
-            Done::Snapshot { done: raft::Done::Installed { next: None, .. }, .. } => {
+            Done::Snapshot(raft::Done::Installed { next: None, .. }) => {
                 // The job with the last chunk makes the new store durable.
                 self.metrics.snapshot_sync_seconds.observe(took.as_secs_f64());
                 self.end_receiving(true);
             }
-            Done::Snapshot { done: raft::Done::Uninstallable { .. }, .. } => self.end_receiving(false),
+            Done::Snapshot(raft::Done::Uninstallable { .. }) => self.end_receiving(false),
             _ => {}
         }
     }
@@ -200,7 +197,6 @@ fn end(metrics: &SnapshotMetrics, peer: NodeId, took: Option<Duration>) {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use synod_database::GroupId;
 
     use super::*;
 
@@ -209,11 +205,11 @@ mod tests {
         let metrics = Arc::new(Metrics::new());
         let mut meter = Meter::new(Arc::clone(&metrics));
         let has = |line: &str| assert!(metrics.expose().lines().any(|found| found == line), "{line}");
-        let (group, peer, point) = (GroupId::default(), NodeId(0xa), raft::SnapshotMeta::default());
+        let (peer, point) = (NodeId(0xa), raft::SnapshotMeta::default());
         let chunk = raft::Chunk { cursor: Bytes::new(), next: None, data: Bytes::new() };
         let mut work = |job, done: Option<raft::Done>| {
-            meter.begin(&Job::Snapshot { group, job }, Instant::now());
-            done.into_iter().for_each(|done| meter.done(&Done::Snapshot { group, done }, Duration::ZERO));
+            meter.begin(&Job::Snapshot(job), Instant::now());
+            done.into_iter().for_each(|done| meter.done(&Done::Snapshot(done), Duration::ZERO));
         };
         let read = raft::Job::Read { peer, point: None, cursor: Bytes::new() };
         work(read.clone(), Some(raft::Done::Unreadable { peer }));

@@ -1,8 +1,9 @@
 //! Identifies the clients of a member, logs them in, and checks their rights.
 
 use bytes::Bytes;
-use synod_database::Command;
-use synod_database::auth::{AuthChange, AuthError, Caller, Login, Rights};
+use synod_database::auth::{AuthError, Caller, Login, Rights, UserChange};
+use synod_database::change::Change;
+use synod_database::node::Command;
 use synod_storage::mvcc::KeyRange;
 
 use super::{BCRYPT_COST, tokens};
@@ -156,20 +157,20 @@ impl MemberBackend {
             return jwt.sign(&name, checked).map_err(|error| BackendError::Refused(error.to_string()));
         }
         let token = tokens::random()?;
-        let login = AuthChange::Login { token: token.clone().into(), user: name, checked };
+        let login = UserChange::Login { token: token.clone().into(), user: name, checked };
         self.propose_users(Caller::Member, login).await?;
         Ok(token)
     }
 
-    /// Hashes a password for [`AuthChange`].
+    /// Hashes a password for [`UserChange`].
     pub(crate) async fn hash_new(&self, password: String) -> Result<Bytes, BackendError> {
         let cost = self.auth.bcrypt_cost;
         let cost = if BCRYPT_COSTS.contains(&cost) { cost } else { BCRYPT_COST };
         self.shared.auth.passwords.hash(password, cost).await
     }
 
-    pub(crate) async fn propose_users(&self, caller: Caller, change: AuthChange) -> Result<(), BackendError> {
-        match self.command(Command::Auth(caller, change)).await {
+    pub(crate) async fn propose_users(&self, caller: Caller, change: UserChange) -> Result<(), BackendError> {
+        match self.command(Command::Propose(Change::Users(caller, change))).await {
             Err(BackendError::Outdated(_)) => Err(BackendError::Unsupported(
                 "a change of users, while a member is down or of an older version,",
             )),

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prost::Message as _;
 use ring::digest;
-use synod_database::auth::AuthChange;
+use synod_database::auth::UserChange;
 use synod_database::{Founding, Importing, raft};
 use synod_storage::bbolt::{BboltError, Reader};
 use synod_storage::kv::Kv;
@@ -162,7 +162,7 @@ impl EtcdFile {
         self.note_alarms(notes)?;
         let compacted = self.read_meta()?.compacted;
         let mut importing = Importing::begin(engine, compacted).map_err(|error| self.refused(error))?;
-        importing.change_users_after(self.users_revision()?, users).map_err(|error| {
+        importing.make_users(self.users_revision()?, users).map_err(|error| {
             self.broken(&format!(
                 "its users and roles cannot be taken over: {error} (--without-auth leaves them out)"
             ))
@@ -277,10 +277,10 @@ impl EtcdFile {
     }
 
     /// The changes that make the file's users and roles.
-    fn read_users(&self, notes: &mut Vec<String>) -> Result<Vec<AuthChange>, RestoreError> {
+    fn read_users(&self, notes: &mut Vec<String>) -> Result<Vec<UserChange>, RestoreError> {
         let mut changes = Vec::new();
         let decoders = [
-            ("authRoles", users::decode_role as fn(Bytes) -> Result<Vec<AuthChange>, prost::DecodeError>),
+            ("authRoles", users::decode_role as fn(Bytes) -> Result<Vec<UserChange>, prost::DecodeError>),
             ("authUsers", users::decode_user),
         ];
         for (bucket, decode) in decoders {
@@ -296,7 +296,7 @@ impl EtcdFile {
             }
             return Ok(Vec::new());
         }
-        changes.extend(is_enabled.then_some(AuthChange::Enable));
+        changes.extend(is_enabled.then_some(UserChange::Enable));
         Ok(changes)
     }
 

@@ -31,7 +31,7 @@ pub fn changes_users<K: Kv>(
     Ok(log.requests_after(file.applied()?).any(|request| match request {
         // etcd does not compare the revision of the users here.
         Request::Users(header, change) => {
-            importing.would_change_users(&Caller::certified(&header.user), (**change).clone())
+            importing.alters_users(&Caller::certified(&header.user), (**change).clone())
         }
         _ => false,
     }))

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use prost::{DecodeError, Message};
-use synod_database::auth::AuthChange;
+use synod_database::auth::UserChange;
 use synod_storage::mvcc::{KeyRange, Operation};
 
 use super::users::access_of;
@@ -38,7 +38,7 @@ pub enum Request {
     /// A client has written a key with the API of etcd 2.
     V2Write,
     Store(Header, Box<Operation>),
-    Users(Header, Box<AuthChange>),
+    Users(Header, Box<UserChange>),
     Alarm(pb::AlarmRequest),
 }
 
@@ -204,28 +204,28 @@ impl Change {
             }
             Change::RevokeLease(lease) => store(Operation::LeaseRevoke { id: lease.id }),
             Change::Alarm(alarm) => Request::Alarm(alarm),
-            Change::EnableAuth(_) => users(AuthChange::Enable),
-            Change::DisableAuth(_) => users(AuthChange::Disable),
-            Change::AddUser(user) => users(AuthChange::AddUser { name: user.name, password: None }),
-            Change::DeleteUser(user) => users(AuthChange::DeleteUser(user.name)),
+            Change::EnableAuth(_) => users(UserChange::Enable),
+            Change::DisableAuth(_) => users(UserChange::Disable),
+            Change::AddUser(user) => users(UserChange::AddUser { name: user.name, password: None }),
+            Change::DeleteUser(user) => users(UserChange::DeleteUser(user.name)),
             Change::SetPassword(user) => {
-                users(AuthChange::ChangePassword { name: user.name, password: Bytes::new() })
+                users(UserChange::ChangePassword { name: user.name, password: Bytes::new() })
             }
-            Change::GrantRole(grant) => users(AuthChange::GrantRole { user: grant.user, role: grant.role }),
+            Change::GrantRole(grant) => users(UserChange::GrantRole { user: grant.user, role: grant.role }),
             Change::RevokeRole(revoke) => {
-                users(AuthChange::RevokeRole { user: revoke.name, role: revoke.role })
+                users(UserChange::RevokeRole { user: revoke.name, role: revoke.role })
             }
-            Change::AddRole(role) => users(AuthChange::AddRole(role.name)),
-            Change::DeleteRole(role) => users(AuthChange::DeleteRole(role.role)),
+            Change::AddRole(role) => users(UserChange::AddRole(role.name)),
+            Change::DeleteRole(role) => users(UserChange::DeleteRole(role.role)),
             Change::GrantPermission(grant) => {
                 let permission = grant.perm.unwrap_or_default();
                 let access = access_of(&permission);
                 let range = KeyRange { key: permission.key, end: permission.range_end };
-                users(AuthChange::GrantPermission { role: grant.name, range, access })
+                users(UserChange::GrantPermission { role: grant.name, range, access })
             }
             Change::RevokePermission(revoke) => {
                 let range = KeyRange { key: revoke.key, end: revoke.range_end };
-                users(AuthChange::RevokePermission { role: revoke.role, range })
+                users(UserChange::RevokePermission { role: revoke.role, range })
             }
         }
     }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prost::Message as _;
 use serde_json::{Value, json};
-use synod_database::{Write, member_list_of, raft, wire};
+use synod_database::node::Write;
+use synod_database::{member_list_of, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, FjallOptions};
 use synod_storage::mvcc::{KeyRange, RangeRequest, Store};
@@ -228,9 +229,9 @@ fn the_term_and_the_index_come_from_the_log() {
         etcd.write();
         etcd.take_over_with(&if has_served { forced.clone() } else { TakeOverOptions::default() }).unwrap();
         let (_, records) = Log::open(&etcd.path("member/wal"), LogOptions::default()).unwrap();
-        let writes = records.map(|record| match wire::decode_write(record.unwrap().1) {
-            Some(Write::Raft { write: raft::Write::Vote { term, .. }, .. }) => term.0,
-            Some(Write::Raft { write: raft::Write::Reset(point), .. }) => point.index.0,
+        let writes = records.map(|record| match Write::decode(record.unwrap().1) {
+            Some(Write::Raft(raft::Write::Vote { term, .. })) => term.0,
+            Some(Write::Raft(raft::Write::Reset(point))) => point.index.0,
             other => panic!("expected a term and an index, found {other:?}"),
         });
         assert_eq!(writes.collect::<Vec<_>>(), [9, index]);

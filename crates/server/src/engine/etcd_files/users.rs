@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
-use synod_database::auth::{Access, AuthChange, AuthState};
+use synod_database::auth::{Access, AuthState, UserChange};
 use synod_storage::bbolt::Buckets;
 use synod_storage::mvcc::KeyRange;
 
@@ -48,7 +48,7 @@ pub fn access_of(permission: &Permission) -> Access {
 
 /// The changes that make a role of an entry of `authRoles`. etcd may keep several permissions for
 /// one range, and permits what any of them does.
-pub fn decode_role(value: Bytes) -> Result<Vec<AuthChange>, prost::DecodeError> {
+pub fn decode_role(value: Bytes) -> Result<Vec<UserChange>, prost::DecodeError> {
     let Role { name, permissions } = Role::decode(value)?;
     let mut united = BTreeMap::new();
     for permission in permissions {
@@ -58,22 +58,22 @@ pub fn decode_role(value: Bytes) -> Result<Vec<AuthChange>, prost::DecodeError> 
             *known = Access::ReadWrite;
         }
     }
-    let grant = |((key, end), access)| AuthChange::GrantPermission {
+    let grant = |((key, end), access)| UserChange::GrantPermission {
         role: name.clone(),
         access,
         range: KeyRange { key, end },
     };
-    let granted: Vec<AuthChange> = united.into_iter().map(grant).collect();
-    Ok(std::iter::once(AuthChange::AddRole(name)).chain(granted).collect())
+    let granted: Vec<UserChange> = united.into_iter().map(grant).collect();
+    Ok(std::iter::once(UserChange::AddRole(name)).chain(granted).collect())
 }
 
 /// The changes that make a user of an entry of `authUsers`.
-pub fn decode_user(value: Bytes) -> Result<Vec<AuthChange>, prost::DecodeError> {
+pub fn decode_user(value: Bytes) -> Result<Vec<UserChange>, prost::DecodeError> {
     let User { name, password, roles, options } = User::decode(value)?;
     let has_none = options.is_some_and(|options| options.no_password);
-    let granted = roles.into_iter().map(|role| AuthChange::GrantRole { user: name.clone(), role });
-    let granted: Vec<AuthChange> = granted.collect();
-    let add = AuthChange::AddUser { name, password: (!has_none).then_some(password) };
+    let granted = roles.into_iter().map(|role| UserChange::GrantRole { user: name.clone(), role });
+    let granted: Vec<UserChange> = granted.collect();
+    let add = UserChange::AddUser { name, password: (!has_none).then_some(password) };
     Ok(std::iter::once(add).chain(granted).collect())
 }
 
@@ -134,7 +134,7 @@ mod tests {
         ];
         let changes = decode_role(Role { name: "a".to_owned(), permissions }.encode_to_vec().into()).unwrap();
         let granted = changes.into_iter().filter_map(|change| match change {
-            AuthChange::GrantPermission { range, access, .. } => Some((range.end, access)),
+            UserChange::GrantPermission { range, access, .. } => Some((range.end, access)),
             _ => None,
         });
         let expected = [("", Access::ReadWrite), ("fop", Access::ReadWrite), ("g", Access::Read)];

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use synod_database::Group;
+use synod_database::node::Node;
 use synod_database::raft::{Index, Mode, Raft};
 use synod_machine::Mono;
 
@@ -45,7 +45,7 @@ struct Follower {
 }
 
 impl LogView {
-    pub fn of(group: &Group, now: Mono) -> LogView {
+    pub fn of(group: &Node, now: Mono) -> LogView {
         let raft = group.raft();
         let followers = raft.progress().into_iter().flatten().filter(|(id, _)| **id != raft.id());
         let followers = followers.map(|(id, progress)| Follower {

@@ -16,8 +16,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_database::Job;
-use synod_database::proposal::{Envelope, command_of};
+use synod_database::change::{Envelope, command_of};
+use synod_database::node::Job;
 use synod_machine::NodeId;
 
 /// The marks that are kept. A request that outlives them has a stage `unknown`.

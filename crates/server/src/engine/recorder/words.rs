@@ -6,11 +6,10 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use synod_database::auth::{AuthChange, Caller};
-use synod_database::proposal::{Change, Envelope};
+use synod_database::MemberMessage;
+use synod_database::change::{Change, Envelope};
+use synod_database::node::{Command, Done, Job, Message, Node, Write};
 use synod_database::raft::{self, Entry, Payload};
-use synod_database::routing::ROUTER;
-use synod_database::{Command, Done, Group, Job, MemberMessage, Message, Node, Write};
 use synod_machine::{Effect, Input, Machine as _, NodeId, SendId, Ticket};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RequestOp, TxnRequest};
 use synod_transport::FrameId;
@@ -44,8 +43,11 @@ impl Words {
             Input::Durable(ticket) => Item { number: ticket.0, ..item("durable", String::new(), true) },
             Input::Done(done) => {
                 // The message that follows from it shows the traffic of shards.
-                let is_routine = matches!(done, Done::Persisted { .. }) || done.group() == ROUTER;
-                item("done", self.named(done), is_routine)
+                let matters = matches!(
+                    done,
+                    Done::Applied(_) | Done::Restored { .. } | Done::Listed(_) | Done::Snapshot(_)
+                );
+                item("done", self.named(done), !matters)
             }
             Input::Link { peer, up } => {
                 Item { peer: peer.0, number: u64::from(*up), ..item("link", String::new(), true) }
@@ -64,7 +66,7 @@ impl Words {
             }
             Effect::Write { ticket, write } => {
                 let text = match write {
-                    Write::Raft { write: raft::Write::Append(entries), .. } => {
+                    Write::Raft(raft::Write::Append(entries)) => {
                         format!("append {}", self.entries(entries))
                     }
                     write => self.named(write),
@@ -75,10 +77,7 @@ impl Words {
                 Some(item("work", format!("apply {}", self.entries(entries)), false))
             }
             Effect::Work(Job::Read { .. }) => Some(item("work", "allow a read".to_owned(), true)),
-            Effect::Work(job) => {
-                let is_snapshot = matches!(job, Job::Snapshot { .. }) && job.group() != ROUTER;
-                Some(item("work", self.named(job), !is_snapshot))
-            }
+            Effect::Work(job) => Some(item("work", self.named(job), !matches!(job, Job::Snapshot(_)))),
             Effect::Emit(event) => Some(item("event", self.named(event), false)),
             Effect::Note { name, value } => {
                 Some(Item { number: *value, ..item("note", (*name).to_owned(), true) })
@@ -88,20 +87,20 @@ impl Words {
         effects.iter().filter_map(describe).collect()
     }
 
-    pub fn state(group: &Group) -> State {
-        let raft = group.raft();
+    pub fn state(node: &Node) -> State {
+        let raft = node.raft();
         let runs = term_runs(raft).into_iter().map(|run| format!("{}-{}@{}", run.first, run.last, run.term));
         State {
             role: role_name(
                 raft.role(),
                 raft.configuration().learners.contains(&raft.id()),
-                !group.is_observer(),
+                !node.is_observer(),
             )
             .to_owned(),
             term: raft.term().0,
             leader: raft.leader().map_or(0, |leader| leader.0),
             commit: raft.commit().0,
-            applied: group.applied().0,
+            applied: node.applied().0,
             durable: raft.durable_index().0,
             log: runs.collect::<Vec<_>>().join(" "),
         }
@@ -109,25 +108,23 @@ impl Words {
 
     fn message(&self, kind: &str, peer: NodeId, message: &Message) -> Item {
         let (message_kind, is_routine) = match message {
-            Message::Raft { message, .. } => (
+            Message::Raft(message) => (
                 message.name(),
                 matches!(message, raft::Message::Heartbeat { .. } | raft::Message::Alive { .. }),
             ),
-            Message::Forward { group: ROUTER, .. } => ("shards", Node::is_routine_message(message)),
-            Message::Forward { .. } => ("forward", false),
+            Message::Shards(_) => ("shards", Node::is_routine_message(message)),
+            Message::Forward(_) | Message::Expedite => ("forward", false),
             Message::Lease { .. } | Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => {
                 ("lease", true)
             }
             Message::Member(MemberMessage::Probe(_)) => ("probe", true),
-            Message::Member(_) => ("level", true),
+            _ => ("level", true),
         };
         let text = match message {
-            Message::Raft { message: raft::Message::Append { term, entries, .. }, .. }
-                if !entries.is_empty() =>
-            {
+            Message::Raft(raft::Message::Append { term, entries, .. }) if !entries.is_empty() => {
                 format!("append {}, {term}", self.entries(entries))
             }
-            Message::Forward { group, envelopes } if *group != ROUTER && !envelopes.is_empty() => {
+            Message::Forward(envelopes) if !envelopes.is_empty() => {
                 format!("forward {}", and_more(self.envelope(&envelopes[0]), envelopes.len()))
             }
             message => self.named(message),
@@ -150,15 +147,12 @@ impl Words {
     fn envelope(&self, bytes: &Bytes) -> String {
         match Envelope::decode(bytes.clone()).map(|envelope| envelope.change) {
             Some(Change::Store(operation) | Change::Guarded(_, operation)) => self.operation(&operation),
-            Some(Change::Auth(_, AuthChange::Decided(decided))) => {
+            Some(Change::Decided(_, decided)) => {
                 let kind = if decided.is_outdated { "outdated" } else { "decided" };
                 format!("{kind} {}", self.operation(&decided.operation))
             }
-            Some(Change::Publish(attributes)) => self.command(&Command::Publish(attributes)),
-            Some(Change::Member(change)) => self.command(&Command::Member(change)),
-            Some(Change::Auth(_, change)) => self.command(&Command::Auth(Caller::Nobody, change)),
-            Some(Change::Membership(change)) => self.command(&Command::Membership(change)),
             Some(Change::LeaseCheckpoint(_)) => "checkpoint leases".to_owned(),
+            Some(change) => self.command(&Command::Propose(change)),
             None => "an unknown change".to_owned(),
         }
     }
@@ -169,7 +163,9 @@ impl Words {
                 let first = commands.iter().find(|command| !is_routine(command)).or(commands.first());
                 and_more(first.map(|first| self.command(first)).unwrap_or_default(), commands.len())
             }
-            Command::Propose(operation) | Command::ProposeFor(_, operation) => self.operation(operation),
+            Command::Propose(Change::Store(operation) | Change::Guarded(_, operation)) => {
+                self.operation(operation)
+            }
             Command::Read { .. } => "confirm a read".to_owned(),
             // This form leaves out passwords and tokens.
             command => self.named(command),
@@ -307,6 +303,6 @@ mod tests {
         let words = Words::new(vec![(77, "east".to_owned())], false);
         assert_eq!(words.command(&Command::Transfer(NodeId(77))), "transfer east");
         let put = PutRequest { key: "n77".into(), value: "secret".into(), ..PutRequest::default() };
-        assert_eq!(words.command(&Command::Propose(Operation::Put(put))), "put n77");
+        assert_eq!(words.command(&Command::Propose(Change::Store(Operation::Put(put)))), "put n77");
     }
 }

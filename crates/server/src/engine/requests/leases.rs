@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::auth::AuthError;
-use synod_database::{Command, Reply};
+use synod_database::node::{Command, Reply};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{LeaseId, StoreError};
 use tokio::sync::oneshot;

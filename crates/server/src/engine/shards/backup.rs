@@ -4,10 +4,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_database::auth::AuthError;
 use synod_database::backup::PageOrder;
+use synod_database::node::{Job, Reply};
 use synod_database::shard_map::ShardError;
-use synod_database::{Answer, routing};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
 use tokio::runtime::{Builder, Runtime};
@@ -65,11 +64,12 @@ impl Pages {
     }
 
     fn ask(&self, wanted: &(Span, CopyCursor)) -> Result<(Bytes, CopyPage), BackendError> {
-        let job = |id| routing::copy_job(id, wanted, self.compacted, self.revision);
-        let Answer::Range(mut answer) = self.runtime.block_on(self.backend.ask_replica(job))?.response else {
+        let ((span, cursor), compacted, until) = (wanted.clone(), self.compacted, self.revision);
+        let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
+        let Reply::BackupPage { page, .. } = self.runtime.block_on(self.backend.ask_replica(job))? else {
             return Err(unexpected_reply());
         };
-        let bytes = answer.kvs.pop().ok_or_else(unexpected_reply)?.value;
+        let bytes = page?;
         let page = CopyPage::of(&bytes)?;
         Ok((bytes, page))
     }
@@ -87,5 +87,5 @@ impl Pages {
 /// Whether another attempt may succeed, at the same replica or at another one.
 fn is_passing(error: &BackendError) -> bool {
     matches!(error, BackendError::TooManyRequests | BackendError::Store(StoreError::Compacted { .. }))
-        || *error == AuthError::Shards(ShardError::Unreachable).into()
+        || *error == ShardError::Unreachable.into()
 }

@@ -10,8 +10,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod_database::auth::{AuthError, Rights};
+use synod_database::node::{Job, Reply};
 use synod_database::shard_map::ShardError;
-use synod_database::{Answer, Job, Query, Reply, Tally, routing};
+use synod_database::{Answer, Query, Tally};
 use synod_machine::RequestId;
 use synod_storage::mvcc::{
     LeaseId, RangeCursor, RangePage, RangeRequest, RangeResponse, RangeTotal, Revision, StoreError,
@@ -89,13 +90,23 @@ impl MemberBackend {
             // The connection polls such a read once, and begins it anew if it has to wait.
             tokio::task::yield_now().await;
         }
-        self.ask_replica(|id| routing::read_job(id, query, consistency)).await
+        self.read_at_replica(|id| Job::Read { id, query, consistency }).await
+    }
+
+    async fn read_at_replica(
+        &self,
+        job: impl FnOnce(RequestId) -> Job,
+    ) -> Result<Read<Answer>, BackendError> {
+        match self.ask_replica(job).await? {
+            Reply::Read { revision, answer } => Ok(Read { revision, response: answer? }),
+            _ => Err(unexpected_reply()),
+        }
     }
 
     pub(super) async fn ask_replica(
         &self,
         job: impl FnOnce(RequestId) -> Job,
-    ) -> Result<Read<Answer>, BackendError> {
+    ) -> Result<Reply, BackendError> {
         let shared = &self.shared;
         if shared.clients.waiting() >= WAITING_CLIENTS_MAX {
             return Err(BackendError::TooManyRequests);
@@ -111,10 +122,7 @@ impl MemberBackend {
         {
             return Err(BackendError::Stopped);
         }
-        match self.reply_of(response.await.ok().map(|(_, response)| response))? {
-            Reply::Read { revision, answer } => Ok(Read { revision, response: answer? }),
-            _ => Err(unexpected_reply()),
-        }
+        self.reply_of(response.await.ok().map(|(_, response)| response))
     }
 }
 
@@ -140,7 +148,7 @@ impl GatheredRange {
         if consistency == Consistency::Serializable && backend.shared.raft_status().leader.is_none() {
             // The others may never get as far as this member. The replica knows where they are.
             let nothing = RangeRequest { count_only: true, ..RangeRequest::default() };
-            let read = backend.ask_replica(|id| routing::page_job(id, &nothing, consistency)).await?;
+            let read = backend.read_at_replica(|id| Job::read_page(id, &nothing, consistency)).await?;
             revision = revision.min(read.revision);
         }
         Ok(GatheredRange { backend, revision, consistency, call: Mutex::new((call, 0)) })
@@ -157,8 +165,8 @@ impl GatheredRange {
             return Err(StoreError::FutureRevision { requested, current }.into());
         }
         let request = RangeRequest { revision: if requested > 0 { requested } else { current }, ..request };
-        let shards = |error| Err(AuthError::Shards(error).into());
-        match self.backend.ask_replica(|id| job(id, request)).await {
+        let shards = |error: ShardError| Err(BackendError::from(error));
+        match self.backend.read_at_replica(|id| job(id, request)).await {
             Ok(Read { response: Answer::Range(response), .. }) => Ok(response),
             Ok(_) => Err(unexpected_reply()),
             Err(BackendError::Store(StoreError::Compacted { .. })) if requested <= 0 => {
@@ -189,7 +197,8 @@ impl Frozen for GatheredRange {
         request: &'f RangeRequest,
     ) -> BoxFuture<'f, Result<RangeTotal, BackendError>> {
         Box::pin(async move {
-            let job = |id, request| routing::read_job(id, Query::Range(request), self.consistency);
+            let job =
+                |id, request| Job::Read { id, query: Query::Range(request), consistency: self.consistency };
             let count = self.read(RangeRequest { count_only: true, ..request.clone() }, job).await?.count;
             Ok(RangeTotal { count, more: !request.count_only && request.limit > 0 && count > request.limit })
         })
@@ -203,7 +212,7 @@ impl Frozen for GatheredRange {
         _bytes_max: usize,
     ) -> BoxFuture<'f, Result<RangePage, BackendError>> {
         Box::pin(async move {
-            let job = |id, request| routing::page_job(id, &request, self.consistency);
+            let job = |id, request| Job::read_page(id, &request, self.consistency);
             let page = match cursor.rest_of(request) {
                 Some(rest) => self.read(rest, job).await.map(|found| cursor.page(request, found)),
                 None => Ok(RangePage { kvs: Vec::new(), next: None }),

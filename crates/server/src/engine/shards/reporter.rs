@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_database::Replica;
+use synod_database::replica::Replica;
 use synod_database::shard_map::{Shard, ShardMap, SpanSet};
 use synod_storage::kv::Span;
 

@@ -5,9 +5,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_database::auth::{AuthChange, AuthError};
+use synod_database::change::Change;
+use synod_database::node::{Command, Refusal, Reply};
 use synod_database::shard_map::{Plan, Shard, ShardChange, ShardError, ShardMap};
-use synod_database::{Command, Refusal, Reply};
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision, StoreError};
@@ -107,16 +107,16 @@ impl MemberBackend {
         self.shared.alarms.check_read()?;
         let held = self.shared.held_view()?;
         if !held.holds_span(&span) {
-            return Err(AuthError::Shards(ShardError::NotHeld).into());
+            return Err(ShardError::NotHeld.into());
         }
         Ok(read_view(held.view, true, move |view| view.cut_keys(&span, pieces)).await?.response)
     }
 
     pub(in crate::engine) async fn propose_plan(&self, plan: Plan) -> Result<(), BackendError> {
-        let change = AuthChange::Shards(ShardChange::Plan(plan));
-        match self.ask(Command::Auth(self.caller.clone(), change)).await {
+        let change = Change::Shards(self.caller.clone(), ShardChange::Plan(plan));
+        match self.ask(Command::Propose(change)).await {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
-                Err(AuthError::Shards(ShardError::OutdatedMember(member)).into())
+                Err(ShardError::OutdatedMember(member).into())
             }
             response => self.reply_of(response).map(drop),
         }

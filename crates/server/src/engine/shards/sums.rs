@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use synod_database::auth::AuthError;
 use synod_database::codec::Codec;
 use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
 use synod_machine::NodeId;
@@ -138,7 +137,7 @@ impl MemberBackend {
                 break;
             }
         }
-        Err(AuthError::Shards(ShardError::Unreachable).into())
+        Err(ShardError::Unreachable.into())
     }
 
     /// `None` if no replica of some shard gives its sum.

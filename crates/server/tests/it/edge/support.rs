@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use synod_database::auth::AuthChange;
+use synod_database::auth::UserChange;
 use synod_machine::NodeId;
 use synod_server::backend::{ListedMember, MembershipAction};
 use synod_server::engine::{AutoCompaction, MemberBackend, MemberConfig, MemberOptions};
@@ -102,10 +102,10 @@ impl Server {
         let (backend, root) = (self.backend().for_clients(self.cluster.auth.clone()), || "root".to_owned());
         let password = Some(backend.hash_password(root()).await.unwrap());
         for change in [
-            AuthChange::AddUser { name: root(), password },
-            AuthChange::AddRole(root()),
-            AuthChange::GrantRole { user: root(), role: root() },
-            AuthChange::Enable,
+            UserChange::AddUser { name: root(), password },
+            UserChange::AddRole(root()),
+            UserChange::GrantRole { user: root(), role: root() },
+            UserChange::Enable,
         ] {
             soon(backend.change_users(change)).await.unwrap();
         }

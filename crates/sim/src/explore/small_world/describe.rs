@@ -71,12 +71,6 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         Ok(recorder.events)
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to trace_events")]
-    pub fn moments(&self, path: &Path) -> Result<Vec<TraceEvent<M>>, String> {
-        self.trace_events(path)
-    }
-
     /// A path as a space-time diagram; set [`Diagram::steps`], since time is the number of the
     /// action. The error says at which step the world has no such path.
     pub fn drawn(&self, path: &Path, diagram: &Diagram) -> Result<String, String> {

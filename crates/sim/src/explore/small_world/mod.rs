@@ -236,17 +236,6 @@ impl<M: Explorable, H: History> SmallWorld<M, H> {
         world.always(NO_PANIC, |view| view.panic().map_or(Ok(()), |message| Err(message.to_owned())))
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to with_history")]
-    pub fn remembering(
-        count: usize,
-        boot: impl Fn(NodeId) -> M + Send + Sync + 'static,
-        history: H,
-        observe: impl Fn(&mut H, Observation<'_, M>) + Send + Sync + 'static,
-    ) -> Self {
-        SmallWorld::with_history(count, boot, history, observe)
-    }
-
     /// A client sends this command to `node` at any time while it is up. The commands of one node
     /// arrive in the order listed.
     ///

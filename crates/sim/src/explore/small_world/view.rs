@@ -46,12 +46,6 @@ impl<'a, M: Explorable, H: History> StateView<'a, M, H> {
         &self.state.history.value
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to history")]
-    pub fn memory(&self) -> &'a H {
-        self.history()
-    }
-
     /// The faults that can still happen.
     pub fn left(&self) -> Budgets {
         self.state.left

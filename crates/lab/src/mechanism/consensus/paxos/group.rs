@@ -71,12 +71,6 @@ impl Group {
         &mut self.client_history
     }
 
-    #[deprecated(note = "renamed to client_history")]
-    #[doc(hidden)]
-    pub fn chronicle(&mut self) -> &mut ClientHistory {
-        self.client_history()
-    }
-
     fn note_answer(&mut self, id: RequestId, reply: &Reply<Value>, at: Duration) {
         let Some((node, proposed)) = self.requests.remove(&id) else { return };
         match (reply, proposed) {

@@ -46,12 +46,6 @@ impl Group {
     pub fn client_history(&mut self) -> &mut ClientHistory {
         &mut self.clients.register.client_history
     }
-
-    #[deprecated(note = "renamed to client_history")]
-    #[doc(hidden)]
-    pub fn chronicle(&mut self) -> &mut ClientHistory {
-        self.client_history()
-    }
 }
 
 impl Subject for Group {

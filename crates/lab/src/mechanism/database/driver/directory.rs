@@ -14,7 +14,6 @@ use synod_sim::Intervention;
 use synod_storage::kv::{Batch, Direction, Kv, MemoryKv, MemorySnapshot, Reader, Space, Span};
 use synod_storage::mvcc::{SnapshotCursor, Store, View};
 
-use super::losses::Loss;
 use super::{Driver, DriverFlaw};
 use crate::mechanism::database::nodes::Nodes;
 use crate::mechanism::database::operator::listed;
@@ -36,6 +35,15 @@ pub(super) struct Directory {
     pub epoch: u32,
     /// Whether it has replaced a newer directory of the same member. Only checks know this.
     pub loss: Option<Loss>,
+}
+
+/// The stage of a member's loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// It acts as if it had all its data.
+    Unnoticed,
+    /// It has started without a vote, and has yet to get back its entries or its shards.
+    Noticed,
 }
 
 impl Directory {

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use synod_database::Node;
 use synod_database::guard::{Greeting, Verdict};
+use synod_database::node::Node;
 use synod_machine::{Effect, NodeId};
 use synod_sim::{Intervention, Step};
 
@@ -108,7 +108,7 @@ impl Driver {
     /// Passes the detours that a step has requested on to the network.
     pub fn follow_detours(&mut self, view: &dyn Nodes, step: &Step<'_, Node>) {
         let is_request = |effect: &Effect<Node>| matches!(effect, Effect::Note { name: "detour", .. });
-        let Some(group) = view.group(step.node).filter(|_| step.effects.iter().any(is_request)) else {
+        let Some(group) = view.node(step.node).filter(|_| step.effects.iter().any(is_request)) else {
             return;
         };
         let detours = group.links(step.time).filter_map(|(peer, link)| Some((peer, link.detour?)));

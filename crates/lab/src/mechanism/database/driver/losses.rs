@@ -1,23 +1,16 @@
 //! Members that have lost data: what the guard makes of them, and what the checks know.
 
 use synod_database::guard::{Condition, Situation, Verdict};
-use synod_database::{Node, Replica};
+use synod_database::node::{Node, NodeConfig};
+use synod_database::replica::Replica;
 use synod_machine::NodeId;
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
+use super::directory::Loss;
 use super::{Driver, DriverFlaw, Start};
 use crate::mechanism::database::nodes::Nodes;
 use crate::mechanism::database::properties::ADMISSION;
-
-/// The stage of a member's loss.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
-    /// It acts as if it had all its data.
-    Unnoticed,
-    /// It has started without a vote, and has yet to get back its entries or its shards.
-    Noticed,
-}
 
 impl Driver {
     /// Whether a node lacks data that it once had.
@@ -36,15 +29,15 @@ impl Driver {
 
     /// Prepares a node for its start. Returns whether that is the first without a vote since a
     /// loss.
-    pub fn set_up_recovery(&mut self, node: &mut Node) -> bool {
-        let me = node.id();
+    pub fn set_up_recovery(&mut self, node: &mut NodeConfig) -> bool {
+        let me = node.me;
         if !self.is_recovering(me) {
             return false;
         }
-        node.recover_with(match self.flaw {
-            Some(DriverFlaw::Recovery(flaw)) => Some(flaw),
-            _ => None,
-        });
+        node.recovers = true;
+        if let Some(DriverFlaw::Recovery(flaw)) = self.flaw {
+            node.recovery_flaw = Some(flaw);
+        }
         self.count("start.without a vote");
         self.directory(me).loss.replace(Loss::Noticed) == Some(Loss::Unnoticed)
     }
@@ -52,7 +45,7 @@ impl Driver {
     pub(super) fn situation(&self, view: &dyn Nodes, node: NodeId) -> Situation {
         let mut situation = Situation::default();
         situation.records = view.records(node);
-        if let Some((group, replica)) = view.group(node).zip(view.replica(node)) {
+        if let Some((group, replica)) = view.node(node).zip(view.replica(node)) {
             situation.last = group.raft().log().last();
             situation.committed_at_start = self.processes[&node].applied_at_start;
             situation.committed = group.raft().commit().max(situation.committed_at_start);

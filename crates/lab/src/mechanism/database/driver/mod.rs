@@ -11,22 +11,25 @@ mod directory;
 mod links;
 mod losses;
 mod start;
+pub mod votes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use synod_database::node::{Command, Job, Node};
 use synod_database::peers::Peers;
 use synod_database::raft::{Configuration, EntryId, Index, RecoveryFlaw};
-use synod_database::{Command, Consistency, Group, Job, Node, Query, Replica};
+use synod_database::replica::Replica;
+use synod_database::{Consistency, Query};
 use synod_machine::{Effect, NodeId, RequestId};
 use synod_sim::{Clients, InputKind, Intervention, LogSource, Plan, Step, Stream, Violation};
 use synod_storage::kv::MemoryKv;
 
 use super::nodes::Nodes;
 use super::shards::Layout;
-use super::votes::Votes;
 use super::workload::LANE;
 use directory::Directory;
+use votes::Votes;
 
 pub use directory::{Backup, DirectoryCopy};
 pub use start::{Inheritance, Start};
@@ -227,7 +230,7 @@ impl Driver {
     pub fn tick(&mut self, view: &dyn Nodes) {
         self.finish_recoveries(view);
         for (node, directory) in &mut self.directories {
-            let Some(raft) = view.group(*node).map(Group::raft) else { continue };
+            let Some(raft) = view.node(*node).map(Node::raft) else { continue };
             if let Some(term) = raft.log().term(raft.commit())
                 && self.draw.below(self.notes_between) == 0
             {

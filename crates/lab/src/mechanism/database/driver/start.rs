@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_database::guard::{Condition, Guard};
 use synod_database::lives::Lives;
+use synod_database::node::Write;
 use synod_database::peers::Peers;
 use synod_database::raft::{self, Configuration, Entry, EntryId, Index};
-use synod_database::{Replica, ReplicaConfig, ShardingConfig, Write};
+use synod_database::replica::{Replica, ReplicaConfig};
 use synod_machine::NodeId;
 use synod_sim::SavedLog;
 use synod_storage::kv::MemoryKv;
 
-use super::directory::{Directory, checksum, damage};
-use super::losses::Loss;
+use super::directory::{Directory, Loss, checksum, damage};
 use super::{Backup, DirectoryCopy, Driver, DriverFlaw, Process};
-use crate::mechanism::database::nodes::OUTSIDER;
 use crate::mechanism::database::operator::listed;
+use crate::mechanism::database::oracle::OUTSIDER;
 
 /// The circumstances of a start.
 pub enum Start {
@@ -64,7 +64,7 @@ impl Driver {
     /// When the store is damaged.
     pub fn open(
         &mut self,
-        (config, sharding): (ReplicaConfig, ShardingConfig),
+        config: ReplicaConfig,
         engine: MemoryKv,
         log: &mut SavedLog<Write>,
     ) -> Result<Replica<MemoryKv>, String> {
@@ -81,7 +81,6 @@ impl Driver {
         let engine = self.prepare(me, start, engine)?;
         let mut replica = Replica::open(config, engine)
             .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
-        replica.set_sharding(sharding);
         let tag = self.draw.bits();
         self.directory(me).guard.begin(tag, log.records());
         if is_forced {
@@ -150,7 +149,9 @@ impl Driver {
         self.count("start.forced");
         let me = replica.node();
         let known = self.new_process(replica, log.writes()).peers.members().into_keys().chain([me]);
-        let (writes, last) = replica.force(log.writes(), known.map(|id| (id, listed(id, false))).collect());
+        let forced =
+            replica.force(log.writes(), known.map(|id| (id, listed(id, false))).collect(), &BTreeMap::new());
+        let (writes, last) = forced.expect("only the members of a whole keyspace are forced");
         writes.into_iter().for_each(|write| log.append(write));
         let epoch = self.epoch;
         let directory = self.directory(me);
@@ -175,7 +176,7 @@ impl Driver {
     fn new_process(&self, replica: &Replica<MemoryKv>, saved: &[Write]) -> Process {
         let me = replica.node();
         let mut process = Process {
-            peers: Peers::new(me, self.directories[&me].roster.clone(), saved),
+            peers: Peers::at_start(me, self.directories[&me].roster.clone(), saved),
             members: BTreeSet::new(),
             listed: None,
             members_changed: 0,
@@ -194,13 +195,13 @@ fn entries_after(index: Index, saved: &[Write]) -> Vec<Entry> {
     let mut log = BTreeMap::new();
     for write in saved {
         match write {
-            Write::Raft { write: raft::Write::Append(entries), .. } => {
+            Write::Raft(raft::Write::Append(entries)) => {
                 for entry in entries {
                     log.split_off(&entry.index);
                     log.insert(entry.index, entry.clone());
                 }
             }
-            Write::Raft { write: raft::Write::Reset(_), .. } => log.clear(),
+            Write::Raft(raft::Write::Reset(_)) => log.clear(),
             _ => {}
         }
     }

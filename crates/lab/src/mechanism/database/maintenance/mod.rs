@@ -13,10 +13,13 @@ pub mod room;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use synod_database::change::Change;
 use synod_database::maintenance::{
     Action, Facts, HashJob, Maintenance, MaintenanceConfig, MaintenanceFlaw, Purpose, Verdict,
 };
-use synod_database::{AlarmKind, Command, Node, Replica, Reply, VOTERS_MAX};
+use synod_database::node::{Command, Node, Reply};
+use synod_database::replica::{Replica, ReplicaConfig};
+use synod_database::{AlarmKind, VOTERS_MAX};
 use synod_machine::{Mono, NodeId, RequestId};
 use synod_sim::{Clients, InputKind, Plan, Step, Stream, Violation};
 use synod_storage::kv::MemoryKv;
@@ -27,7 +30,6 @@ use super::oracle::Oracle;
 use super::properties::{FULL_LEADER, SOUND_REPLICAS};
 use super::run_config::RunConfig;
 use super::scenario::Scenario;
-use super::subject::Database;
 use super::workload::LANE;
 use room::{Room, Sample};
 
@@ -98,9 +100,33 @@ impl Maintainers {
     }
 
     /// Gives the replica of a starting node its quota.
-    pub fn set_up(&self, replica: &mut Replica<MemoryKv>) {
-        replica.set_quota(self.room.as_ref().map_or(0, |room| room.quota_bytes(replica.node())));
-        replica.set_maintenance_flaw(self.flaw);
+    pub fn set_up(&self, replica: &mut ReplicaConfig) {
+        replica.quota_bytes_max = self.room.as_ref().map_or(0, |room| room.quota_bytes(replica.me));
+        replica.maintenance_flaw = self.flaw;
+    }
+
+    /// Reports a violation that the last step of a node has shown.
+    pub fn check(&mut self) -> Result<(), Violation> {
+        self.violation.take().map_or(Ok(()), Err)
+    }
+
+    /// The next member whose maintenance must be stepped now.
+    pub fn take_due(&mut self) -> Option<NodeId> {
+        self.due.pop_first()
+    }
+
+    /// Checks that room returns after the faults, and gives the operator's next command for that.
+    pub fn make_room(
+        &mut self,
+        survivors: &[NodeId],
+        now: Duration,
+        oracle: &Oracle,
+    ) -> Result<Option<(NodeId, Command)>, Violation> {
+        let Some(room) = &mut self.room else { return Ok(None) };
+        for member in survivors.iter().filter_map(|node| self.members.get(node)) {
+            room.check_return(&member.sample, member.leader.is_some(), now, oracle)?;
+        }
+        Ok(room.errand(survivors, now, oracle))
     }
 
     /// A node's process has ended.
@@ -120,7 +146,7 @@ impl Maintainers {
         oracle: &Oracle,
     ) -> Result<(), Violation> {
         let node = step.node;
-        let (Some(config), Some(group), Some(replica)) = (&self.config, view.group(node), view.replica(node))
+        let (Some(config), Some(group), Some(replica)) = (&self.config, view.node(node), view.replica(node))
         else {
             return Ok(());
         };
@@ -151,7 +177,7 @@ impl Maintainers {
 
     /// Whether a member passes a client's command on to its node.
     pub fn admits(&mut self, node: NodeId, command: &Command, oracle: &Oracle) -> bool {
-        let (Some(room), Some(member), Command::Propose(operation)) =
+        let (Some(room), Some(member), Command::Propose(Change::Store(operation))) =
             (&mut self.room, self.members.get_mut(&node), command)
         else {
             return true;
@@ -175,7 +201,7 @@ impl Maintainers {
     pub fn takes_reply(&mut self, id: RequestId, reply: &Reply, now: Mono) -> bool {
         let Some((node, purpose)) = self.requests.remove(&id) else { return false };
         let (Some(purpose), Some(member)) = (purpose, self.members.get_mut(&node)) else { return true };
-        let has_succeeded = !matches!(reply, Reply::Refused(_) | Reply::Denied(_));
+        let has_succeeded = !matches!(reply, Reply::Refused(_) | Reply::Denied(_) | Reply::ShardError(_));
         member.maintenance.answered(now, purpose, has_succeeded);
         self.due.insert(node);
         let name = match purpose {
@@ -198,7 +224,7 @@ impl Maintainers {
     }
 
     /// Runs the jobs, and notes the members whose deadlines have passed.
-    fn tick(&mut self, view: &dyn Nodes) {
+    pub fn tick(&mut self, view: &dyn Nodes) {
         let now = Mono::from_start(view.time());
         for (node, member) in &mut self.members {
             let Some(replica) = view.replica(*node) else { continue };
@@ -217,7 +243,12 @@ impl Maintainers {
     }
 
     /// Steps the maintenance of a member, and does what it asks for.
-    fn step(&mut self, node: NodeId, oracle: &Oracle, clients: &mut Clients<Node>) -> Result<(), Violation> {
+    pub fn step(
+        &mut self,
+        node: NodeId,
+        oracle: &Oracle,
+        clients: &mut Clients<Node>,
+    ) -> Result<(), Violation> {
         let Some(member) = self.members.get_mut(&node) else { return Ok(()) };
         let has_refused = std::mem::take(&mut member.sample.has_refused);
         for action in
@@ -256,43 +287,5 @@ impl Maintainer {
             self.facts = Facts::of(replica);
         }
         has_changed
-    }
-}
-
-impl Database {
-    /// Lets the members do their maintenance, and after the faults lets the operator make room.
-    pub(super) fn maintain(
-        &mut self,
-        view: &dyn Nodes,
-        is_tick_due: bool,
-        clients: &mut Clients<Node>,
-    ) -> Result<(), Violation> {
-        self.maintainers.violation.take().map_or(Ok(()), Err)?;
-        if is_tick_due {
-            self.maintainers.tick(view);
-            self.make_room(view, clients)?;
-        }
-        while let Some(node) = self.maintainers.due.pop_first() {
-            if self.driver.is_current(node) {
-                self.maintainers.step(node, &self.oracle, clients)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn make_room(&mut self, view: &dyn Nodes, clients: &mut Clients<Node>) -> Result<(), Violation> {
-        let Maintainers { room: Some(room), members, .. } = &mut self.maintainers else { return Ok(()) };
-        let Some(survivors) = self.recovery.as_ref().map(|recovery| &recovery.survivors) else {
-            return Ok(());
-        };
-        for member in survivors.iter().filter_map(|node| members.get(node)) {
-            room.check_return(&member.sample, member.leader.is_some(), view.time(), &self.oracle)?;
-        }
-        if let Some((node, command)) = room.errand(survivors, view.time(), &self.oracle) {
-            self.pool.known.compaction = self.pool.known.compaction.max(self.oracle.revision());
-            let index = self.pool.add_probes(node, vec![command]);
-            self.act(index, clients);
-        }
-        Ok(())
     }
 }

@@ -8,9 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_database::change::Change;
 use synod_database::maintenance::{Usage, Verdict};
+use synod_database::node::Command;
+use synod_database::replica::Replica;
 use synod_database::shard_map::SpanSet;
-use synod_database::{Alarm, AlarmKind, Command, MemberChange, Replica};
+use synod_database::{Alarm, AlarmKind, MemberChange};
 use synod_machine::NodeId;
 use synod_sim::{Plan, Stream, Violation};
 use synod_storage::kv::{MemoryKv, Span};
@@ -239,13 +242,16 @@ impl Room {
         };
         let orphan = oracle.administration.alarms_after(oracle.applied()).into_iter().find(is_orphan);
         let command = if let Some(alarm) = orphan {
-            Command::Member(MemberChange::Lower(alarm))
+            Command::Propose(Change::Cluster(None, MemberChange::Lower(alarm)))
         } else if is_roomy {
             return None;
         } else if !self.is_roomy(2 * bytes(revision + 1)) {
-            Command::Propose(Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }))
+            Command::Propose(Change::Store(Operation::Delete(DeleteRequest {
+                range: KeyRange::all(),
+                prev_kv: false,
+            })))
         } else {
-            Command::Propose(Operation::Compact { revision })
+            Command::Propose(Change::Store(Operation::Compact { revision }))
         };
         self.next_errand_at = now + ERRANDS_EVERY;
         Some((*self.draw.pick(survivors), command))

@@ -5,10 +5,10 @@
 //! current. The oracle does not believe that decision: it has all keys, so it evaluates the
 //! conditions and the permissions itself.
 
-use synod_database::Reply;
-use synod_database::auth::{AuthChange, Caller};
+use synod_database::auth::Caller;
+use synod_database::change::{Change, Envelope};
 use synod_database::decided::Decided;
-use synod_database::proposal::{Change, Envelope};
+use synod_database::node::Reply;
 use synod_database::shard_map::ShardMap;
 use synod_machine::{NodeId, RequestId};
 use synod_sim::Violation;
@@ -28,7 +28,7 @@ impl Oracle {
         operation: &Operation,
     ) -> Result<Option<Fact>, Violation> {
         let (caller, decided) = match &envelope.change {
-            Change::Auth(caller, AuthChange::Decided(decided)) => (caller, Some(decided)),
+            Change::Decided(caller, decided) => (caller, Some(decided)),
             Change::Guarded(caller, _) => (caller, None),
             _ if envelope.origin == INTERNAL => (&Caller::Member, None),
             _ => (&Caller::Nobody, None),

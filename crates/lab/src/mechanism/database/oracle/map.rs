@@ -4,14 +4,14 @@
 //! is no member, never crashes, and gets no changes of keys. The map is not judged by a model of
 //! its own, but by its effects: on the keys that members hold, and on the entries that logs forget.
 
+use synod_database::node::Job;
 use synod_database::raft::{Configuration, Entry, Payload};
+use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::shard_map::ShardMap;
-use synod_database::{Job, Replica, ReplicaConfig};
-use synod_machine::{NodeId, Output};
+use synod_machine::{Mono, NodeId, Output, Worker};
 use synod_storage::kv::MemoryKv;
 
-use super::IN_MEMORY;
-use crate::mechanism::database::nodes::{GROUP, OUTSIDER};
+use super::{IN_MEMORY, OUTSIDER};
 
 /// The most entries without an effect on the map that wait to be applied together.
 const PENDING_MAX: usize = 256;
@@ -25,7 +25,7 @@ pub struct MapKeeper {
 impl MapKeeper {
     /// The map of a cluster that begins with these members, or else with the state in `engine`.
     pub fn new(founders: Configuration, engine: MemoryKv) -> Self {
-        let config = ReplicaConfig::new(OUTSIDER, GROUP, founders);
+        let config = ReplicaConfig::new(OUTSIDER, founders);
         MapKeeper { replica: Replica::open(config, engine).expect(IN_MEMORY), pending: Vec::new() }
     }
 
@@ -45,7 +45,7 @@ impl MapKeeper {
         self.pending.push(Entry { payload, ..*entry });
         if is_relevant || self.pending.len() >= PENDING_MAX {
             let entries = std::mem::take(&mut self.pending);
-            self.replica.work(Job::Apply { group: GROUP, boot: 0, entries }, &mut Output::default());
+            self.replica.work(Mono::ZERO, Job::Apply { boot: 0, entries }, &mut Output::default());
         }
     }
 }

@@ -22,9 +22,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use synod_check::etcd::{Change, StoreHistory};
 use synod_check::specification::key_value::Blob;
-use synod_database::Reply;
-use synod_database::auth::{AuthChange, AuthError, Caller};
-use synod_database::proposal::{Change as Proposed, Envelope};
+use synod_database::auth::{AuthError, Caller, UserChange};
+use synod_database::change::{Change as Proposed, Envelope};
+use synod_database::node::Reply;
 use synod_database::raft::{Configuration, Entry, Payload};
 use synod_database::shard_map::{ShardChange, ShardError, ShardMap};
 use synod_machine::{NodeId, RequestId};
@@ -45,6 +45,8 @@ use map::MapKeeper;
 pub const MARKED_KEYS_MIN: u64 = 2;
 /// The reason why calls of an engine are unwrapped.
 pub const IN_MEMORY: &str = "an engine in memory does not fail";
+/// The id of a replica that follows the log without being a member.
+pub const OUTSIDER: NodeId = NodeId(u64::MAX);
 /// The most snapshots that are kept for comparison with replicas. Replicas that lag further are not
 /// compared.
 const VIEWS_MAX: usize = 4_096;
@@ -316,7 +318,7 @@ impl Oracle {
             Some(Reply::Completed) if matches!(reply, Reply::Membership(_)) => return Ok(()),
             // The same holds for changes of members that shards forbid, and for the reason why a
             // plan has no effect.
-            Some(Reply::Denied(AuthError::Shards(_))) if shard_error(reply).is_some() => return Ok(()),
+            Some(Reply::ShardError(_)) if shard_error(reply).is_some() => return Ok(()),
             Some(Reply::Completed) if shard_error(reply).is_some() && !self.plans.contains(&id) => {
                 return Ok(());
             }
@@ -361,15 +363,7 @@ impl Oracle {
             Proposed::Guarded(caller, operation) => (caller, operation),
             other => {
                 self.store.skip(self.applied);
-                let reply = match other {
-                    Proposed::Auth(_, AuthChange::Compared { .. }) => Reply::Completed,
-                    Proposed::Auth(caller, change) => self.change_users(id, caller, change),
-                    Proposed::Member(change) => {
-                        self.administration.change_alarms(self.applied, change);
-                        Reply::Completed
-                    }
-                    _ => Reply::Completed,
-                };
+                let reply = self.administer(id, other);
                 if envelope.origin != INTERNAL {
                     self.answers.insert(id, reply);
                 }
@@ -408,19 +402,37 @@ impl Oracle {
         self.permissions.newest().check_change(caller, operation, &lease_keys)
     }
 
-    fn change_users(&mut self, id: RequestId, caller: &Caller, change: &AuthChange) -> Reply {
-        let reply = self.permissions.change(self.applied, self.store.revision(), caller, change);
-        self.administration.change(self.applied, change, reply == Reply::Completed);
-        if reply == Reply::Completed && matches!(change, AuthChange::Login { .. }) {
-            self.logins.insert(id, self.permissions.newest().revision);
-        }
-        if reply == Reply::Completed && matches!(change, AuthChange::Shards(ShardChange::Plan(_))) {
-            if self.shard_map().is_none_or(|map| map.planned.0 != self.applied) {
-                return Reply::Denied(AuthError::Shards(ShardError::MapChanged));
+    /// Makes a change that is no operation on keys, and returns the answer to it.
+    fn administer(&mut self, id: RequestId, change: &Proposed) -> Reply {
+        if let Proposed::Membership(Some(caller), _)
+        | Proposed::Cluster(Some(caller), _)
+        | Proposed::Votes(caller, _)
+        | Proposed::Shards(caller, _) = change
+            && let Err(error) = self.permissions.newest().check_root(caller)
+        {
+            if change.membership().is_some() {
+                self.administration.deny_members(self.applied);
             }
-            self.plans.insert(id);
+            return Reply::Denied(error);
         }
-        reply
+        match change {
+            Proposed::Users(caller, change) => {
+                let reply = self.permissions.change(self.applied, self.store.revision(), caller, change);
+                if reply == Reply::Completed && matches!(change, UserChange::Login { .. }) {
+                    self.logins.insert(id, self.permissions.newest().revision);
+                }
+                return reply;
+            }
+            Proposed::Cluster(_, change) => self.administration.change_alarms(self.applied, change),
+            Proposed::Shards(_, ShardChange::Plan(_)) => {
+                if self.shard_map().is_none_or(|map| map.planned.0 != self.applied) {
+                    return Reply::ShardError(ShardError::MapChanged);
+                }
+                self.plans.insert(id);
+            }
+            _ => {}
+        }
+        Reply::Completed
     }
 
     /// Carries out a marked deletion at once, to get its events.
@@ -474,6 +486,11 @@ impl Oracle {
     }
 }
 
+/// Describes how a part of a replica differs from the oracle's, if it does.
+pub fn differs<T: std::fmt::Debug + PartialEq>(part: &str, found: T, expected: T) -> Option<String> {
+    (found != expected).then(|| format!("has the {part} {found:?}, and the oracle has {expected:?}"))
+}
+
 /// The origin of changes that the group makes itself, such as the end of expired leases.
 const INTERNAL: NodeId = NodeId(0);
 
@@ -485,7 +502,7 @@ fn takes_revision(operation: &Operation) -> bool {
 /// The error of a reply that says why shards have made a request fail.
 pub fn shard_error(reply: &Reply) -> Option<ShardError> {
     match reply {
-        Reply::Denied(AuthError::Shards(error)) => Some(*error),
+        Reply::ShardError(error) => Some(*error),
         _ => None,
     }
 }

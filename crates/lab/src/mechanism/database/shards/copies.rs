@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use synod_database::Replica;
 use synod_database::raft::Index;
+use synod_database::replica::Replica;
 use synod_database::shard_map::{ShardMap, SpanSet};
 use synod_machine::NodeId;
 use synod_sim::Violation;
@@ -13,9 +13,8 @@ use synod_storage::mvcc::{HistoryLimits, KeyRange, RangeRequest, View};
 use super::planner::is_full;
 use super::removals::Removals;
 use crate::mechanism::database::nodes::Nodes;
-use crate::mechanism::database::oracle::IN_MEMORY;
+use crate::mechanism::database::oracle::{IN_MEMORY, differs};
 use crate::mechanism::database::properties::DURABLE_SHARDS;
-use crate::mechanism::database::replicas::differs;
 
 const WHOLE_HISTORY: HistoryLimits =
     HistoryLimits { events_max: usize::MAX, bytes_max: usize::MAX, changes_max: usize::MAX };

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_database::auth::{AuthChange, Caller, ROOT};
+use synod_database::auth::{Caller, ROOT};
+use synod_database::change::Change;
+use synod_database::node::{Command, Node, Reply};
 use synod_database::shard_map::{self, ShardChange, ShardMap};
-use synod_database::{Command, Node, Reply};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
 
@@ -64,7 +65,7 @@ impl Planner {
         for (_, target) in &mut plan.shards {
             self.fill(target, plan.copies, usable);
         }
-        let command = Command::Auth(Caller::certified(ROOT), AuthChange::Shards(ShardChange::Plan(plan)));
+        let command = Command::Propose(Change::Shards(Caller::certified(ROOT), ShardChange::Plan(plan)));
         self.waiting = Some((clients.send(LANE, *self.draw.pick(usable), command), now, errand));
     }
 

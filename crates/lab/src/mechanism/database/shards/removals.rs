@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use synod_database::proposal::Envelope;
+use synod_database::MembershipAction;
+use synod_database::change::Envelope;
+use synod_database::node::Node;
 use synod_database::raft::Entry;
 use synod_database::shard_map::{Shard, ShardMap};
-use synod_database::{MembershipAction, Node};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{InputKind, Step, Violation};
 

@@ -2,7 +2,9 @@
 //! or a lease, deletions of ranges within transactions, and the keys of a lease.
 
 use bytes::Bytes;
-use synod_database::{Command, Consistency, Query};
+use synod_database::change::Change;
+use synod_database::node::Command;
+use synod_database::{Consistency, Query};
 use synod_machine::NodeId;
 use synod_sim::Stream;
 use synod_storage::mvcc::{
@@ -21,14 +23,15 @@ pub fn vary(command: &mut Command, keys: Keys, known: &Knowledge, draw: &mut Str
         return;
     }
     match command {
-        Command::Propose(Operation::Put(put)) => vary_put(put, draw),
-        Command::Propose(Operation::Delete(delete)) => delete.range = keys.draw_range(draw),
-        Command::Propose(Operation::Txn(txn)) if draw.below(3) == 0 => {
+        Command::Propose(Change::Store(Operation::Put(put))) => vary_put(put, draw),
+        Command::Propose(Change::Store(Operation::Delete(delete))) => delete.range = keys.draw_range(draw),
+        Command::Propose(Change::Store(Operation::Txn(txn))) if draw.below(3) == 0 => {
             let delete = DeleteRequest { range: keys.draw_range(draw), prev_kv: draw.below(2) == 0 };
             let range = RangeRequest { range: keys.draw_range(draw), ..RangeRequest::default() };
             txn.success = vec![RequestOp::Delete(delete), RequestOp::Range(range)];
         }
-        Command::Propose(Operation::Txn(txn)) | Command::Read { query: Query::Txn(txn), .. } => {
+        Command::Propose(Change::Store(Operation::Txn(txn)))
+        | Command::Read { query: Query::Txn(txn), .. } => {
             for part in txn.success.iter_mut().chain(&mut txn.failure) {
                 match part {
                     RequestOp::Put(put) if draw.below(2) == 0 => vary_put(put, draw),
@@ -85,5 +88,8 @@ pub fn probes(node: NodeId, keys: Keys) -> [Command; 2] {
     let txn =
         TxnRequest { compare: vec![exists], success: (0..keys.count).map(put).collect(), failure: vec![] };
     let query = Query::Range(RangeRequest { range: KeyRange::all(), ..RangeRequest::default() });
-    [Command::Propose(Operation::Txn(txn)), Command::Read { query, consistency: Consistency::Linearizable }]
+    [
+        Command::Propose(Change::Store(Operation::Txn(txn))),
+        Command::Read { query, consistency: Consistency::Linearizable },
+    ]
 }

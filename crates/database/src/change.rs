@@ -1,0 +1,274 @@
+//! The changes in the log, and the envelope that lets each take effect exactly once.
+
+use bytes::{Buf, BufMut, Bytes};
+use synod_machine::NodeId;
+use synod_raft::{Entry, Index, Payload};
+use synod_storage::mvcc::{LeaseId, Operation};
+
+use crate::auth::{Caller, UserChange};
+use crate::codec::{Codec, decode};
+use crate::decided::Decided;
+use crate::shard_map::ShardChange;
+use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
+
+pub use crate::attributes::CLIENT_URLS_MAX;
+
+/// The header has the level, the kind and four numbers. It is the same at every level.
+const HEADER_BYTES: usize = 2 + 4 * 8;
+
+/// The kinds of changes that have an operation.
+const STORE: u8 = 0;
+const GUARDED: u8 = 30;
+/// The kind of the other changes that have a caller. A tag after the caller tells them apart.
+const BY_CALLER: u8 = 31;
+
+/// A change with its identity: `origin`, `boot` and `sequence`. The boots of a node are numbered on
+/// its disk, and sequence numbers grow within a boot.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Envelope {
+    /// The node where the client waits.
+    pub origin: NodeId,
+    /// The number of that node's boot.
+    pub boot: u64,
+    /// The number of the proposal within the boot.
+    pub sequence: u64,
+    /// The origin does not wait for proposals of this boot below this sequence number any more: the
+    /// session table may forget them.
+    pub floor: u64,
+    /// The change.
+    pub change: Change,
+}
+
+/// The identity of a change: origin, boot and sequence number.
+pub type ChangeName = (NodeId, u64, u64);
+
+/// A change of the replicated state.
+///
+/// Changes of users, members, alarms, votes and shards need the role root. Those of members and
+/// alarms have an older form without a caller, which needs no permission.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Change {
+    /// A change of keys or leases. While authentication is enabled, it is [`Caller::Nobody`]'s.
+    Store(Operation),
+    /// A change of keys or leases by a caller who needs permission.
+    Guarded(Caller, Operation),
+    /// A change of keys in several shards, whose conditions have been evaluated. A node makes it
+    /// from one of the two above.
+    Decided(Caller, Box<Decided>),
+    /// Records for the next leader how many seconds remain of these leases; 0 after a renewal,
+    /// which means the full time. See [`lessor`](crate::lessor).
+    LeaseCheckpoint(Vec<(LeaseId, u64)>),
+    /// A change of users and roles.
+    Users(Caller, UserChange),
+    /// A change of a member's attributes.
+    Publish(Attributes),
+    /// A change of the members.
+    Membership(Option<Caller>, MembershipChange),
+    /// A change of which members vote.
+    Votes(Caller, VoteChange),
+    /// A change of the cluster's own state: alarms and comparisons.
+    Cluster(Option<Caller>, MemberChange),
+    /// A change of the shard map.
+    Shards(Caller, ShardChange),
+    /// A member's part in a [`ShardComparison`](crate::shard_map::ShardComparison).
+    Compared {
+        /// [`Caller::Member`].
+        caller: Caller,
+        /// The entry that requested the comparison.
+        at: Index,
+        /// The ranks of shards, each with [`View::span_sum`](synod_storage::mvcc::View::span_sum).
+        sums: Vec<(u32, u64)>,
+    },
+}
+
+impl Change {
+    /// The format level that it needs.
+    pub fn level(&self) -> Level {
+        match self {
+            Change::Store(_) | Change::Publish(_) => Level::FIRST,
+            Change::Cluster(None, _) => Level::ALARMS,
+            Change::Guarded(..) | Change::Users(..) => Level::AUTH,
+            Change::Membership(None, _) => Level::MEMBERS,
+            Change::LeaseCheckpoint(_) => Level::LEASE_CHECKPOINTS,
+            Change::Membership(Some(_), _) | Change::Cluster(Some(_), _) => Level::CALLERS,
+            Change::Votes(..) => Level::OBSERVERS,
+            Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
+        }
+    }
+
+    /// The operation on keys or leases, if it is one.
+    pub fn operation(&self) -> Option<&Operation> {
+        match self {
+            Change::Store(operation) | Change::Guarded(_, operation) => Some(operation),
+            Change::Decided(_, decided) => Some(&decided.operation),
+            _ => None,
+        }
+    }
+
+    /// The change of the members, if it is one.
+    pub fn membership(&self) -> Option<&MembershipChange> {
+        if let Change::Membership(_, change) = self { Some(change) } else { None }
+    }
+
+    /// The form of a change of members or alarms before [`Level::CALLERS`].
+    pub(crate) fn without_caller(self) -> Change {
+        match self {
+            Change::Membership(_, change) => Change::Membership(None, change),
+            Change::Cluster(_, change) => Change::Cluster(None, change),
+            change => change,
+        }
+    }
+
+    /// Whether this change may make `caller`'s earlier decision wrong.
+    pub(crate) fn conflicts_with(&self, caller: &Caller, decided: &Decided) -> bool {
+        match self {
+            Change::Store(operation) => decided.is_outdated_by(caller, &Caller::Nobody, operation, None),
+            Change::Guarded(writer, operation) => decided.is_outdated_by(caller, writer, operation, None),
+            Change::Decided(writer, later) => {
+                !later.is_outdated
+                    && decided.is_outdated_by(caller, writer, &later.operation, Some(&later.decision))
+            }
+            Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
+            _ => false,
+        }
+    }
+
+    /// Appends the binary form without the header, and returns the kind for the header.
+    fn encode(&self, out: &mut Vec<u8>) -> u8 {
+        fn plain(kind: u8, body: &impl Codec, out: &mut Vec<u8>) -> u8 {
+            body.encode(out);
+            kind
+        }
+        fn tagged(caller: &Caller, tag: u8, body: &impl Codec, out: &mut Vec<u8>) -> u8 {
+            caller.encode(out);
+            out.put_u8(tag);
+            plain(BY_CALLER, body, out)
+        }
+        match self {
+            Change::Store(operation) => {
+                operation.encode_into(out);
+                STORE
+            }
+            Change::Publish(attributes) => plain(1, attributes, out),
+            Change::Cluster(None, change) => plain(2, change, out),
+            Change::Membership(None, change) => plain(4, change, out),
+            Change::LeaseCheckpoint(leases) => plain(5, leases, out),
+            Change::Guarded(caller, operation) => {
+                caller.encode(out);
+                operation.encode_into(out);
+                GUARDED
+            }
+            Change::Users(caller, change) => {
+                caller.encode(out);
+                plain(BY_CALLER, change, out)
+            }
+            Change::Membership(Some(caller), change) => tagged(caller, 13, change, out),
+            Change::Cluster(Some(caller), change) => tagged(caller, 14, change, out),
+            Change::Shards(caller, change) => tagged(caller, 15, change, out),
+            Change::Decided(caller, decided) => tagged(caller, 16, decided, out),
+            Change::Votes(caller, change) => tagged(caller, 17, change, out),
+            Change::Compared { caller, at, sums } => tagged(caller, 20, &(*at, sums.clone()), out),
+        }
+    }
+
+    fn decode(kind: u8, mut bytes: Bytes) -> Option<Change> {
+        Some(match kind {
+            STORE => Change::Store(Operation::decode(bytes).ok()?),
+            1 => Change::Publish(Codec::from_bytes(bytes)?),
+            2 => Change::Cluster(None, Codec::from_bytes(bytes)?),
+            4 => Change::Membership(None, Codec::from_bytes(bytes)?),
+            5 => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
+            GUARDED => Change::Guarded(decode(&mut bytes)?, Operation::decode(bytes).ok()?),
+            BY_CALLER => {
+                let caller = decode(&mut bytes)?;
+                let (tag, body) = (*bytes.first()?, bytes.slice(1..));
+                match tag {
+                    13 => Change::Membership(Some(caller), Codec::from_bytes(body)?),
+                    14 => Change::Cluster(Some(caller), Codec::from_bytes(body)?),
+                    15 => Change::Shards(caller, Codec::from_bytes(body)?),
+                    16 => Change::Decided(caller, Codec::from_bytes(body)?),
+                    17 => Change::Votes(caller, Codec::from_bytes(body)?),
+                    20 => Codec::from_bytes(body).map(|(at, sums)| Change::Compared { caller, at, sums })?,
+                    _ => Change::Users(caller, Codec::from_bytes(bytes)?),
+                }
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl Envelope {
+    /// The envelope of the change with this identity and [floor](Envelope::floor).
+    pub fn new((origin, boot, sequence): ChangeName, floor: u64, change: Change) -> Envelope {
+        Envelope { origin, boot, sequence, floor, change }
+    }
+
+    /// The binary form, as it is in the log.
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(HEADER_BYTES + 256);
+        out.extend([self.change.level().0, 0]);
+        for number in [self.origin.0, self.boot, self.sequence, self.floor] {
+            out.put_u64_le(number);
+        }
+        out[1] = self.change.encode(&mut out);
+        out.into()
+    }
+
+    /// The identity of the change.
+    pub fn name(&self) -> ChangeName {
+        (self.origin, self.boot, self.sequence)
+    }
+
+    /// The format level of an encoded envelope, which may be too new for this program.
+    pub fn peek_level(bytes: &[u8]) -> Level {
+        Level(bytes.first().copied().unwrap_or_default())
+    }
+
+    /// Whether an encoded envelope has an operation on keys or leases.
+    pub(crate) fn is_operation(bytes: &[u8]) -> bool {
+        matches!(bytes.get(1), Some(&(STORE | GUARDED)))
+    }
+
+    /// Whether an encoded envelope has a put without a caller.
+    pub(crate) fn is_put(bytes: &[u8]) -> bool {
+        bytes.get(1) == Some(&STORE) && bytes.get(HEADER_BYTES..).is_some_and(Operation::is_encoded_put)
+    }
+
+    /// The identity in an encoded envelope, without decoding the change.
+    pub fn peek_name(mut bytes: &[u8]) -> Option<ChangeName> {
+        if bytes.len() < HEADER_BYTES {
+            return None;
+        }
+        bytes.advance(2);
+        Some((NodeId(bytes.get_u64_le()), bytes.get_u64_le(), bytes.get_u64_le()))
+    }
+
+    /// Decodes an envelope; keys and values are slices of `bytes`. `None` for anything that
+    /// [`Envelope::encode`] did not write.
+    pub fn decode(mut bytes: Bytes) -> Option<Envelope> {
+        if bytes.len() < HEADER_BYTES {
+            return None;
+        }
+        let level = Level(bytes.get_u8());
+        let kind = bytes.get_u8();
+        let origin = NodeId(bytes.get_u64_le());
+        let [boot, sequence, floor] = [bytes.get_u64_le(), bytes.get_u64_le(), bytes.get_u64_le()];
+        let change = Change::decode(kind, bytes)?;
+        (change.level() == level).then_some(Envelope { origin, boot, sequence, floor, change })
+    }
+
+    /// Decodes the envelope of an entry, if it has one.
+    pub fn of(entry: &Entry) -> Option<Envelope> {
+        Envelope::decode(command_of(entry)?.clone())
+    }
+}
+
+/// The encoded envelope of an entry, if it has one.
+pub fn command_of(entry: &Entry) -> Option<&Bytes> {
+    match &entry.payload {
+        Payload::Command(bytes) => Some(bytes),
+        _ => None,
+    }
+}

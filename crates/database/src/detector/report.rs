@@ -1,0 +1,21 @@
+//! The measurements that a member sends with each probe.
+
+use std::time::Duration;
+
+use crate::codec::record;
+
+/// A member's measurements of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Report {
+    pub(super) sync: Duration,
+    /// The time that it would add to each write as the leader, beside the syncs. `None` if it does
+    /// not reach a majority.
+    pub(super) delay: Option<Duration>,
+    pub(super) is_stalled: bool,
+    /// Its score of local health.
+    pub(super) health: u32,
+    pub(super) heartbeat: Duration,
+    pub(super) heartbeat_at_rest: Duration,
+}
+
+record!(Report { sync, delay, is_stalled, health, heartbeat, heartbeat_at_rest });

@@ -1,0 +1,88 @@
+//! Decides whether a member has room for a client's change.
+
+use synod_machine::NodeId;
+use synod_storage::mvcc::{Operation, PutRequest, RequestOp, Step, TxnRequest};
+
+use super::{Facts, MaintenanceFlaw};
+use crate::{Alarm, AlarmKind};
+
+/// The bytes that the quota charges for a put beside its key and value, as in etcd.
+const PUT_COST_BYTES: u64 = 256;
+/// The same for a lease.
+const LEASE_COST_BYTES: u64 = 64;
+/// Whether a client's change goes to the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// It does.
+    Accept,
+    /// This member is corrupt, or the members differ and no majority decides which are right.
+    Corrupt,
+    /// It would fill a member that has the alarm `NoSpace`.
+    NoSpace,
+    /// This member has no room for it. Tell [`Maintenance::refused`](super::Maintenance::refused).
+    Full,
+}
+
+/// Whether a store of `used_bytes` stays below `quota_bytes`, which is 0 for none, if it takes an
+/// operation. While no alarm is raised, such an operation needs no [`Facts::judge`].
+pub fn fits(operation: &Operation, used_bytes: u64, quota_bytes: u64) -> bool {
+    quota_bytes == 0 || used_bytes + cost_bytes(operation) < quota_bytes
+}
+
+impl Facts {
+    /// Decides about a client's change, at a store of `used_bytes`.
+    pub fn judge(&self, operation: &Operation, used_bytes: u64) -> Verdict {
+        if self.refuses_reads() || self.has_alarm(NodeId(0), AlarmKind::Corrupt) {
+            return Verdict::Corrupt;
+        }
+        if cost_bytes(operation) == 0 || self.quota.exempts(operation, used_bytes) {
+            return Verdict::Accept;
+        }
+        let is_heeded = |member| member == self.me || !self.has(MaintenanceFlaw::AlarmBindsOnlyItsMember);
+        // An alarm that names no member counts for all keys.
+        let fills =
+            |member| self.may_grow(member, operation) || self.configuration.members().all(|id| id != member);
+        let forbids = |it: &Alarm| it.kind == AlarmKind::NoSpace && is_heeded(it.member) && fills(it.member);
+        if self.cluster.alarms.iter().any(forbids) {
+            Verdict::NoSpace
+        } else if !fits(operation, used_bytes, self.quota.limit_bytes) && self.may_grow(self.me, operation) {
+            Verdict::Full
+        } else {
+            Verdict::Accept
+        }
+    }
+
+    /// Whether an operation that makes stores grow may do so at a member.
+    fn may_grow(&self, member: NodeId, operation: &Operation) -> bool {
+        let is_held = |step: &Step<'_>| match step {
+            Step::Put(put) => self.map.shards[self.map.rank(&put.key)].replicas.contains(&member),
+            _ => false,
+        };
+        !self.map.is_divided() || operation.steps(None).iter().any(is_held)
+    }
+}
+
+/// The bytes that the quota charges for an operation; 0 if it cannot make the store grow.
+fn cost_bytes(operation: &Operation) -> u64 {
+    match operation {
+        Operation::Put(put) => put_cost_bytes(put),
+        Operation::Txn(txn) => txn_cost_bytes(txn),
+        Operation::LeaseGrant { .. } => LEASE_COST_BYTES,
+        _ => 0,
+    }
+}
+
+fn put_cost_bytes(put: &PutRequest) -> u64 {
+    PUT_COST_BYTES + (put.key.len() + put.value.len()) as u64
+}
+
+/// The cost of the more expensive branch.
+fn txn_cost_bytes(txn: &TxnRequest) -> u64 {
+    let cost = |op: &RequestOp| match op {
+        RequestOp::Put(put) => put_cost_bytes(put),
+        RequestOp::Txn(txn) => txn_cost_bytes(txn),
+        RequestOp::Range(_) | RequestOp::Delete(_) => 0,
+    };
+    u64::max(txn.success.iter().map(cost).sum(), txn.failure.iter().map(cost).sum())
+}

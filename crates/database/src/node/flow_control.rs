@@ -1,0 +1,67 @@
+//! Flow control: how many bytes may wait at each stage of a change, and what happens beyond that.
+//!
+//! | stage | bound | beyond it |
+//! |---|---|---|
+//! | pending at its origin | [`GroupConfig::pending_bytes_max`] | The client is refused. |
+//! | proposed, not applied at its origin | [`GroupConfig::window_bytes`] | It waits its turn. |
+//! | waiting for a reservation | the leader's window | It passes. |
+//! | in the leader's log, not committed | Raft's `uncommitted_bytes_max` | The leader refuses. |
+//! | not on disk, or not applied | [`GroupConfig::backlog_bytes_max`] | The node takes no more. |
+//!
+//! So a slow disk or replica slows its member down, and a slow majority slows the clients down. The
+//! origin of a refused change sends it again, or tells its client that nothing was done.
+//!
+//! The bounds are multiples of Raft's, so that they fit together in any configuration. Each may be
+//! exceeded by one change or batch, so that the largest change always gets through.
+
+use std::collections::VecDeque;
+
+use super::GroupConfig;
+
+/// The bound of pending changes, and that of a backlog, in multiples of the uncommitted bytes.
+const WAITING_PER_UNCOMMITTED: usize = 4;
+
+/// The bytes of work that was handed out and is not finished. `K` is its place in the order.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Backlog<K> {
+    pieces: VecDeque<(K, usize)>,
+    bytes: usize,
+}
+
+impl<K: Copy + Ord> Backlog<K> {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn add(&mut self, place: K, bytes: usize) {
+        self.pieces.push_back((place, bytes));
+        self.bytes += bytes;
+    }
+
+    /// Records that all work up to and including `place` is finished.
+    pub fn finish(&mut self, place: K) {
+        while let Some(&(_, bytes)) = self.pieces.front().filter(|(first, _)| *first <= place) {
+            self.pieces.pop_front();
+            self.bytes -= bytes;
+        }
+    }
+}
+
+impl GroupConfig {
+    /// The bytes of pending changes from which a node refuses further ones.
+    pub(super) fn pending_bytes_max(&self) -> usize {
+        self.raft.uncommitted_bytes_max.saturating_mul(WAITING_PER_UNCOMMITTED)
+    }
+
+    /// The bytes of entries that may wait for the disk, and those that may wait for the replica.
+    pub(super) fn backlog_bytes_max(&self) -> usize {
+        self.raft.uncommitted_bytes_max.saturating_mul(WAITING_PER_UNCOMMITTED)
+    }
+
+    /// The bytes of a node's oldest pending changes that are proposed. Raft takes or refuses a
+    /// batch as a whole, so a leader stays well below its limit. A follower leaves room in its send
+    /// queue for its acknowledgements.
+    pub(super) fn window_bytes(&self, leads: bool) -> usize {
+        if leads { self.raft.uncommitted_bytes_max.div_ceil(2) } else { self.raft.inflight_bytes_max }
+    }
+}

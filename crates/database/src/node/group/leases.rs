@@ -1,0 +1,347 @@
+//! Requests about leases, the revocation of expired ones, and checkpoints of the others.
+//!
+//! Only the leader knows how much time a lease has left, so requests are sent to it. There they
+//! wait for a read index like a linearizable read: a deposed leader that does not know it yet
+//! renews nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_machine::{Context, Mono, RequestId};
+use synod_storage::mvcc::{LeaseId, Operation};
+
+use super::consensus::{Consensus, RaftRequest, internal};
+use super::pending_reads::{LeaseRequest, PendingRead};
+use crate::change::Change;
+use crate::lessor::Lessor;
+use crate::node::effects::Fx;
+use crate::node::{GroupConfig, Message, Refusal, Reply, Timer};
+use crate::{LeaseTime, Level};
+
+/// The times of the leases, and the requests about them.
+pub(in crate::node) struct Leases {
+    lessor: Lessor,
+    /// When the node started.
+    pub started: Mono,
+    /// Unanswered requests of this node's clients.
+    requests: BTreeMap<RequestId, ClientRequest>,
+    /// Requests to this leader that wait until the revocation of an expired lease is applied, or
+    /// the renewal of one with a checkpoint; with the time since when they wait.
+    awaiting_entry: BTreeMap<LeaseRequest, Mono>,
+    timer: Option<Mono>,
+}
+
+#[derive(Clone, Copy)]
+struct ClientRequest {
+    lease: LeaseId,
+    renew: bool,
+    since: Mono,
+}
+
+impl Leases {
+    pub fn new(config: &GroupConfig, leases: Vec<(LeaseId, Duration)>) -> Self {
+        let mut lessor = Lessor::default().with_checkpoints(config.lease_checkpoint_every);
+        lessor.replace(leases, Mono::ZERO);
+        Leases {
+            lessor,
+            started: Mono::ZERO,
+            requests: BTreeMap::new(),
+            awaiting_entry: BTreeMap::new(),
+            timer: None,
+        }
+    }
+
+    /// The number of leases.
+    pub fn len(&self) -> usize {
+        self.lessor.len()
+    }
+
+    /// When the timer for the next expiry or checkpoint fires.
+    pub fn timer(&self) -> Option<Mono> {
+        self.timer
+    }
+
+    /// Whether clients of this node wait for an answer.
+    pub fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
+    /// Since when the oldest request waits.
+    pub fn oldest(&self) -> Option<Mono> {
+        let own = self.requests.first_key_value().map(|(_, request)| request.since);
+        self.awaiting_entry.values().copied().chain(own).min()
+    }
+
+    /// Takes the request of a client of this node.
+    pub fn request(
+        &mut self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        id: RequestId,
+        lease: LeaseId,
+        renew: bool,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        if self.requests.len() + consensus.reads.len() >= fx.config.reads_max {
+            return fx.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
+        let request = ClientRequest { lease, renew, since: cx.now };
+        self.ask_leader(cx, consensus, id, &request, fx);
+        self.requests.insert(id, request);
+    }
+
+    /// Sends all unanswered requests to the leader.
+    pub fn ask_leader_again(&self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        for (id, request) in &self.requests {
+            self.ask_leader(cx, consensus, *id, request, fx);
+        }
+        consensus.request_read_index(fx);
+    }
+
+    /// Takes the leader's answer to a request of this boot.
+    pub fn take_answer(
+        &mut self,
+        id: RequestId,
+        lease: LeaseId,
+        time: Option<LeaseTime>,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        if self.requests.get(&id).is_some_and(|request| request.lease == lease) {
+            self.requests.remove(&id);
+            fx.reply(id, Reply::Lease(time));
+        }
+    }
+
+    /// Takes the refusal of a node that does not lead. The request is repeated later.
+    pub fn take_refusal(&self, id: RequestId, fx: &mut Fx<'_, '_>) {
+        if self.requests.contains_key(&id) {
+            fx.arm_resend_timer();
+        }
+    }
+
+    /// Drops the requests that have waited for `limit`, and returns those of this node's clients.
+    pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<RequestId> {
+        self.awaiting_entry.retain(|_, since| now.since(*since) < limit);
+        self.requests
+            .extract_if(.., |_, request| now.since(request.since) >= limit)
+            .map(|(id, _)| id)
+            .collect()
+    }
+
+    /// Takes the request of a peer.
+    pub(super) fn take_request(
+        &self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        request: LeaseRequest,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        if consensus.reads.len() + self.awaiting_entry.len() >= fx.config.reads_max {
+            fx.note("lease question beyond the limit", 1);
+        } else if self.lessor.leads() {
+            consensus.reads.add(PendingRead::Lease(request), cx.now);
+            consensus.request_read_index(fx);
+        } else {
+            fx.send(request.from, Message::LeaseRefused { boot: request.boot, id: request.id });
+        }
+    }
+
+    /// Answers a request that has waited since `since`. A client learns that a lease is gone only
+    /// when its revocation is applied, so that it does not find the lease's keys any more.
+    pub(super) fn answer(
+        &mut self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        request: LeaseRequest,
+        since: Mono,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        let LeaseRequest { lease, from, boot, id, renew } = request;
+        if !self.lessor.leads() {
+            if from != consensus.me {
+                fx.send(from, Message::LeaseRefused { boot, id });
+            } else if self.has_requests() {
+                fx.arm_resend_timer();
+            }
+            return;
+        }
+        let time = if renew { self.lessor.renew(lease, cx.now) } else { self.lessor.time(lease, cx.now) };
+        let must_record = renew && time.is_some() && self.lessor.has_checkpoint(lease);
+        if must_record && self.lessor.propose_renewal(lease) {
+            consensus.propose_internal(RaftRequest::Renew(lease), Change::LeaseCheckpoint(vec![(lease, 0)]));
+        }
+        if must_record || time.is_none() && self.lessor.contains(lease) {
+            self.awaiting_entry.insert(request, since);
+            if !fx.timers.request {
+                fx.arm_request_timer(cx, self.oldest().into_iter().chain(consensus.reads.oldest()).min());
+            }
+            return self.arm_timer(cx, fx);
+        }
+        if renew && time.is_some() {
+            fx.note("lease renewed", 1);
+        }
+        self.arm_timer(cx, fx);
+        if from != consensus.me {
+            fx.send(from, Message::LeaseAnswer { boot, id, lease, time });
+        } else if self.requests.remove(&id).is_some() {
+            fx.reply(id, Reply::Lease(time));
+        }
+    }
+
+    /// Answers the requests that waited for an entry about their lease, if it is applied or this
+    /// node does not lead any more.
+    pub fn answer_awaiting(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        for (request, since) in std::mem::take(&mut self.awaiting_entry) {
+            let LeaseRequest { lease, .. } = request;
+            let awaits_entry = self.lessor.has_checkpoint(lease) || self.lessor.time(lease, cx.now).is_none();
+            if self.lessor.leads() && self.lessor.contains(lease) && awaits_entry {
+                self.awaiting_entry.insert(request, since);
+            } else {
+                self.answer(cx, consensus, request, since, fx);
+            }
+        }
+        self.arm_timer(cx, fx);
+    }
+
+    /// Takes the grants, revocations and checkpoints that the replica has applied.
+    pub fn apply(
+        &mut self,
+        cx: &Context<'_>,
+        leases: Vec<(LeaseId, Option<Duration>)>,
+        checkpoints: BTreeMap<LeaseId, Option<Duration>>,
+    ) {
+        for (lease, ttl) in leases {
+            match ttl {
+                Some(ttl) => self.lessor.grant(lease, ttl, cx.now),
+                None => self.lessor.revoke(lease),
+            }
+        }
+        for (lease, remaining) in checkpoints {
+            self.lessor.record(lease, remaining);
+        }
+    }
+
+    /// Takes the leases of a snapshot.
+    pub fn replace(
+        &mut self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        leases: Vec<(LeaseId, Duration)>,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        self.lessor.replace(leases, cx.now);
+        self.answer_awaiting(cx, consensus, fx);
+    }
+
+    /// Begins to keep the time of the leases, once this leader knows all of them.
+    pub fn promote(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        if !self.lessor.leads() && consensus.leads_with_state() {
+            self.lessor.promote(cx.now);
+            self.arm_timer(cx, fx);
+            self.ask_leader_again(cx, consensus, fx);
+        }
+    }
+
+    /// Leaves the time of the leases to the next leader.
+    pub fn step_down(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        if !fx.config.flaws.lessor_outlives_leadership {
+            self.lessor.demote();
+        }
+        self.answer_awaiting(cx, consensus, fx);
+    }
+
+    /// Extends the leases by the time for which their leader stood still.
+    pub fn postpone(&mut self, cx: &Context<'_>, stood_still: Duration, fx: &mut Fx<'_, '_>) {
+        if self.lessor.leads() {
+            self.lessor.postpone(stood_still, cx.now);
+            self.arm_timer(cx, fx);
+        }
+    }
+
+    /// Revokes the expired leases, and records the time of those whose checkpoint is due.
+    pub fn fire(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        self.timer = None;
+        self.revoke_expired(cx, consensus, fx);
+        self.checkpoint(cx, consensus, fx);
+        self.arm_timer(cx, fx);
+    }
+
+    /// Proposes a revocation that Raft has refused again later.
+    pub fn retry_revocation(&mut self, cx: &Context<'_>, lease: LeaseId, fx: &mut Fx<'_, '_>) {
+        self.lessor.retry_revoke(&[lease], cx.now + fx.config.resend_after);
+        self.arm_timer(cx, fx);
+    }
+
+    /// The requests that wait for a refused renewal are repeated, and propose it again.
+    pub fn retry_renewal(&mut self, lease: LeaseId) {
+        self.lessor.propose_checkpoint(lease);
+    }
+
+    fn ask_leader(
+        &self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        id: RequestId,
+        request: &ClientRequest,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        let (from, boot, ClientRequest { lease, renew, .. }) = (consensus.me, consensus.boot, *request);
+        match consensus.leader {
+            Some(leader) if leader != from => fx.send(leader, Message::Lease { boot, id, lease, renew }),
+            Some(_) if self.lessor.leads() => {
+                consensus.reads.add(PendingRead::Lease(LeaseRequest { lease, from, boot, id, renew }), cx.now)
+            }
+            _ => {}
+        }
+        fx.arm_resend_timer();
+    }
+
+    fn revoke_expired(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        for lease in self.lessor.expired(cx.now, fx.config.lease_ends_max) {
+            let change = Change::Store(Operation::LeaseRevoke { id: lease });
+            fx.note("lease expired", 1);
+            match consensus.leader {
+                // A bug of etcd 3.5 before 3.5.10: a deposed leader sends its decision to the
+                // successor.
+                Some(leader) if leader != consensus.me && fx.config.flaws.lessor_outlives_leadership => {
+                    fx.send(leader, Message::Forward(vec![internal(change)]));
+                }
+                _ => consensus.propose_internal(RaftRequest::Revoke(lease), change),
+            }
+        }
+    }
+
+    /// Records for the next leader how much time is left of leases that were not renewed for long.
+    fn checkpoint(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        let mut due = self.lessor.due_checkpoints(cx.now, fx.config.lease_ends_max);
+        let may_raise_level = consensus.level() > Level::FIRST
+            || cx.now.since(self.started) >= fx.config.first_lease_checkpoint_after;
+        if due.is_empty() || !may_raise_level || !consensus.may_write(Level::LEASE_CHECKPOINTS, fx) {
+            return;
+        }
+        // The log may already replace a lease by another one with the same id, which has all its
+        // time.
+        for change in consensus.unapplied_changes() {
+            if let Some(Operation::LeaseGrant { id: granted, .. }) = change.operation() {
+                due.retain(|(id, _)| id != granted);
+            }
+        }
+        due.iter().for_each(|(id, _)| self.lessor.propose_checkpoint(*id));
+        // Rounded up: a lease may last longer, but never shorter.
+        let seconds = |remaining: Duration| remaining.as_secs() + u64::from(remaining.subsec_nanos() > 0);
+        let leases = due.into_iter().map(|(id, remaining)| (id, seconds(remaining))).collect();
+        fx.note("leases checkpointed", 1);
+        consensus.propose_internal(RaftRequest::Untracked, Change::LeaseCheckpoint(leases));
+    }
+
+    fn arm_timer(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        let next = [self.lessor.next_deadline(), self.lessor.next_checkpoint()].into_iter().flatten().min();
+        if std::mem::replace(&mut self.timer, next) == next {
+            return;
+        }
+        match next.map(|deadline| deadline.since(cx.now)) {
+            Some(wait) => fx.arm(Timer::Lease, wait..=wait),
+            None => fx.disarm(Timer::Lease),
+        }
+    }
+}

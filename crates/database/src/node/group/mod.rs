@@ -1,0 +1,420 @@
+//! The consensus group at one node: Raft, and the pending requests of this node's clients.
+//!
+//! The group passes each input to the parts that it concerns, and [`raft_loop`] does the same with
+//! the outputs of Raft. Each part has its own state:
+//! - [`consensus`]: Raft, its queues, and the positions in the log;
+//! - [`proposals`]: changes are sent to the leader until they are applied here or time out;
+//! - [`pending_reads`] and [`leases`]: reads and requests about leases wait for a read index;
+//! - [`members`]: the configuration of consensus follows the replicated list of members;
+//! - [`votes`]: observers get the votes of silent members;
+//! - [`shards`] and [`reservations`]: the work for a divided keyspace;
+//! - [`recovery`]: a member that has lost data serves nobody until it has caught up;
+//! - the [detector](crate::detector) sees the inputs of Raft, and sets its times.
+//!
+//! The number of pending requests is limited ([`GroupConfig`](super::GroupConfig)); further ones
+//! are refused at once. Each is answered within its time limit. Messages may get lost: one that
+//! reaches the wrong node is dropped, and its sender sends it again.
+
+mod consensus;
+mod leases;
+mod members;
+mod pending_proposals;
+mod pending_reads;
+mod proposals;
+mod raft_loop;
+mod recovery;
+mod reservations;
+mod shards;
+mod votes;
+
+use std::time::Duration;
+
+use synod_machine::{Context, Input, Machine, NodeId, RequestId, View};
+use synod_raft::{self as raft, Role};
+
+use self::consensus::{Consensus, RaftRequest};
+use self::leases::Leases;
+use self::members::Members;
+use self::pending_reads::{LeaseRequest, PendingRead};
+use self::proposals::Proposals;
+use self::recovery::Recovery;
+use self::reservations::Reservations;
+use self::shards::Shards;
+use super::effects::Fx;
+use super::{
+    Applied, Command, Done, Job, MemberMessage, Message, NodeConfig, Refusal, Reply, ShardStatus, StartState,
+    Timer,
+};
+use crate::auth::Caller;
+use crate::change::Change;
+use crate::detector::Detector;
+use crate::{Consistency, Level};
+
+/// The parts of the group.
+pub(super) struct Group {
+    pub consensus: Consensus,
+    pub detector: Detector,
+    pub recovery: Recovery,
+    pub leases: Leases,
+    pub members: Members,
+    pub shards: Shards,
+    proposals: Proposals,
+    reservations: Reservations,
+}
+
+impl Group {
+    pub fn new(config: &NodeConfig, state: StartState) -> Self {
+        let mut consensus = Consensus::new(config, state.applied, state.level);
+        let mut detector = Detector::new(config.me, &config.group.raft);
+        detector.flaw = config.detector_flaw;
+        consensus.raft.set_timing(detector.timing());
+        Group {
+            recovery: Recovery::new(config, &mut consensus.raft),
+            consensus,
+            detector,
+            leases: Leases::new(&config.group, state.leases),
+            members: Members::new(config.votes),
+            shards: Shards::default(),
+            proposals: Proposals::default(),
+            reservations: Reservations::default(),
+        }
+    }
+
+    /// Starts the group, with the writes that are in the log.
+    pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
+        let boot = if self.recovery.is_under_way() { 0 } else { boot };
+        (self.consensus.boot, self.leases.started) = (boot, cx.now);
+        self.detector.start(fx.entropy());
+        // This passes the boot number to the replica. It comes before any entry, because a snapshot
+        // may be installed first and answer clients of this boot.
+        fx.work(Job::Apply { boot, entries: Vec::new() });
+        if self.consensus.level() >= Level::SHARDS {
+            self.consensus.raft.keep_log_behind_state();
+        }
+        self.step_raft(cx, Input::Start { saved }, fx);
+        self.consensus.skip_to(self.consensus.raft.commit());
+    }
+
+    /// Ends the recovery, and continues with this boot number.
+    pub fn finish_recovery(&mut self, cx: &Context<'_>, boot: u64, fx: &mut Fx<'_, '_>) {
+        self.recovery.finish();
+        self.consensus.boot = boot;
+        fx.work(Job::Apply { boot, entries: Vec::new() });
+        self.consensus.repeat_role();
+        self.run_raft(cx, fx);
+    }
+
+    /// Notes the beginning of a step. No client could renew a lease while the leader stood still.
+    pub fn begin_step(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        // A leader without followers has no heartbeats. If its lease timer is late, it may have
+        // stood still since its last step.
+        let election = fx.config.raft.election_least;
+        let is_late = self.leases.timer().is_some_and(|due| cx.now.since(due) >= election);
+        let overdue = self.consensus.raft.overdue(cx.now).or(is_late.then_some(Duration::MAX));
+        let stood_still = self.detector.begin_step(cx.now, overdue.unwrap_or_default());
+        if stood_still >= election {
+            self.leases.postpone(cx, stood_still, fx);
+        }
+    }
+
+    /// Handles clients' commands. The proposals are sent together, and the reads share a read
+    /// index.
+    pub fn commands(
+        &mut self,
+        cx: &Context<'_>,
+        commands: impl IntoIterator<Item = (RequestId, Command)>,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        for (id, command) in commands {
+            self.command(cx, id, command, fx);
+        }
+        self.send_proposals(cx, None, fx);
+        self.consensus.request_read_index(fx);
+        self.run_raft(cx, fx);
+        self.arm_request_timer(cx, fx);
+    }
+
+    /// Handles a message of a peer.
+    pub fn receive(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Fx<'_, '_>) {
+        let Group { consensus, leases, .. } = self;
+        match message {
+            Message::Raft(message) if consensus.drops(&message, fx) => {}
+            Message::Raft(message) => return self.step_raft(cx, Input::Receive { from, message }, fx),
+            Message::Shards(_) if self.recovery.is_under_way() => {}
+            Message::Shards(messages) => fx.work(Job::ShardMessages { from, messages }),
+            // The sender sends it again when it knows the leader.
+            Message::Forward(_) | Message::Expedite if consensus.role != Role::Leader => {
+                fx.note("forward to a node that does not lead", 1)
+            }
+            Message::Forward(envelopes) => {
+                consensus.raft.expedite(from);
+                self.proposals.take_forwarded(cx, consensus, &mut self.members, from, envelopes, fx);
+            }
+            Message::Expedite => {
+                if consensus.raft.expedite(from) {
+                    consensus.request(RaftRequest::Untracked, raft::Command::Wake);
+                }
+            }
+            Message::Lease { boot, id, lease, renew } => {
+                leases.take_request(cx, consensus, LeaseRequest { lease, from, boot, id, renew }, fx)
+            }
+            Message::LeaseAnswer { boot, .. } | Message::LeaseRefused { boot, .. }
+                if boot != consensus.boot => {}
+            Message::LeaseAnswer { id, lease, time, .. } => leases.take_answer(id, lease, time, fx),
+            Message::LeaseRefused { id, .. } => leases.take_refusal(id, fx),
+            Message::Member(MemberMessage::Recovery(message)) => {
+                self.with_raft(fx, |raft, fx| raft.receive_recovery_message(cx, from, message, fx))
+            }
+            Message::Member(MemberMessage::Probe(probe)) => {
+                return self.detector.receive(cx, (from, probe), &consensus.raft, fx);
+            }
+            Message::Member(MemberMessage::Reads { .. }) => {
+                unreachable!("the node keeps the levels of its peers")
+            }
+        }
+        self.run_raft(cx, fx);
+    }
+
+    /// Handles the result of a job.
+    pub fn done(&mut self, cx: &Context<'_>, done: Done, fx: &mut Fx<'_, '_>) {
+        let Group { consensus, shards, .. } = self;
+        match done {
+            Done::Applied(applied) => self.handle_applied(cx, applied, fx),
+            Done::Persisted(point) => shards.truncate(consensus, point.index),
+            Done::Restored { leases, level } => {
+                consensus.raise_level(level);
+                self.leases.replace(cx, consensus, leases, fx);
+            }
+            Done::Observers { version, observers } => self.members.votes.set_observers(version, observers),
+            Done::Listed(configuration) => {
+                self.members.listed = Some(configuration);
+                self.members.configure(cx, consensus, fx);
+            }
+            Done::Snapshot(mut done) => {
+                shards.backdate(&consensus.raft, &mut done);
+                consensus.inputs.push_back(Input::Done(done));
+            }
+            Done::LastBoot(boot) => self.recovery.take_last_boot(boot),
+            Done::ShardStatus(status) => {
+                if shards.take_status(consensus, *status) {
+                    self.tick(cx, fx);
+                }
+            }
+            Done::ShardMessages { .. } if self.recovery.is_under_way() => {}
+            Done::ShardMessages { to, messages } => fx.send(to, Message::Shards(messages)),
+            Done::ShardChange(_) if consensus.established.is_none() => {}
+            Done::ShardChange(change) => {
+                consensus.propose_internal(RaftRequest::Untracked, Change::Shards(Caller::Member, change))
+            }
+            Done::Awaited(index) => consensus.expedite(index, fx),
+            Done::Decided { sequence, caller, decided } => {
+                self.proposals.add_decision(sequence, caller, decided, fx);
+                self.send_proposals(cx, None, fx);
+            }
+            Done::Denied(name) => self.reservations.release(consensus, name),
+        }
+        self.run_raft(cx, fx);
+    }
+
+    /// Handles a timer.
+    pub fn fire(&mut self, cx: &Context<'_>, timer: Timer, fx: &mut Fx<'_, '_>) {
+        match timer {
+            Timer::Raft(timer) => return self.step_raft(cx, Input::Fire(timer), fx),
+            Timer::ShardTick => return self.tick(cx, fx),
+            Timer::Request => self.expire_requests(cx, fx),
+            Timer::Resend => self.resend(cx, fx),
+            Timer::Lease => self.leases.fire(cx, &mut self.consensus, fx),
+        }
+        self.run_raft(cx, fx);
+    }
+
+    /// Handles a link that has come up or gone down.
+    pub fn link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Fx<'_, '_>) {
+        self.step_raft(cx, Input::Link { peer, up }, fx);
+        if up && self.consensus.leader == Some(peer) {
+            // Large changes would be waited for long, although they went down with the old link.
+            self.proposals.pending.forget_sent();
+            self.send_proposals(cx, None, fx);
+        }
+        if self.shards.status().is_some() {
+            fx.work(Job::Link { peer, up });
+        }
+    }
+
+    /// Shows the state to an inspector.
+    pub fn inspect(&self, view: &mut View) {
+        self.consensus.raft.inspect(view);
+        view.show("applied", self.consensus.applied().0);
+        view.show("proposals waiting", self.proposals.pending.len());
+        view.show("reads waiting", self.consensus.reads.len());
+        view.show("leases", self.leases.len());
+    }
+
+    fn command(&mut self, cx: &Context<'_>, id: RequestId, command: Command, fx: &mut Fx<'_, '_>) {
+        let Group { consensus, leases, .. } = self;
+        match command {
+            Command::Batch(_) => unreachable!("the node has split batches"),
+            Command::Propose(change) => self.propose(cx, id, change, fx),
+            Command::Read { query, consistency: consistency @ Consistency::Serializable } => {
+                fx.work(Job::Read { id, query, consistency })
+            }
+            Command::Read { .. } if consensus.reads.len() >= fx.config.reads_max => {
+                fx.reply(id, Reply::Refused(Refusal::Overloaded))
+            }
+            Command::Read { query, consistency: Consistency::Linearizable } => {
+                consensus.reads.add(PendingRead::Query { id, query }, cx.now);
+                if fx.config.flaws.read_joins_round {
+                    consensus.reads.join();
+                }
+            }
+            Command::LeaseRenew(lease) => leases.request(cx, consensus, id, lease, true, fx),
+            Command::LeaseTime(lease) => leases.request(cx, consensus, id, lease, false, fx),
+            Command::Watch { stream, control } => fx.work(Job::Watch { stream, control }),
+            Command::WatchTaken { stream, outputs } => fx.work(Job::WatchTaken { stream, outputs }),
+            Command::WatchClosed { stream } => fx.work(Job::WatchClosed { stream }),
+            Command::AwaitCompaction(revision) => fx.work(Job::AwaitCompaction { id, revision }),
+            Command::Persist => fx.work(Job::Persist { id: Some(id) }),
+            Command::Transfer(to) => {
+                consensus.request(RaftRequest::Transfer(id), raft::Command::Transfer(to))
+            }
+        }
+    }
+
+    /// Takes a client's change, or refuses it at once.
+    fn propose(&mut self, cx: &Context<'_>, id: RequestId, change: Change, fx: &mut Fx<'_, '_>) {
+        // A change of members or alarms with a caller has an older form without one.
+        let level = match change {
+            Change::Membership(..) => Level::MEMBERS,
+            Change::Cluster(..) => Level::ALARMS,
+            _ => change.level(),
+        };
+        if let Some(member) = self.consensus.outdated_member(level, fx) {
+            return fx.reply(id, Reply::Refused(Refusal::Outdated(member)));
+        }
+        self.proposals.note_id(id);
+        let is_log_full = change.operation().is_some() && self.shards.is_log_full(&self.consensus.raft);
+        if self.recovery.is_under_way() || self.proposals.is_full(fx.config) || is_log_full {
+            return fx.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
+        match change.operation().map_or(Ok(()), |operation| self.shards.check_replicas(operation)) {
+            Ok(()) => self.proposals.add(cx, &self.consensus, id, change, fx),
+            Err(error) => fx.reply(id, Reply::ShardError(error)),
+        }
+    }
+
+    fn send_proposals(&mut self, cx: &Context<'_>, resend_after: Option<Duration>, fx: &mut Fx<'_, '_>) {
+        self.proposals.send(cx, &mut self.consensus, &mut self.members, resend_after, fx);
+    }
+
+    /// Sends the changes for which the window now has room.
+    fn advance_window(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        if self.proposals.pending.has_held_back() {
+            self.send_proposals(cx, None, fx);
+        }
+    }
+
+    fn handle_applied(&mut self, cx: &Context<'_>, applied: Applied, fx: &mut Fx<'_, '_>) {
+        self.consensus.set_applied(applied.index);
+        for sequence in applied.sequences {
+            // A snapshot may have brought it.
+            self.check_own_change(self.consensus.boot, sequence);
+            self.proposals.pending.remove(sequence);
+        }
+        self.advance_window(cx, fx);
+        self.leases.apply(cx, applied.leases, applied.checkpoints);
+        self.leases.promote(cx, &mut self.consensus, fx);
+        self.members.configure(cx, &mut self.consensus, fx);
+        self.release_reads(cx, fx);
+        self.leases.answer_awaiting(cx, &mut self.consensus, fx);
+    }
+
+    fn check_own_change(&mut self, boot: u64, sequence: u64) {
+        self.recovery.check_own_change(self.consensus.boot, boot, self.proposals.has_made(sequence));
+    }
+
+    /// Answers the reads whose read index the replica has reached.
+    fn release_reads(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        let applied = self.consensus.applied();
+        for read in self.consensus.reads.ready(applied) {
+            match read {
+                PendingRead::Query { id, query } => {
+                    fx.work(Job::Read { id, query, consistency: Consistency::Linearizable })
+                }
+                PendingRead::Lease(request) => {
+                    self.leases.answer(cx, &mut self.consensus, request, cx.now, fx)
+                }
+            }
+        }
+    }
+
+    /// Gives the replica of a divided keyspace the time.
+    fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        let Group { consensus, shards, .. } = self;
+        let Some(&ShardStatus { tick, .. }) = shards.status() else { return };
+        fx.arm(Timer::ShardTick, tick..=tick);
+        fx.work(Job::ShardTick {
+            leader: consensus.leader,
+            is_log_large: shards.is_log_large(&consensus.raft),
+        });
+        self.reservations.expire(cx, consensus);
+        if shards.is_log_full(&consensus.raft) {
+            let applied = consensus.applied();
+            shards.truncate(consensus, applied);
+        }
+        self.run_raft(cx, fx);
+    }
+
+    /// Repeats all requests that have no answer yet.
+    fn resend(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        fx.timers.resend = false;
+        self.consensus.wake();
+        self.proposals.shed(cx, &self.consensus, fx);
+        // A forwarded change needs time on links and disks that are only slow.
+        let transit = self.consensus.leader.map_or(Duration::ZERO, |leader| cx.credit.transit(leader));
+        let age = self.proposals.resend_after(fx.config) + self.detector.forwarding_time(cx.now, transit);
+        self.send_proposals(cx, Some(age), fx);
+        self.consensus.request_read_index(fx);
+        self.leases.ask_leader_again(cx, &mut self.consensus, fx);
+        self.members.configure(cx, &mut self.consensus, fx);
+        self.members.repeat_inquiries(&mut self.consensus, fx);
+    }
+
+    fn expire_requests(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        fx.timers.request = false;
+        let limit = fx.config.request_time;
+        let refused = Reply::Refused(Refusal::TimedOut { leader_known: self.consensus.leader.is_some() });
+        for sequence in self.proposals.pending.expire(cx.now, limit) {
+            fx.reply(RequestId(sequence), refused.clone());
+        }
+        self.advance_window(cx, fx);
+        for read in self.consensus.reads.expire(cx.now, limit) {
+            // Lease requests of this node's clients are answered below, others by their nodes.
+            if let PendingRead::Query { id, .. } = read {
+                fx.reply(id, refused.clone());
+            }
+        }
+        for id in self.leases.expire(cx.now, limit) {
+            fx.reply(id, refused.clone());
+        }
+        self.arm_request_timer(cx, fx);
+    }
+
+    fn arm_request_timer(&self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        if !fx.timers.request {
+            let oldest =
+                [self.proposals.pending.oldest(), self.consensus.reads.oldest(), self.leases.oldest()];
+            fx.arm_request_timer(cx, oldest.into_iter().flatten().min());
+        }
+    }
+
+    /// Arms the timer that repeats requests, if any part has one to repeat.
+    fn arm_resend_timer(&self, fx: &mut Fx<'_, '_>) {
+        if !self.proposals.pending.is_empty()
+            || self.leases.has_requests()
+            || self.consensus.reads.gathering()
+            || self.members.has_work(&self.consensus)
+        {
+            fx.arm_resend_timer();
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Notices that a member has lost data, and follows its recovery.
+//!
+//! Such a member has also forgotten its boot numbers, which name its changes, its requests about
+//! leases and its calls to other replicas. So it has the boot number 0 and sends none of these. To
+//! its clients it has no leader. When Raft has recovered and the replica has applied the barrier,
+//! the session table has the member's last boot, and the node continues with a later one.
+
+use synod_raft::{Contradiction, Raft};
+
+use super::consensus::Consensus;
+use crate::level::exit_with;
+use crate::lives::REPLACE;
+use crate::node::effects::Fx;
+use crate::node::{Job, MemberMessage, Message, NodeConfig};
+
+pub(in crate::node) struct Recovery {
+    stage: Stage,
+    has_lost_data: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// There is no recovery, or it is over.
+    None,
+    CatchingUp,
+    /// The replica has been asked for the last boot.
+    Asked,
+    /// It has answered with this number.
+    Answered(u64),
+}
+
+impl Recovery {
+    /// Begins the recovery, if the configuration asks for one.
+    pub fn new(config: &NodeConfig, raft: &mut Raft) -> Self {
+        if config.recovers {
+            raft.recover();
+            raft.set_recovery_flaw(config.recovery_flaw);
+        }
+        Recovery {
+            stage: if config.recovers { Stage::CatchingUp } else { Stage::None },
+            has_lost_data: false,
+        }
+    }
+
+    pub fn is_under_way(&self) -> bool {
+        self.stage != Stage::None
+    }
+
+    /// Whether this member has ended because its own log lacks what it once had.
+    pub fn has_lost_data(&self) -> bool {
+        self.has_lost_data
+    }
+
+    /// Sends Raft's message about a recovery, if its step has made one. Ends the member if its
+    /// leader has contradicted its log.
+    pub fn follow_step(&mut self, raft: &mut Raft, fx: &mut Fx<'_, '_>) {
+        if let Some(contradiction) = raft.contradiction() {
+            self.has_lost_data = matches!(contradiction, Contradiction::Acknowledged { .. });
+            exit_with(match contradiction {
+                Contradiction::Committed { leader, .. } => format!(
+                    "{contradiction}. The leader, {:x}, was elected by a member on an empty disk or an older copy of its \
+                     directory, and lacks acknowledged writes that this member has. Keep this directory. To go on with its \
+                     writes, stop all members and start this one with --force-new-cluster; to go on without them, {REPLACE}",
+                    leader.0
+                ),
+                _ => format!("{contradiction}. Its data directory is an older copy, or has lost its end"),
+            })
+        }
+        if let Some((to, message)) = raft.take_recovery_message() {
+            fx.send(to, Message::Member(MemberMessage::Recovery(message)));
+        }
+    }
+
+    /// Ends the member if the log has a change in its name that this life did not propose. Its
+    /// result would be mistaken for the answer to a client that is waiting now.
+    pub fn check_own_change(&mut self, own_boot: u64, boot: u64, has_known_sequence: bool) {
+        if !self.is_under_way() && (boot > own_boot || (boot == own_boot && !has_known_sequence)) {
+            self.has_lost_data = true;
+            exit_with(format!(
+                "expected changes of this member's start number {own_boot} or earlier ones in the log, found one of \
+                 another start with the number {boot}. Its data directory is an older copy"
+            ));
+        }
+    }
+
+    /// Asks the replica for the last boot, once it has applied the barrier.
+    pub fn advance(&mut self, consensus: &Consensus, fx: &mut Fx<'_, '_>) {
+        if self.stage == Stage::CatchingUp
+            && consensus.raft.recovered_at().is_some_and(|barrier| barrier <= consensus.applied())
+        {
+            self.stage = Stage::Asked;
+            fx.work(Job::LastBoot);
+        }
+    }
+
+    pub fn take_last_boot(&mut self, boot: u64) {
+        self.stage = Stage::Answered(boot);
+    }
+
+    /// The last boot of this member that has changed something, if that is all that recovery needs.
+    pub fn last_boot(&self) -> Option<u64> {
+        if let Stage::Answered(boot) = self.stage { Some(boot) } else { None }
+    }
+
+    pub fn finish(&mut self) {
+        self.stage = Stage::None;
+    }
+}

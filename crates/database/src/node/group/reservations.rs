@@ -1,0 +1,198 @@
+//! The leader's check of decisions ([`decided`](crate::decided)).
+//!
+//! A decision about a key that changes all the time would be outdated at every attempt. So the
+//! leader *reserves* the keys when it appends an operation that needs a decision, or an outdated
+//! one: proposals that conflict with it wait until the next attempt has arrived, for at most
+//! [`RESERVED_FOR`]. So a transaction over several shards keeps its place among the changes of its
+//! keys. Older reservations come first. Safety does not rest on them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{Context, Mono};
+use synod_raft::{self as raft, Raft, Role};
+use synod_storage::mvcc::{KeyRange, Operation, Step};
+
+use super::consensus::{Consensus, RaftRequest};
+use super::pending_proposals::PendingProposals;
+use crate::Level;
+use crate::auth::Caller;
+use crate::change::{Change, ChangeName, Envelope};
+use crate::decided::Decided;
+use crate::node::effects::Fx;
+use crate::node::{GroupConfig, ShardStatus};
+use crate::session::INTERNAL;
+use crate::shard_map::SpanSet;
+
+/// The longest time for which the keys of a decision are reserved.
+const RESERVED_FOR: Duration = Duration::from_millis(250);
+/// The most reservations. Each is compared with every proposal.
+const RESERVATIONS_MAX: usize = 64;
+/// The most proposals that wait for reservations. Further ones pass.
+const DEFERRED_MAX: usize = 1_024;
+/// A decision that is older by more entries is outdated. This bounds the time of a check.
+const CHECKED_ENTRIES_MAX: u64 = 8_192;
+
+/// The reservations of a leader, and the proposals that wait for them.
+#[derive(Default)]
+pub(super) struct Reservations {
+    /// The oldest first.
+    held: Vec<Reservation>,
+    deferred: Vec<Bytes>,
+    deferred_bytes: usize,
+}
+
+struct Reservation {
+    name: ChangeName,
+    caller: Caller,
+    decided: Box<Decided>,
+    until: Mono,
+}
+
+impl Reservations {
+    /// Marks the outdated decisions of a batch, and takes out the proposals that have to wait. Raft
+    /// must get the batch next, so that the log is the one that was checked.
+    pub fn validate(
+        &mut self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        status: Option<&ShardStatus>,
+        pending: &mut PendingProposals,
+        batch: &mut Vec<Bytes>,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        let matters = |bytes: &Bytes| {
+            Envelope::peek_level(bytes) == Level::SHARDS || (status.is_some() && !Envelope::is_put(bytes))
+        };
+        if (self.held.is_empty() && !batch.iter().any(matters)) || consensus.raft.role() != Role::Leader {
+            return;
+        }
+        let mut taken: Vec<Envelope> = Vec::new();
+        for mut bytes in std::mem::take(batch) {
+            let mut envelope = Envelope::decode(bytes.clone()).expect("a proposal is an envelope");
+            let name = envelope.name();
+            if self.must_wait(fx.config, &envelope) {
+                // It takes effect later, even if Raft refuses the rest of this batch.
+                pending.mark_sent((envelope.origin == consensus.me).then_some(envelope.sequence));
+                self.deferred_bytes += bytes.len();
+                self.deferred.push(bytes);
+                continue;
+            }
+            if let Change::Decided(caller, decided) = &mut envelope.change {
+                if is_current(&consensus.raft, status, name, caller, decided, &taken) {
+                    self.release(consensus, name);
+                } else {
+                    fx.note("decision outdated", 1);
+                    let until = cx.now + RESERVED_FOR;
+                    self.reserve(Reservation {
+                        name,
+                        caller: caller.clone(),
+                        decided: decided.clone(),
+                        until,
+                    });
+                    decided.is_outdated = true;
+                    bytes = envelope.encode();
+                }
+            } else if let Some(reservation) = reservation_for(cx, status, &envelope) {
+                self.reserve(reservation);
+            }
+            taken.push(envelope);
+            batch.push(bytes);
+        }
+    }
+
+    /// Ends the reservations whose time is over.
+    pub fn expire(&mut self, cx: &Context<'_>, consensus: &mut Consensus) {
+        self.end(consensus, |reservation| reservation.until <= cx.now);
+    }
+
+    /// Ends the reservation of an operation, if it has one.
+    pub fn release(&mut self, consensus: &mut Consensus, name: ChangeName) {
+        self.end(consensus, |reservation| reservation.name == name);
+    }
+
+    fn must_wait(&self, config: &GroupConfig, envelope: &Envelope) -> bool {
+        let mut older = self.held.iter().take_while(|reservation| reservation.name != envelope.name());
+        self.deferred.len() < DEFERRED_MAX
+            && self.deferred_bytes < config.window_bytes(true)
+            && envelope.change.operation().is_some()
+            && envelope.origin != INTERNAL
+            && older
+                .any(|reservation| envelope.change.conflicts_with(&reservation.caller, &reservation.decided))
+    }
+
+    fn reserve(&mut self, reservation: Reservation) {
+        match self.held.iter().position(|other| other.name == reservation.name) {
+            Some(place) => self.held[place] = reservation,
+            None if self.held.len() < RESERVATIONS_MAX => self.held.push(reservation),
+            None => {}
+        }
+    }
+
+    /// Ends some reservations, and proposes the waiting changes again.
+    fn end(&mut self, consensus: &mut Consensus, ends: impl Fn(&Reservation) -> bool) {
+        let waiting = self.deferred.len();
+        assert!(
+            waiting == 0 || !self.held.is_empty(),
+            "expected a reservation for {waiting} changes, found none"
+        );
+        let ended = self.held.extract_if(.., |reservation| ends(reservation)).count();
+        if ended > 0 && waiting > 0 {
+            let deferred = std::mem::take(&mut self.deferred);
+            self.deferred_bytes = 0;
+            let names = deferred.iter().filter_map(|bytes| Envelope::peek_name(bytes)).collect();
+            consensus.request(RaftRequest::Forwarded(names), raft::Command::ProposeBatch(deferred));
+        }
+    }
+}
+
+/// The reservation for a bare transaction that has conditions and spans several shards.
+fn reservation_for(
+    cx: &Context<'_>,
+    status: Option<&ShardStatus>,
+    envelope: &Envelope,
+) -> Option<Reservation> {
+    let operation = envelope.change.operation().filter(|it| matches!(it, Operation::Txn(_)))?;
+    let starts = &status.filter(|status| !status.skips_validation)?.starts;
+    let (rank, mut first) = (|key: &Bytes| starts.partition_point(|start| start <= key), None);
+    if operation.all_keys(&mut |key| *first.get_or_insert(rank(key)) == rank(key)) {
+        return None;
+    }
+    let keys: Vec<KeyRange> = operation.conditions().into_iter().map(|read| read.range).collect();
+    let steps = operation.steps(None);
+    let named: SpanSet = steps.iter().map(Step::span).chain(keys.iter().map(KeyRange::span)).collect();
+    let (lowest, highest) = (named.spans().first()?, named.spans().last()?);
+    let next_shard = starts.get(rank(&lowest.start)).filter(|_| !keys.is_empty())?;
+    highest.end.as_ref().is_none_or(|end| next_shard < end).then(|| Reservation {
+        name: envelope.name(),
+        caller: Caller::Nobody,
+        decided: Box::new(Decided::awaited(operation.clone(), keys)),
+        until: cx.now + RESERVED_FOR,
+    })
+}
+
+/// Whether no entry since the reads of a decision conflicts with it, nor one of `earlier`.
+fn is_current(
+    raft: &Raft,
+    status: Option<&ShardStatus>,
+    name: ChangeName,
+    caller: &Caller,
+    decided: &Decided,
+    earlier: &[Envelope],
+) -> bool {
+    if status.is_some_and(|status| status.skips_validation) {
+        return true;
+    }
+    let (log, last) = (raft.log(), raft.last_index());
+    let ignores_users = status.is_some_and(|status| status.ignores_users);
+    // Another copy of this proposal either had no effect, or makes this one void.
+    let conflicts = |other: &Envelope| {
+        other.name() != name
+            && other.change.conflicts_with(caller, decided)
+            && !(ignores_users && other.change.operation().is_none())
+    };
+    (log.base().index..=last).contains(&decided.read_at)
+        && last.0 - decided.read_at.0 <= CHECKED_ENTRIES_MAX
+        && !earlier.iter().any(conflicts)
+        && !log.range(decided.read_at, last).filter_map(Envelope::of).any(|other| conflicts(&other))
+}

@@ -1,0 +1,128 @@
+//! The node's part in a divided keyspace. It decides by the last status of its replica.
+//!
+//! # Truncation
+//! No member's log begins after the map's truncation point. Some replica may still need the later
+//! entries, and no snapshot can stand in for them. So any member that may come to lead keeps them:
+//! - A member compacts its log only up to that point.
+//! - A snapshot has the shared state as of the sender's present, but tells Raft that it ends at the
+//!   base of the sender's log. The receiver then gets the entries that follow, and its replica
+//!   skips those that it has. A member that has reached the truncation point takes such a snapshot
+//!   for an old one, however late it comes.
+//! - A member whose store is ahead of its log keeps that log at a start.
+//!
+//! # Removals
+//! Every shard keeps a running replica when a member is removed. All members judge a removal by the
+//! map ([`ShardMap::check_removal`]), and so agree. But the map hears of a lost replica only
+//! seconds later. So the leader holds a removal back until the map is right about it: either
+//! another complete replica of each shard has answered since the request came, or the silent ones
+//! have left [`Shard::complete`], and the map refuses the removal.
+//!
+//! [`ShardMap::check_removal`]: crate::shard_map::ShardMap::check_removal
+//! [`Shard::complete`]: crate::shard_map::Shard::complete
+
+use synod_raft::{self as raft, Index, Mode, Raft, SnapshotMeta};
+use synod_storage::mvcc::Operation;
+
+use super::consensus::{Consensus, RaftRequest};
+use crate::change::Change;
+use crate::node::ShardStatus;
+use crate::shard_map::{Holders, ShardError};
+use crate::{MembershipAction, Observed};
+
+/// The log is large from its bound divided by this. The rest of it is the time for the copies.
+const LARGE_LOG_DIVISOR: u64 = 4;
+
+#[derive(Default)]
+pub(in crate::node) struct Shards {
+    status: Option<ShardStatus>,
+}
+
+impl Shards {
+    /// The replica's last status; `None` while the keyspace is whole.
+    pub fn status(&self) -> Option<&ShardStatus> {
+        self.status.as_ref()
+    }
+
+    /// Takes a new status, and returns whether it is the first.
+    pub fn take_status(&mut self, consensus: &mut Consensus, status: ShardStatus) -> bool {
+        let (divided, truncation) = (status.divided, status.truncation);
+        let Some(before) = self.status.replace(status) else { return true };
+        assert!(
+            divided == before.divided,
+            "expected a keyspace divided at {}, found {divided}",
+            before.divided
+        );
+        if before.truncation != truncation {
+            self.truncate(consensus, truncation);
+        }
+        false
+    }
+
+    /// Refuses an operation that may change a shard of which most replicas are out of touch. Its
+    /// entry would have fewer copies than promised. The end of a lease is never refused.
+    pub fn check_replicas(&self, operation: &Operation) -> Result<(), ShardError> {
+        for (span, (in_touch, replicas)) in self.status.iter().flat_map(|status| &status.unavailable) {
+            if operation.steps(None).iter().any(|step| step.writes() && step.span().overlaps(span)) {
+                return Err(ShardError::TooFewReplicas { in_touch: *in_touch, replicas: *replicas });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the log has reached its bound.
+    pub fn is_log_full(&self, raft: &Raft) -> bool {
+        self.status().is_some_and(|status| raft.log().bytes() as u64 > status.log_bytes_max)
+    }
+
+    /// Whether it is time to replace the replicas for which the log is kept.
+    pub fn is_log_large(&self, raft: &Raft) -> bool {
+        self.status()
+            .is_some_and(|status| raft.log().bytes() as u64 > status.log_bytes_max / LARGE_LOG_DIVISOR)
+    }
+
+    /// Compacts the log up to an entry that is durable in the store, as far as the shards allow.
+    pub fn truncate(&self, consensus: &mut Consensus, persisted: Index) {
+        let most = self.status().map_or(persisted, |status| status.truncation.min(consensus.raft.commit()));
+        let point = SnapshotMeta { index: persisted.min(most), ..SnapshotMeta::default() };
+        consensus.request(RaftRequest::Untracked, raft::Command::Compact(point));
+    }
+
+    /// Moves the end of a snapshot of the shared state back to the base of the log.
+    pub fn backdate(&self, raft: &Raft, done: &mut raft::Done) {
+        let (raft::Done::Read { peer, point, .. }, Some(status)) = (done, &self.status) else { return };
+        let begun = match raft.progress().and_then(|peers| peers.get(peer)).map(|peer| &peer.mode) {
+            Some(Mode::Snapshot(transfer)) => transfer.point.clone(),
+            _ => None,
+        };
+        let end = begun.unwrap_or_else(|| raft.log().base_meta());
+        if point.index >= status.divided.max(end.index) {
+            *point = end;
+        }
+    }
+
+    /// Whether the map can judge a change of the members that enters the log now.
+    pub fn is_map_ready_for(
+        &self,
+        consensus: &Consensus,
+        action: &MembershipAction,
+        observed: &Observed,
+    ) -> bool {
+        let (MembershipAction::Remove(member), Some(status)) = (action, &self.status) else { return true };
+        let has_successor = |holders: &Holders| {
+            !holders.replicas.contains(member)
+                || holders.complete.intersection(&observed.in_touch).any(|other| other != member)
+        };
+        let is_refused = status.holders.iter().any(|holders| holders.depend_on(*member));
+        let is_safe = status.are_holders_confirmed && status.holders.iter().all(has_successor);
+        (is_refused || is_safe) && !may_change_map(consensus)
+    }
+}
+
+/// Whether the map may change before an entry that is proposed now.
+fn may_change_map(consensus: &Consensus) -> bool {
+    !consensus.leads_with_state()
+        || !consensus.inputs.is_empty()
+        || consensus
+            .unapplied_changes()
+            .any(|change| matches!(change, Change::Membership(..) | Change::Shards(..)))
+}

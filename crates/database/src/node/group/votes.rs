@@ -1,0 +1,138 @@
+//! The leader's care for the [votes](crate::votes): it gives those of silent members, and free
+//! ones, to observers.
+//!
+//! A new leader counts silence from its election, because it cannot know whom the last one heard.
+//! So it may replace a voter late, but never early. One vote moves at a time, and each move names
+//! the version of the list that it was decided on.
+
+use std::collections::BTreeSet;
+
+use synod_machine::{Context, Mono, NodeId};
+use synod_raft::{Configuration, Index, Mode, Progress};
+
+use super::consensus::{Consensus, RaftRequest, is_in_touch};
+use crate::auth::Caller;
+use crate::change::Change;
+use crate::node::GroupConfig;
+use crate::node::effects::Fx;
+use crate::{Level, MembershipAction, Observed, VOTERS_MAX, VoteChange, VoteConfig};
+
+/// A node's knowledge of the votes.
+pub(in crate::node) struct Votes {
+    pub config: VoteConfig,
+    /// The version of the list of members, once the cluster may have observers.
+    version: Index,
+    /// The observers of that list.
+    observers: BTreeSet<NodeId>,
+    /// The last move that this node proposed: the version that it named, and the time.
+    proposed: Option<(Index, Mono)>,
+}
+
+impl Votes {
+    pub fn new(config: VoteConfig) -> Self {
+        Votes { config, version: Index(0), observers: BTreeSet::new(), proposed: None }
+    }
+
+    pub fn set_observers(&mut self, version: Index, observers: BTreeSet<NodeId>) {
+        (self.version, self.observers) = (version, observers);
+    }
+
+    pub fn is_observer(&self, member: NodeId) -> bool {
+        self.observers.contains(&member)
+    }
+
+    /// Proposes to move a vote, if this node leads and one is due.
+    pub fn review(
+        &mut self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        listed: &Configuration,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        if self.observers.is_empty() || !consensus.leads_with_state() {
+            return;
+        }
+        let is_under_way = |(named, at)| named == self.version && cx.now.since(at) < fx.config.resend_after;
+        if self.proposed.is_some_and(is_under_way) {
+            return;
+        }
+        let Some(change) = self.due_move(cx, fx.config, consensus, listed) else { return };
+        self.proposed = Some((self.version, cx.now));
+        fx.note("move of a vote", 1);
+        consensus.propose_internal(RaftRequest::Untracked, Change::Votes(Caller::Member, change));
+    }
+
+    fn due_move(
+        &self,
+        cx: &Context<'_>,
+        config: &GroupConfig,
+        consensus: &Consensus,
+        listed: &Configuration,
+    ) -> Option<VoteChange> {
+        let peers = consensus.raft.progress()?;
+        let (version, configured) = (self.version, consensus.raft.configuration());
+        let silence = |peer: &Progress| cx.now.since(peer.heard);
+        let mut voters = listed.voters.iter().filter_map(|id| Some((*id, peers.get(id)?)));
+        let election = config.raft.election_most;
+        if listed != configured {
+            // Consensus gives no vote to a member that lags. So one that has failed right after it
+            // was chosen would hold up all further changes of the members.
+            let (failed, _) =
+                voters.find(|(id, peer)| configured.learners.contains(id) && silence(peer) >= election)?;
+            return Some(VoteChange::Move {
+                version,
+                from: Some(failed),
+                to: self.best_observer(cx, config, consensus),
+            });
+        }
+        let from = if listed.voters.len() < VOTERS_MAX {
+            None
+        } else {
+            let limit = self.config.replace_after.max(election);
+            let silent = voters.filter(|(_, peer)| silence(peer) >= limit);
+            Some(silent.min_by_key(|(_, peer)| peer.heard)?.0)
+        };
+        Some(VoteChange::Move { version, from, to: Some(self.best_observer(cx, config, consensus)?) })
+    }
+
+    /// The observer that is in touch and furthest in the log, if it has nearly all of it. A voter
+    /// without the log would be needed for majorities that it cannot help to form.
+    fn best_observer(&self, cx: &Context<'_>, config: &GroupConfig, consensus: &Consensus) -> Option<NodeId> {
+        let peers = consensus.raft.progress()?;
+        let observers = self.observers.iter().filter_map(|id| Some((*id, peers.get(id)?)));
+        if self.config.ignores_log {
+            return observers.min_by_key(|(_, peer)| peer.matched).map(|(id, _)| id);
+        }
+        let recent = consensus.raft.last_index().0.saturating_sub(config.raft.promotion_lag_entries_max);
+        let needed = Index(recent).max(self.version).max(consensus.established?);
+        let is_ready = |peer: &Progress| {
+            is_in_touch(cx, config, peer) && peer.matched >= needed && !matches!(peer.mode, Mode::Snapshot(_))
+        };
+        let ready = observers.filter(|(_, peer)| is_ready(peer));
+        ready.max_by_key(|(_, peer)| (peer.matched, peer.heard)).map(|(id, _)| id)
+    }
+}
+
+/// The entry that has to come before a change of the members, so that it can make an observer.
+/// A cluster of up to five members never gets it, and can still return to older programs.
+pub(super) fn preparation(
+    consensus: &Consensus,
+    listed: Option<&Configuration>,
+    action: &MembershipAction,
+    observed: &Observed,
+    fx: &Fx<'_, '_>,
+) -> Option<Change> {
+    // Learners count, because a promotion may be in the log already.
+    let configured = consensus.raft.configuration();
+    let listed = listed.unwrap_or(configured);
+    let members = listed.members().count().max(configured.members().count());
+    let needs_level = match action {
+        MembershipAction::Add(_, member) => {
+            !member.is_learner && members >= VOTERS_MAX && listed.voters.is_subset(&observed.in_touch)
+        }
+        MembershipAction::Promote(id) => members > VOTERS_MAX && observed.in_sync.contains(id),
+        _ => false,
+    };
+    (needs_level && consensus.level() < Level::OBSERVERS && consensus.may_write(Level::OBSERVERS, fx))
+        .then(|| Change::Votes(Caller::Member, VoteChange::Begin))
+}

@@ -1,0 +1,234 @@
+//! The jobs that a node gives its replica, and their results.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{NodeId, RequestId};
+use synod_raft::{self as raft, Index};
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{CopyCursor, LeaseId, RangeRequest, Revision};
+
+use crate::auth::{Caller, Login};
+use crate::change::ChangeName;
+use crate::decided::Decided;
+use crate::shard_map::{Holders, NO_KEYS, ShardChange};
+use crate::shard_messages::ShardMessages;
+use crate::watch::WatchControl;
+use crate::{Consistency, Level, Query};
+
+/// A job for the [`Replica`](crate::replica::Replica).
+///
+/// A driver may give the replica reads of its own, when its view lacks the keys. It must have
+/// waited for the consistency, and its ids must be above those of commands.
+#[derive(Clone, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Job {
+    /// Apply committed entries, and answer the clients that wait for them. The first job of a boot
+    /// has no entries.
+    Apply {
+        /// This boot's number: clients wait for its proposals.
+        boot: u64,
+        /// The entries, in order and without gaps. Those that are applied already are skipped.
+        entries: Vec<raft::Entry>,
+    },
+    /// Answer a query from the current state. A driver may answer it from a view, on another
+    /// thread.
+    Read {
+        /// The client's request.
+        id: RequestId,
+        /// The query.
+        query: Query,
+        /// Without a leader, a serializable read of other members' keys may see an older state.
+        consistency: Consistency,
+    },
+    /// Read the first keys of a span in ascending order, as many as fit into about one page. The
+    /// answer says whether there may be more, and has no count. See [`Job::read_page`].
+    ReadPage {
+        /// The driver's request.
+        id: RequestId,
+        /// The keys.
+        span: Span,
+        /// The revision, or 0 for the newest.
+        revision: Revision,
+        /// The most keys, or 0 for no limit.
+        limit: i64,
+        /// Whether to leave the values out.
+        keys_only: bool,
+        /// As in [`Job::Read`].
+        consistency: Consistency,
+    },
+    /// Fetch the next page of a [backup](crate::backup) of a divided keyspace.
+    BackupPage {
+        /// The driver's request.
+        id: RequestId,
+        /// The keys that are still missing.
+        span: Span,
+        /// The position in the first shard of these keys.
+        cursor: CopyCursor,
+        /// The compacted revision of the backup.
+        compacted: Revision,
+        /// The newest revision of the backup.
+        until: Revision,
+    },
+    /// See [`Command::Watch`](super::Command::Watch).
+    Watch {
+        /// The client's stream.
+        stream: RequestId,
+        /// The control.
+        control: WatchControl,
+    },
+    /// See [`Command::WatchTaken`](super::Command::WatchTaken).
+    WatchTaken {
+        /// The client's stream.
+        stream: RequestId,
+        /// The number of outputs with events that the client has read.
+        outputs: u32,
+    },
+    /// See [`Command::WatchClosed`](super::Command::WatchClosed).
+    WatchClosed {
+        /// The client's stream.
+        stream: RequestId,
+    },
+    /// See [`Command::AwaitCompaction`](super::Command::AwaitCompaction).
+    AwaitCompaction {
+        /// The client's request.
+        id: RequestId,
+        /// The history below it must be removed.
+        revision: Revision,
+    },
+    /// Read or install a chunk of a snapshot.
+    Snapshot(raft::Job),
+    /// Make everything applied durable. [`Done::Persisted`] follows.
+    Persist {
+        /// The client's request, if there is one.
+        id: Option<RequestId>,
+    },
+    /// Asks for [`Done::LastBoot`].
+    LastBoot,
+    /// One unit of time has passed in a divided keyspace.
+    ShardTick {
+        /// The leader that the node knows.
+        leader: Option<NodeId>,
+        /// Whether the log has grown to a large share of its bound.
+        is_log_large: bool,
+    },
+    /// The replica of a peer has sent messages.
+    ShardMessages {
+        /// The peer.
+        from: NodeId,
+        /// Its messages.
+        messages: ShardMessages,
+    },
+    /// A link has come up or gone down in a divided keyspace.
+    Link {
+        /// The other end.
+        peer: NodeId,
+        /// Whether it is up.
+        up: bool,
+    },
+}
+
+/// The result of a [`Job`].
+#[derive(Clone, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Done {
+    /// Entries were applied and are visible to readers.
+    Applied(Applied),
+    /// The entries up to this one are durable in the store, so the log does not need them any more.
+    Persisted(raft::SnapshotMeta),
+    /// A snapshot was installed.
+    Restored {
+        /// All leases, with their times to live.
+        leases: Vec<(LeaseId, Duration)>,
+        /// The format level that the cluster has reached.
+        level: Level,
+    },
+    /// The observers among the learners of the [`Done::Listed`] that follows.
+    Observers {
+        /// The version of that list.
+        version: Index,
+        /// The observers.
+        observers: BTreeSet<NodeId>,
+    },
+    /// The list of members has changed, or the node has started with one. It asks for this
+    /// configuration.
+    Listed(raft::Configuration),
+    /// The result of a [`Job::Snapshot`].
+    Snapshot(raft::Done),
+    /// The last boot of this node that has changed something.
+    LastBoot(u64),
+    /// The keyspace is divided. This is repeated whenever the status changes.
+    ShardStatus(Box<ShardStatus>),
+    /// Messages for the replica of a peer.
+    ShardMessages {
+        /// The peer.
+        to: NodeId,
+        /// The messages.
+        messages: ShardMessages,
+    },
+    /// A change of the map, for the node to propose if it leads.
+    ShardChange(ShardChange),
+    /// A call of a peer waits for this entry, which the leader may be holding back.
+    Awaited(Index),
+    /// The decision about a pending transaction over several shards, which is proposed again.
+    Decided {
+        /// The sequence number of the proposal.
+        sequence: u64,
+        /// The caller.
+        caller: Caller,
+        /// The transaction with its decision.
+        decided: Box<Decided>,
+    },
+    /// No decision will follow this transaction, because its caller lacks a permission.
+    Denied(ChangeName),
+}
+
+/// The results of applied entries that the node needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Applied {
+    /// The last applied entry.
+    pub index: Index,
+    /// The sequence numbers of this node's applied proposals.
+    pub sequences: Vec<u64>,
+    /// Changed leases, in order: granted with their time to live, or revoked (`None`).
+    pub leases: Vec<(LeaseId, Option<Duration>)>,
+    /// Leases whose remaining time was recorded, after the changes above; `None` for all of it.
+    pub checkpoints: BTreeMap<LeaseId, Option<Duration>>,
+    /// Logins, for the driver: a machine does not know for how long they are used.
+    pub logins: Vec<Login>,
+}
+
+/// The facts about a divided keyspace that the node needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ShardStatus {
+    /// The interval of ticks.
+    pub(crate) tick: Duration,
+    /// The entry that divided the keyspace.
+    pub(crate) divided: Index,
+    /// The last entry that may leave the log: the shards allow it, and it is durable in the store.
+    pub(crate) truncation: Index,
+    /// See [`ShardingConfig::log_bytes_max`](crate::ShardingConfig::log_bytes_max).
+    pub(crate) log_bytes_max: u64,
+    /// The first keys of the shards.
+    pub(crate) starts: Vec<Bytes>,
+    /// The shards that take no changes, with their replicas that are in touch and all of them.
+    pub(crate) unavailable: Vec<(Span, (u8, u8))>,
+    /// The holders of the shards, without repetitions.
+    pub(crate) holders: Vec<Holders>,
+    /// Whether the members' reports confirm the complete replicas among them.
+    pub(crate) are_holders_confirmed: bool,
+    /// A known bug: the leader takes decisions unchecked.
+    pub(crate) skips_validation: bool,
+    /// A known bug: the leader's check of decisions ignores changes of users.
+    pub(crate) ignores_users: bool,
+}
+
+impl Job {
+    /// The [`Job::ReadPage`] for the first page of a range.
+    pub fn read_page(id: RequestId, request: &RangeRequest, consistency: Consistency) -> Job {
+        let RangeRequest { revision, limit, keys_only, .. } = *request;
+        let span = if request.count_only { NO_KEYS } else { request.range.span() };
+        Job::ReadPage { id, span, revision, limit, keys_only, consistency }
+    }
+}

@@ -1,0 +1,79 @@
+//! The quota of a store: when it counts as full, and when it has room again.
+
+use synod_storage::mvcc::{Operation, RequestOp, Revision};
+
+use crate::flaws::MaintenanceFlaw;
+
+/// A store that was full has room again below this share of the quota. At the quota itself the
+/// alarm would come and go.
+const ROOM_PERCENT: u64 = 90;
+/// Copies stop at this share of the quota. At the quota itself, the alarm would stop the changes of
+/// the shards that the member holds already.
+const COPIES_STOP_AT_PERCENT: u64 = 95;
+/// The key with which the API servers of Kubernetes agree on which of them compacts.
+const COMPACTION_KEY: &[u8] = b"compact_rev_key";
+/// Its value is a revision in decimal digits.
+const COMPACTION_VALUE_BYTES_MAX: usize = 20;
+/// Writes of that key may fill the store up to this share of the quota. A store can reach twice
+/// its quota while it takes new data in the place of history that turns out to be small.
+const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
+
+/// The part of a replica's state that changes with each write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The size of the store that the quota counts.
+    pub bytes: u64,
+    /// The newest revision.
+    pub revision: Revision,
+    /// The compacted revision.
+    pub compacted: Revision,
+}
+
+/// The quota of a replica.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Quota {
+    /// 0 for none.
+    pub limit_bytes: u64,
+    pub flaw: Option<MaintenanceFlaw>,
+}
+
+impl Usage {
+    /// The usage of a store, from the numbers that
+    /// [`Replica::usage`](crate::replica::Replica::usage) has given.
+    pub fn new(bytes: u64, revision: Revision, compacted: Revision) -> Usage {
+        Usage { bytes, revision, compacted }
+    }
+}
+
+impl Quota {
+    pub fn is_reached(self, used_bytes: u64) -> bool {
+        self.limit_bytes > 0 && used_bytes >= self.limit_bytes
+    }
+
+    /// Whether a member takes no further shards.
+    pub fn stops_copies(self, used_bytes: u64) -> bool {
+        self.limit_bytes > 0 && used_bytes >= self.limit_bytes / 100 * COPIES_STOP_AT_PERCENT
+    }
+
+    /// Whether a store that was `full` has room again. One large request raises the alarm far below
+    /// the quota, so the store must also have been compacted since, or have shrunk.
+    pub fn has_room_again(self, now: Usage, full: Option<Usage>) -> bool {
+        let is_well_below = |bytes: u64| now.bytes < bytes / 100 * ROOM_PERCENT;
+        let has_changed = |full: Usage| now.compacted != full.compacted || is_well_below(full.bytes);
+        (self.limit_bytes == 0 || is_well_below(self.limit_bytes)) && full.is_none_or(has_changed)
+    }
+
+    /// Whether a full store accepts an operation anyway: the transaction that Kubernetes makes
+    /// before each compaction. If it were refused, Kubernetes would never make room again.
+    pub fn exempts(self, operation: &Operation, used_bytes: u64) -> bool {
+        let Operation::Txn(txn) = operation else { return false };
+        let ([RequestOp::Put(put)], [RequestOp::Range(_)]) = (&txn.success[..], &txn.failure[..]) else {
+            return false;
+        };
+        put.key == COMPACTION_KEY
+            && put.value.len() <= COMPACTION_VALUE_BYTES_MAX
+            && !put.ignore_value
+            && (self.limit_bytes == 0 || used_bytes / COMPACTION_KEY_PERCENT_MAX < self.limit_bytes / 100)
+    }
+}

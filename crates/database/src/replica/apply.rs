@@ -1,0 +1,161 @@
+//! Applies committed entries in batches, and tells clients, watches and the node of the results.
+
+use bytes::Bytes;
+use synod_machine::{Output, RequestId};
+use synod_raft::{Entry, Index, Payload, SnapshotMeta};
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{Operation, Revision};
+
+use super::base::{Base, reply_to_watches};
+use super::batch::{Batch, RevisionEvents};
+use super::sharding::Sharding;
+use super::state::State;
+use crate::Level;
+use crate::change::Envelope;
+use crate::level::{exit_with, too_new};
+use crate::node::{Applied, Done, Node};
+use crate::watch::HubOutput;
+
+/// Applies entries for a boot of the node, without those that are applied already.
+pub(super) fn apply<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    boot: u64,
+    entries: Vec<Entry>,
+    out: &mut Output<Node>,
+) {
+    let state = &mut base.state;
+    if std::mem::replace(&mut state.boot, boot) != boot {
+        state.report_list(out);
+        let recorded = state.recorded_leases();
+        if !recorded.checkpoints.is_empty() {
+            out.done(Done::Applied(recorded));
+        }
+    }
+    let (applied, again) = (state.point.index, state.config.flaws.apply_again_after_restart);
+    let mut entries = entries.into_iter().filter(|entry| entry.index > applied || again).peekable();
+    while let Some(first) = entries.next() {
+        if is_blocked_compaction(&base.state, &first) {
+            base.send_deferred_events(out);
+        }
+        let (published, list_version) = (base.state.store.revision(), base.state.cluster.list_version());
+        let mut batch = Batch { is_watched: base.hub.watches() > 0, ..Batch::default() };
+        apply_entry(base, sharding, first, &mut batch);
+        // A batch ends before a compaction that could remove events which watches still need.
+        while let Some(entry) =
+            entries.next_if(|entry| !(batch.is_watched && is_blocked_compaction(&base.state, entry)))
+        {
+            apply_entry(base, sharding, entry, &mut batch);
+        }
+        finish_batch(base, sharding, batch, published, list_version, out);
+    }
+}
+
+/// Ends the pause of a copy, if there is one, and applies the entries that have waited for it.
+pub(super) fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
+    if let Some(entries) = sharding.copies.end_pause() {
+        apply(base, sharding, base.state.boot, entries, out);
+    }
+}
+
+/// Whether an entry is a compaction, while range tombstones have events that are not written.
+fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
+    let is_compaction =
+        |envelope: Envelope| matches!(envelope.change.operation(), Some(Operation::Compact { .. }));
+    state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
+}
+
+fn apply_entry<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, entry: Entry, batch: &mut Batch) {
+    let (Entry { term, index, payload }, state) = (entry, &mut base.state);
+    let SnapshotMeta { index: last, term: last_term, .. } = state.point;
+    assert!(
+        (index == last.next() && term >= last_term) || state.config.flaws.apply_again_after_restart,
+        "expected {} to be applied next, of {last_term} or later, found {index} of {term}",
+        last.next()
+    );
+    base.persistence.entries += 1;
+    (state.point.index, state.point.term) = (index, term);
+    match payload {
+        Payload::Noop => {}
+        Payload::Configuration(configuration) => {
+            state.point.configuration = configuration;
+            state.cluster.members_changed += 1;
+        }
+        Payload::Command(bytes) => apply_command(base, sharding, index, bytes, batch),
+    }
+}
+
+fn apply_command<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    index: Index,
+    bytes: Bytes,
+    batch: &mut Batch,
+) {
+    let (size, state) = (bytes.len(), &mut base.state);
+    base.persistence.bytes += size;
+    let level = Envelope::peek_level(&bytes);
+    if level > Level::NEWEST {
+        exit_with(too_new(&format!("the entry at {index}"), level));
+    }
+    let envelope = Envelope::decode(bytes).expect("a committed entry holds an envelope");
+    if level > state.cluster.own.level {
+        state.cluster.own.level = level;
+        // Persist soon, so that an older program refuses the store at its start.
+        base.persistence.entries = state.config.persist_entries;
+    }
+    // A compaction and a new lease belong to the state that all members share.
+    let is_shared = |it: &Operation| matches!(it, Operation::Compact { .. } | Operation::LeaseGrant { .. });
+    if state.map.is_divided() && envelope.change.operation().is_some_and(|it| !is_shared(it)) {
+        return sharding.apply(base, index, size, envelope, batch);
+    }
+    if !state.sessions.record(&envelope) {
+        return;
+    }
+    let reply = state.change(index, envelope.origin, envelope.change, batch);
+    if state.map.is_divided() && state.map.version == index {
+        sharding.copies.review(state);
+    }
+    if (envelope.origin, envelope.boot) == (state.config.me, state.boot) {
+        batch.applied.sequences.push(envelope.sequence);
+        batch.replies.push((RequestId(envelope.sequence), reply));
+    }
+}
+
+/// Writes a batch to the engine, and then notifies clients, watches and the node. `published` and
+/// `list_version` are the revision and the version of the list of members before the batch.
+fn finish_batch<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    batch: Batch,
+    published: Revision,
+    list_version: Option<Index>,
+    out: &mut Output<Node>,
+) {
+    base.state.flush();
+    // Replies follow the flush: a client must be able to read the revision in its reply.
+    out.replies.extend(batch.replies);
+    if base.state.map.is_divided() {
+        sharding.watches.sort(base, published);
+        // A leader judges removals by the map that it has when the entry is applied.
+        base.reports.report_status(&base.state, out);
+        out.done.extend(batch.denied.into_iter().map(Done::Denied));
+    }
+    let mut outputs = HubOutput::new();
+    for (revision, events) in &batch.revisions {
+        match events {
+            RevisionEvents::Now(events) => base.hub.publish(*revision, events, &mut outputs),
+            RevisionEvents::Later(range) => base.hub.publish_later(*revision, range),
+        }
+    }
+    reply_to_watches(outputs, out);
+    // The list comes first: a leader acts on the list that it has when the entry is applied.
+    if base.state.cluster.list_version() != list_version {
+        base.state.report_list(out);
+    }
+    out.done(Done::Applied(Applied { index: base.state.point.index, ..batch.applied }));
+    base.note_persisted(out);
+    if base.persistence.is_due(&base.state.config) {
+        base.begin_persist(out);
+    }
+}

@@ -1,0 +1,161 @@
+//! The parts of a replica that all its work needs, and the work that needs nothing else:
+//! persistence, sweeps and local watches.
+
+use synod_machine::{Output, RequestId};
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{StoreError, Sweep};
+
+use super::ReplicaConfig;
+use super::persistence::{Persisted, Persistence};
+use super::reports::Reports;
+use super::state::{State, expect_engine};
+use crate::node::{Done, Node, Reply};
+use crate::shard_map::Shard;
+use crate::watch::{Hub, HubOutput, WatchControl};
+
+/// The most watch outputs that are read from history before other jobs have their turn.
+const CATCH_UP_OUTPUTS_MAX: usize = 64;
+/// A step that expands a range tombstone counts as this number of steps: it writes keys, and
+/// possibly their versions, while other steps only remove entries.
+const EXPANSION_STEPS: u32 = 8;
+
+pub(super) struct Base<K: Kv> {
+    pub state: State<K>,
+    pub persistence: Persistence,
+    pub reports: Reports,
+    pub hub: Hub,
+}
+
+impl<K: Kv> Base<K> {
+    pub fn open(config: ReplicaConfig, engine: K) -> Result<Self, StoreError> {
+        let state = State::open(config, engine)?;
+        Ok(Base {
+            state,
+            persistence: Persistence::default(),
+            reports: Reports::default(),
+            hub: Hub::default(),
+        })
+    }
+
+    /// Makes everything durable, and waits for that.
+    pub fn persist(&mut self, out: &mut Output<Node>) {
+        expect_engine(self.state.store.persist());
+        self.persistence.settle();
+        self.report_persisted((self.state.point.clone(), self.state.holdings.held().clone()), out);
+    }
+
+    /// Requests that the engine makes everything so far durable, without waiting.
+    pub fn begin_persist(&mut self, out: &mut Output<Node>) {
+        self.persistence.begin(&mut self.state);
+        self.note_persisted(out);
+    }
+
+    /// Reports what has become durable.
+    pub fn note_persisted(&mut self, out: &mut Output<Node>) {
+        if let Some(persisted) = self.persistence.take_finished(&mut self.state) {
+            self.report_persisted(persisted, out);
+        }
+    }
+
+    /// Begins to persist if the leader of a divided keyspace waits for that: after a plan, after a
+    /// copy, and before the log is full.
+    pub fn persist_holdings(&mut self, out: &mut Output<Node>) {
+        self.note_persisted(out);
+        let State { config, map, holdings, .. } = &self.state;
+        let (index, held) = &holdings.persisted;
+        let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / 16);
+        // The truncation point may pass a new copy before the leader has counted it.
+        let is_awaited = |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&config.me);
+        let is_due = *index < map.planned
+            || (*index < map.truncation && map.shards.iter().any(is_awaited))
+            || held != holdings.held()
+            || self.persistence.entries >= config.persist_entries
+            || self.persistence.bytes > bytes_max;
+        if is_due && !self.persistence.is_under_way() {
+            self.begin_persist(out);
+        }
+    }
+
+    pub fn may_sweep(&self) -> bool {
+        self.state.compacting && self.persistence.allows_sweep()
+    }
+
+    /// Removes some compacted changes. Returns whether there is more to do now.
+    pub fn sweep(&mut self, out: &mut Output<Node>) -> bool {
+        let State { store, config, compacting, .. } = &mut self.state;
+        let had_tombstones = store.has_range_tombstones();
+        *compacting = expect_engine(store.compact_step(config.compact_step_changes)) == Sweep::Unfinished;
+        self.persistence.sweep_steps += if had_tombstones { EXPANSION_STEPS } else { 1 };
+        if self.persistence.is_due_after_sweep() {
+            self.begin_persist(out);
+        }
+        // Watches may have waited for the events of a range tombstone.
+        (had_tombstones && self.hub.wants_history()) || self.may_sweep()
+    }
+
+    /// Whether [`Base::clear`] has something to do now. A removed member leaves its keys on the
+    /// disk: whether they are needed any more is the operator's decision.
+    pub fn may_clear(&self) -> bool {
+        let State { holdings, cluster, config, .. } = &self.state;
+        holdings.is_clearing() && !self.persistence.is_under_way() && !cluster.is_former(config.me)
+    }
+
+    /// Removes some keys of dropped shards. Like the sweep, it waits for the engine now and then.
+    pub fn clear(&mut self, out: &mut Output<Node>) -> Sweep {
+        let State { store, config, holdings, .. } = &mut self.state;
+        let sweep = holdings.clear_step(store, config.compact_step_changes);
+        self.persistence.sweep_steps += 1;
+        if self.persistence.is_due_after_sweep() {
+            self.begin_persist(out);
+        }
+        sweep
+    }
+
+    pub fn watch(&mut self, stream: RequestId, control: WatchControl, out: &mut Output<Node>) {
+        let mut outputs = HubOutput::new();
+        self.hub.control(stream, control, &self.state.store.view(), &mut outputs);
+        reply_to_watches(outputs, out);
+    }
+
+    /// Feeds the watches that are behind some history. Returns whether there is more.
+    pub fn catch_up_watches(&mut self, out: &mut Output<Node>) -> bool {
+        let mut outputs = HubOutput::new();
+        let has_more = self.hub.catch_up(&self.state.store.view(), CATCH_UP_OUTPUTS_MAX, &mut outputs);
+        reply_to_watches(outputs, out);
+        has_more
+    }
+
+    /// Expands range tombstones if watches wait for their events, and sends these.
+    pub fn send_deferred_events(&mut self, out: &mut Output<Node>) {
+        if !self.hub.has_deferred() {
+            return;
+        }
+        let State { store, config, .. } = &mut self.state;
+        while store.has_range_tombstones() {
+            expect_engine(store.compact_step(config.compact_step_changes));
+        }
+        let (view, mut outputs) = (store.view(), HubOutput::new());
+        while self.hub.catch_up(&view, CATCH_UP_OUTPUTS_MAX, &mut outputs) {}
+        reply_to_watches(outputs, out);
+    }
+
+    fn report_persisted(&mut self, (point, held): Persisted, out: &mut Output<Node>) {
+        let State { map, holdings, .. } = &mut self.state;
+        let (index, held_before) = std::mem::replace(&mut holdings.persisted, (point.index, held));
+        if index < map.planned || held_before != holdings.persisted.1 {
+            self.reports.report_soon();
+        }
+        self.reports.review_status();
+        if map.is_divided() {
+            // The node has to know the truncation point before it truncates.
+            self.reports.report_status(&self.state, out);
+        }
+        out.done(Done::Persisted(point));
+    }
+}
+
+pub(super) fn reply_to_watches(outputs: HubOutput, out: &mut Output<Node>) {
+    for (stream, output) in outputs {
+        out.reply(stream, Reply::Watch(output));
+    }
+}

@@ -1,0 +1,83 @@
+//! When the engine makes the applied entries durable, so that the log can drop them.
+
+use synod_raft::SnapshotMeta;
+use synod_storage::kv::Kv;
+
+use super::ReplicaConfig;
+use super::state::{State, expect_engine};
+use crate::shard_map::SpanSet;
+
+/// After this number of steps, a sweep waits until the engine has made them durable. Otherwise it
+/// would produce changes faster than the engine writes them, and clients' changes would wait. If it
+/// waited more often, the engine would have to merge many small tables.
+const SWEEP_STEPS_MAX: u32 = 64;
+/// The steps that a sweep takes while the engine makes something durable. Under load it always
+/// does, and a sweep that only waited would let compacted history fill the quota.
+const SWEEP_STEPS_WHILE_PERSISTING: u32 = 16;
+/// This number of entries of other shards counts as one towards the next persist. The log cannot
+/// drop them before it, so they have to count.
+const FOREIGN_ENTRIES_PER_OWN: u64 = 4;
+
+#[derive(Default)]
+pub(super) struct Persistence {
+    /// The applied entries that are not being made durable yet.
+    pub entries: u64,
+    /// Their bytes, and those of copied pages.
+    pub bytes: usize,
+    /// The steps of sweeps that are not being made durable yet.
+    pub sweep_steps: u32,
+    /// The state that the engine is making durable, after its sequence number.
+    under_way: Option<(u64, Persisted)>,
+}
+
+/// A durable state: the last applied entry, and the keys that were held there.
+pub(super) type Persisted = (SnapshotMeta, SpanSet);
+
+impl Persistence {
+    pub fn is_under_way(&self) -> bool {
+        self.under_way.is_some()
+    }
+
+    /// Whether so many entries have been applied that the engine should persist them.
+    pub fn is_due(&self, config: &ReplicaConfig) -> bool {
+        !self.is_under_way() && (self.entries >= config.persist_entries || self.bytes >= config.persist_bytes)
+    }
+
+    /// Whether a sweep has made so many changes that the engine should persist them.
+    pub fn is_due_after_sweep(&self) -> bool {
+        !self.is_under_way() && self.sweep_steps >= SWEEP_STEPS_MAX
+    }
+
+    /// Whether a sweep may take another step.
+    pub fn allows_sweep(&self) -> bool {
+        !self.is_under_way() || self.sweep_steps < SWEEP_STEPS_WHILE_PERSISTING
+    }
+
+    /// Counts an entry of other shards only in part. Each persist writes a table, and small tables
+    /// cost more to write and to merge.
+    pub fn discount_foreign_entry(&mut self, config: &ReplicaConfig, index: u64, size: usize) {
+        if !index.is_multiple_of(FOREIGN_ENTRIES_PER_OWN) && self.entries < config.persist_entries {
+            self.entries -= 1;
+        }
+        self.bytes -= size - size / FOREIGN_ENTRIES_PER_OWN as usize;
+    }
+
+    /// Requests that the engine makes everything so far durable, without waiting.
+    pub fn begin<K: Kv>(&mut self, state: &mut State<K>) {
+        let persisted = (state.point.clone(), state.holdings.held().clone());
+        let under_way = Some((expect_engine(state.store.begin_persist()), persisted));
+        *self = Persistence { under_way, ..Persistence::default() };
+    }
+
+    /// The state that has become durable since the last call, if one has.
+    pub fn take_finished<K: Kv>(&mut self, state: &mut State<K>) -> Option<Persisted> {
+        let finished =
+            self.under_way.take_if(|(sequence, _)| expect_engine(state.store.persisted()) >= *sequence);
+        finished.map(|(_, persisted)| persisted)
+    }
+
+    /// Records that the whole store has been made durable in another way.
+    pub fn settle(&mut self) {
+        *self = Persistence { sweep_steps: self.sweep_steps, ..Persistence::default() };
+    }
+}

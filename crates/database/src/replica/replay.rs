@@ -1,0 +1,88 @@
+//! Brings a replica up to its own log at a start, before there is a leader.
+//!
+//! After a crash the store may be many entries behind the log, and Raft reports these only when a
+//! leader names the commit index. Until then the member would decide with old users, alarms and
+//! members, and show old keys. So its driver notes the commit index from time to time, and the
+//! entries up to there are applied at once. The later ones may or may not be committed: if they
+//! change anything, clients have to wait for a leader.
+
+use synod_machine::Output;
+use synod_raft::{self as raft, Entry, EntryId, Index};
+use synod_storage::kv::Kv;
+
+use super::apply::apply;
+use super::base::Base;
+use super::sharding::Sharding;
+use crate::Level;
+use crate::change::{Change, Envelope, command_of};
+use crate::node::Write;
+
+/// Entries in one batch of the engine.
+const BATCH_ENTRIES_MAX: usize = 4_096;
+
+/// The result of [`Replica::replay`](super::Replica::replay).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Replayed {
+    /// The number of entries that were applied.
+    pub entries: usize,
+    /// Whether the replica may have applied more changes before the crash. Then its keys, users and
+    /// alarms must not be used until a linearizable read has succeeded.
+    pub may_be_behind: bool,
+}
+
+/// Applies the entries of the log up to `committed`.
+pub(super) fn replay<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    saved: &[Write],
+    committed: EntryId,
+) -> Replayed {
+    let log = entries_after(base.state.point.index, saved);
+    // An entry of the same term comes from the same leader. So it is committed, with all before
+    // it.
+    let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
+    let known = log.iter().rposition(is_committed).map_or(0, |last| last + 1);
+    // The running member reports an entry that needs a newer program.
+    let known = log[..known].iter().take_while(|entry| level(entry) <= Level::NEWEST).count();
+    for batch in log[..known].chunks(BATCH_ENTRIES_MAX) {
+        apply(
+            base,
+            sharding,
+            base.state.boot,
+            batch.iter().copied().cloned().collect(),
+            &mut Output::default(),
+        );
+    }
+    base.reports.forget_status();
+    let may_be_behind =
+        base.state.point.index < committed.index || log[known..].iter().any(|entry| is_change(entry));
+    Replayed { entries: known, may_be_behind }
+}
+
+/// The entries of the log that follow the store's last one.
+pub(super) fn entries_after(applied: Index, saved: &[Write]) -> Vec<&Entry> {
+    let mut log: Vec<&Entry> = Vec::new();
+    for write in saved.iter().filter_map(Write::of_raft) {
+        match write {
+            raft::Write::Append(entries) => {
+                let Some(first) = entries.first() else { continue };
+                log.truncate(log.partition_point(|entry| entry.index < first.index));
+                log.extend(entries.iter().filter(|entry| entry.index > applied));
+            }
+            raft::Write::Reset(_) => log.clear(),
+            raft::Write::Vote { .. } | raft::Write::Base(_) => {}
+        }
+    }
+    log
+}
+
+fn level(entry: &Entry) -> Level {
+    command_of(entry).map_or(Level::FIRST, |bytes| Envelope::peek_level(bytes))
+}
+
+/// Whether an entry may change an answer to a client.
+fn is_change(entry: &Entry) -> bool {
+    command_of(entry).is_some()
+        && !matches!(Envelope::of(entry), Some(Envelope { change: Change::Publish(_), .. }))
+}

@@ -1,0 +1,38 @@
+//! Holds the sweep back for members that copy keys from this one, so that compactions do not remove
+//! the changes that they need next.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::Revision;
+
+use crate::replica::state::State;
+
+/// A request holds the sweep for this multiple of the patience, so that a receiver can restart.
+const PINNED_PATIENCES: u32 = 4;
+/// The most pinned revisions. Beyond it the newest go, which the older ones cover for now.
+const PINS_MAX: usize = 4_096;
+
+/// The revisions that receivers need, each with the time until which it is kept.
+#[derive(Default)]
+pub(super) struct Pins(BTreeMap<Revision, Duration>);
+
+impl Pins {
+    pub fn pin<K: Kv>(&mut self, state: &mut State<K>, revision: Revision) {
+        let Pins(pins) = self;
+        pins.insert(revision, state.now + state.config.sharding.patience * PINNED_PATIENCES);
+        if pins.len() > PINS_MAX {
+            pins.pop_last();
+        }
+        state.store.hold_sweep("copies", pins.keys().next().copied());
+    }
+
+    pub fn tick<K: Kv>(&mut self, state: &mut State<K>) {
+        let Pins(pins) = self;
+        if pins.extract_if(.., |_, until| *until < state.now).count() > 0 {
+            state.compacting |= state.store.is_sweep_held();
+            state.store.hold_sweep("copies", pins.keys().next().copied());
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Reads the pages that other members ask for, from keys that this member holds.
+
+use bytes::Bytes;
+use synod_storage::kv::{Kv, Span};
+use synod_storage::mvcc::{
+    CopyCursor, KeyValue, LeaseId, RangeCursor, RangeRequest, RangeResponse, Revision, SortOrder, StoreError,
+};
+
+use crate::ShardFlaw;
+use crate::replica::state::{State, expect_engine};
+use crate::shard_messages::{EventsRequest, PageRequest, Response, bytes_of};
+
+/// The most keys in a page that is read backward. Their size is known only afterwards.
+const BACKWARD_KEYS_MAX: u64 = 64;
+
+/// The first or the last keys of a span.
+pub(super) fn page<K: Kv>(state: &State<K>, mut asked: PageRequest, bytes_max: usize) -> Response {
+    if state.has(ShardFlaw::ReadSkipsReplica) {
+        asked.revision = asked.revision.min(state.store.revision());
+    }
+    read_page(state, asked, bytes_max).map_or_else(refusal, Response::Page)
+}
+
+/// The first keys of a lease in a span.
+pub(super) fn lease_keys<K: Kv>(state: &State<K>, lease: LeaseId, span: &Span, bytes_max: usize) -> Response {
+    let keys = expect_engine(state.store.lease_keys(lease)).into_iter().filter(|key| span.contains(key));
+    let mut kvs = keys.map(|key: Bytes| KeyValue { key, lease, ..KeyValue::default() }).collect();
+    let more = cut(&mut kvs, bytes_max);
+    Response::Page(RangeResponse { kvs, more, count: 0 })
+}
+
+/// A page of history, for watches.
+pub(super) fn events<K: Kv>(state: &State<K>, request: &EventsRequest, page_bytes: usize) -> Response {
+    let EventsRequest { spans, from, to, prev_kv, bytes_max } = request;
+    let bytes_max = (*bytes_max).min(page_bytes as u64) as usize;
+    match state.store.view().event_page(spans.spans(), from, *to, *prev_kv, bytes_max) {
+        Ok(page) => Response::Events(page),
+        Err(StoreError::Compacted { compacted, .. }) => Response::Compacted(compacted),
+        Err(error) => expect_engine(Err(error)),
+    }
+}
+
+/// The page of a span at a cursor with its history, without changes after `until`. The receiver
+/// keeps the position, so any replica can give the next page.
+pub(super) fn copy<K: Kv>(
+    state: &State<K>,
+    span: &Span,
+    cursor: &CopyCursor,
+    until: Revision,
+    bytes_max: usize,
+) -> Response {
+    let until = if state.has(ShardFlaw::CopyTooNew) { state.store.revision() } else { until };
+    state.store.view().copy_page(span, cursor, until, bytes_max).map_or_else(refusal, Response::Copy)
+}
+
+fn refusal(error: StoreError) -> Response {
+    match error {
+        StoreError::Compacted { compacted, .. } => Response::Compacted(compacted),
+        error if error.is_fatal() => expect_engine(Err(error)),
+        _ => Response::Lacking,
+    }
+}
+
+fn read_page<K: Kv>(
+    state: &State<K>,
+    asked: PageRequest,
+    bytes_max: usize,
+) -> Result<RangeResponse, StoreError> {
+    let PageRequest { span, revision, limit, keys_only, backward, counts } = asked;
+    let view = state.store.view().with_count_cache(state.holdings.counts.clone());
+    let mut request = RangeRequest { range: span.into(), revision, keys_only, ..RangeRequest::default() };
+    if limit == 0 || request.range.is_single() {
+        return view.range(&RangeRequest { count_only: limit == 0, ..request });
+    }
+    if backward {
+        (request.limit, request.sort_order) = (limit.min(BACKWARD_KEYS_MAX) as i64, SortOrder::Descend);
+        let mut page = view.range(&request)?;
+        page.more |= cut(&mut page.kvs, bytes_max);
+        return Ok(page);
+    }
+    request.limit = i64::try_from(limit).unwrap_or(0);
+    let page = view.range_page(&request, &RangeCursor::default(), bytes_max)?;
+    let is_whole = page.next.is_none() && (page.kvs.len() as u64) < limit;
+    let count = if counts && !is_whole { view.range_total(&request)?.count } else { page.kvs.len() as i64 };
+    Ok(RangeResponse { kvs: page.kvs, more: !is_whole, count })
+}
+
+/// Drops the keys after the first that reaches `bytes_max`. Returns whether there were any.
+fn cut(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
+    let mut bytes = 0;
+    let is_full = |kv: &KeyValue| {
+        bytes += bytes_of(kv);
+        bytes >= bytes_max
+    };
+    let kept = kvs.iter().position(is_full).map_or(kvs.len(), |last| last + 1);
+    kvs.drain(kept..).len() > 0
+}

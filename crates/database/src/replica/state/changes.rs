@@ -1,0 +1,172 @@
+//! What each change does to the state, and which permission it needs.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use synod_machine::NodeId;
+use synod_raft::Index;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{LeaseId, Operation, Outcome};
+
+use super::{State, expect_engine, seconds};
+use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, UserChange};
+use crate::change::Change;
+use crate::codec::Codec;
+use crate::decided::leases_of;
+use crate::node::{Applied, Reply};
+use crate::replica::batch::Batch;
+use crate::session::INTERNAL;
+use crate::shard_map::{META_SHARDS, ShardChange};
+use crate::{MembershipAction, MembershipChange};
+
+impl<K: Kv> State<K> {
+    /// Applies the change of the entry at `index`, and returns the reply for its client. The
+    /// operations on a divided keyspace are left to [`Sharding`](crate::replica::sharding).
+    pub fn change(&mut self, index: Index, origin: NodeId, change: Change, batch: &mut Batch) -> Reply {
+        if let Change::Membership(Some(caller), _)
+        | Change::Cluster(Some(caller), _)
+        | Change::Votes(caller, _)
+        | Change::Shards(caller, _) = &change
+            && let Err(error) = self.auth.rights(caller).and_then(|rights| rights.all())
+        {
+            return Reply::Denied(error);
+        }
+        let State { store, cluster, map, point, .. } = self;
+        match change {
+            Change::Store(operation) => {
+                let caller = if origin == INTERNAL { Caller::Member } else { Caller::Nobody };
+                return self.operate(index, &caller, &operation, batch);
+            }
+            Change::Guarded(caller, operation) => return self.operate(index, &caller, &operation, batch),
+            // Only a divided keyspace has decisions. Here one has no effect.
+            Change::Decided(caller, _) => {
+                return self
+                    .auth
+                    .rights(&caller)
+                    .and_then(|it| it.all())
+                    .map_or_else(Reply::Denied, |()| Reply::Completed);
+            }
+            Change::Users(caller, change) => return self.change_users(&caller, change, &mut batch.applied),
+            Change::Membership(_, change) => return self.change_members(index, change),
+            Change::Shards(_, change) => return self.change_shards(index, change),
+            Change::LeaseCheckpoint(leases) => self.checkpoint_leases(leases, &mut batch.applied),
+            Change::Publish(attributes) => cluster.publish(store, attributes),
+            Change::Votes(_, change) => cluster.change_votes(store, index, change),
+            Change::Cluster(_, change) => cluster.change(store, map, point, origin, change),
+            Change::Compared { at, sums, .. } => cluster.compare_shards(store, origin, at, &sums),
+        }
+        Reply::Completed
+    }
+
+    /// Whether a caller may do this as of the present entry, with the keys that count as attached
+    /// to a lease.
+    pub fn permits(
+        &self,
+        caller: &Caller,
+        operation: &Operation,
+        lease_keys: &dyn Fn(LeaseId) -> Vec<Bytes>,
+    ) -> Result<(), AuthError> {
+        if !self.auth.version().enabled {
+            return Ok(());
+        }
+        let caller = match caller {
+            Caller::User { name, .. } if self.config.flaws.outdated_logins_count => &Caller::certified(name),
+            caller => caller,
+        };
+        self.auth.rights(caller)?.check(operation, lease_keys)
+    }
+
+    /// Whether an operation needs the permission to write the keys of its leases.
+    pub fn needs_lease_check(&self, caller: &Caller, operation: &Operation) -> bool {
+        self.auth.rights(caller).is_ok_and(|rights| rights.all().is_err()) && !leases_of(operation).is_empty()
+    }
+
+    /// Does an operation, if its caller may.
+    fn operate(&mut self, index: Index, caller: &Caller, operation: &Operation, batch: &mut Batch) -> Reply {
+        if let Err(error) = self.permits(caller, operation, &|id| expect_engine(self.store.lease_keys(id))) {
+            self.tally.count(operation, None, 0);
+            return Reply::Denied(error);
+        }
+        let lease_keys = match operation {
+            Operation::LeaseRevoke { id } => expect_engine(self.store.lease_keys(*id)).len() as u64,
+            _ => 0,
+        };
+        let is_repeated = self.config.flaws.apply_again_after_restart;
+        let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
+        let before = self.store.revision();
+        let done = expect_engine(self.store.apply(index, operation, batch.events()));
+        let after = self.store.revision();
+        assert!(
+            after == before || after == before + 1,
+            "expected revision {before} or the next one after entry {index}, found {after}"
+        );
+        self.tally.count(operation, done.outcome.as_ref().ok(), lease_keys);
+        match (operation, &done.outcome) {
+            (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
+            (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {
+                batch.applied.leases.push((*id, Some(seconds(*ttl_seconds))));
+                // They belonged to an earlier lease with this id.
+                batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
+            }
+            (Operation::Compact { .. }, Ok(_)) => self.compacting = true,
+            _ => {}
+        }
+        self.compacting |= done.later.is_some();
+        batch.add_revision(after, done.events, done.later);
+        Reply::Applied { revision: done.revision, outcome: done.outcome }
+    }
+
+    fn checkpoint_leases(&mut self, leases: Vec<(LeaseId, u64)>, applied: &mut Applied) {
+        for (id, remaining) in leases {
+            let remaining = i64::try_from(remaining).ok().filter(|remaining| *remaining > 0);
+            expect_engine(self.store.checkpoint_lease(id, remaining));
+            applied.checkpoints.insert(id, remaining.map(seconds));
+        }
+    }
+
+    fn change_users(&mut self, caller: &Caller, change: UserChange, applied: &mut Applied) -> Reply {
+        let before = self.auth.version();
+        match self.auth.change(caller, change) {
+            Ok(login) => applied.logins.extend(login),
+            Err(error) => return Reply::Denied(error),
+        }
+        if self.auth.version() != before {
+            self.store.set_meta(META_VERSION, Some(self.auth.version().to_bytes()));
+            self.store.set_meta(META_STATE, Some(self.auth.to_bytes()));
+        }
+        Reply::Completed
+    }
+
+    /// Changes the members, and the shards with them. A removal that could lose keys is refused.
+    fn change_members(&mut self, index: Index, change: MembershipChange) -> Reply {
+        if let Err(error) = self.map.check(&change.action) {
+            return Reply::ShardError(error);
+        }
+        let is_promotion = matches!(change.action, MembershipAction::Promote(_));
+        let changed = self.cluster.change_list(&mut self.store, index, change);
+        self.tally.promotions += u64::from(is_promotion && changed.is_ok());
+        if let Some(list) = self.cluster.list().filter(|_| changed.is_ok() && self.map.is_divided())
+            && self.map.follow_members(index, list)
+        {
+            self.store_map();
+        }
+        Reply::Membership(changed)
+    }
+
+    fn change_shards(&mut self, index: Index, change: ShardChange) -> Reply {
+        let members: BTreeSet<NodeId> = match self.cluster.list() {
+            Some(list) => list.members.keys().copied().collect(),
+            None => self.point.configuration.members().collect(),
+        };
+        if let Err(error) = self.map.change(index, change, &members) {
+            return Reply::ShardError(error);
+        }
+        self.store_map();
+        Reply::Completed
+    }
+
+    fn store_map(&mut self) {
+        self.store.set_meta(META_SHARDS, Some(self.map.to_bytes()));
+        self.follow_map();
+    }
+}

@@ -1,0 +1,168 @@
+//! The replicated state of the cluster itself: its members, alarms and comparisons.
+
+use std::collections::BTreeMap;
+
+use synod_machine::NodeId;
+use synod_raft::{Index, SnapshotMeta};
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{Store, StoreError};
+
+use super::expect_engine;
+use crate::codec::{Codec, decode_stored};
+use crate::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};
+use crate::shard_map::{META_COMPARISON, ShardComparison, ShardMap};
+use crate::{
+    Alarm, AlarmKind, Attributes, ClusterState, Comparison, Level, MemberChange, MemberList,
+    MembershipAction, MembershipChange, MembershipRefusal, VoteChange,
+};
+
+pub(in crate::replica) struct Cluster {
+    /// The format level, the alarms and the comparison.
+    pub own: ClusterState,
+    /// Counts changes of the members: of the list, of attributes and of the configuration.
+    pub members_changed: u64,
+    attributes: BTreeMap<NodeId, Attributes>,
+    list: Option<MemberList>,
+}
+
+impl Default for Cluster {
+    fn default() -> Self {
+        Cluster { own: ClusterState::default(), members_changed: 1, attributes: BTreeMap::new(), list: None }
+    }
+}
+
+impl Cluster {
+    /// Reads all but the format level, which is stored with the position in the log.
+    pub fn load<K: Kv>(&mut self, store: &Store<K>) -> Result<(), StoreError> {
+        let own = decode_stored(store.meta(META_CLUSTER)?, "alarms")?.unwrap_or_default();
+        self.own = ClusterState { level: self.own.level, ..own };
+        self.attributes = metadata::by_member(decode_stored(store.meta(META_MEMBERS)?, "members")?);
+        self.list = decode_stored(store.meta(META_MEMBERSHIP)?, "listed members")?;
+        self.members_changed += 1;
+        Ok(())
+    }
+
+    /// The list of members; `None` if it never changed since the cluster was founded.
+    pub fn list(&self) -> Option<&MemberList> {
+        self.list.as_ref()
+    }
+
+    pub fn list_version(&self) -> Option<Index> {
+        self.list().map(|list| list.version)
+    }
+
+    pub fn attributes(&self) -> &BTreeMap<NodeId, Attributes> {
+        &self.attributes
+    }
+
+    /// Whether a member was removed.
+    pub fn is_former(&self, member: NodeId) -> bool {
+        self.list().is_some_and(|list| list.is_former(member))
+    }
+
+    pub fn is_corrupt(&self, member: NodeId) -> bool {
+        self.own.alarms.contains(&Alarm { member, kind: AlarmKind::Corrupt })
+    }
+
+    pub fn publish<K: Kv>(&mut self, store: &mut Store<K>, attributes: Attributes) {
+        // A removed member may have published them before it learned of its removal.
+        if !self.is_former(attributes.member) {
+            self.attributes.insert(attributes.member, attributes);
+            self.store_attributes(store);
+        }
+    }
+
+    pub fn change_list<K: Kv>(
+        &mut self,
+        store: &mut Store<K>,
+        index: Index,
+        change: MembershipChange,
+    ) -> Result<(), MembershipRefusal> {
+        // Older programs must compute the same list, so this applies only once no older program is
+        // left.
+        if let (MembershipAction::Retain(id), Some(list)) = (&change.action, &mut self.list)
+            && let Some(member) = change.founders.get(id)
+            && self.own.level >= Level::CALLERS
+        {
+            list.readmit(*id, member.clone());
+        }
+        let has_started = |id| self.attributes.contains_key(&id);
+        let list = MemberList::changed(self.list(), index, change, self.own.level, has_started)?;
+        // No member would lower the alarms of a removed member.
+        let alarms = self.own.alarms.len();
+        self.own.alarms.retain(|alarm| !list.is_former(alarm.member));
+        if self.own.alarms.len() < alarms {
+            store.set_meta(META_CLUSTER, Some(self.own.to_bytes()));
+        }
+        self.attributes.retain(|member, _| !list.is_former(*member));
+        self.store_attributes(store);
+        self.store_list(store, list);
+        Ok(())
+    }
+
+    pub fn change_votes<K: Kv>(&mut self, store: &mut Store<K>, index: Index, change: VoteChange) {
+        if let Some(list) = change.applied_to(self.list(), index) {
+            self.store_list(store, list);
+        }
+    }
+
+    /// Raises or lowers an alarm, or continues a comparison, by the entry at `point`.
+    pub fn change<K: Kv>(
+        &mut self,
+        store: &mut Store<K>,
+        map: &ShardMap,
+        point: &SnapshotMeta,
+        origin: NodeId,
+        change: MemberChange,
+    ) {
+        let (revision, compacted) = (store.revision(), store.compacted());
+        let now = || Comparison { at: point.index, revision, compacted, hashes: BTreeMap::new() };
+        if map.is_divided() && change == MemberChange::Compare {
+            store.set_meta(META_COMPARISON, Some(ShardComparison::new(point.index, map).to_bytes()));
+        }
+        // A member of a divided keyspace may have hashed a part of it.
+        if !(map.is_divided() && matches!(change, MemberChange::Compared { .. })) {
+            self.own.change(change, origin, &point.configuration.voters, now);
+        }
+        self.store_own(store);
+    }
+
+    /// Continues a comparison of a divided keyspace.
+    pub fn compare_shards<K: Kv>(
+        &mut self,
+        store: &mut Store<K>,
+        origin: NodeId,
+        at: Index,
+        sums: &[(u32, u64)],
+    ) {
+        let stored = expect_engine(store.meta(META_COMPARISON));
+        if let Some(mut shards) = expect_engine(ShardComparison::decode_for(stored, at))
+            && let Some(comparison) = self.own.comparison.as_mut().filter(|it| it.at == at)
+        {
+            comparison.hashes.insert(origin, 0);
+            self.own.raise_corrupt(shards.add(origin, sums));
+            store.set_meta(META_COMPARISON, Some(shards.to_bytes()));
+            self.store_own(store);
+        }
+    }
+
+    fn store_own<K: Kv>(&mut self, store: &mut Store<K>) {
+        // A removed member may raise its alarm again before it ends. Older programs keep that
+        // alarm, and all replicas must have the same.
+        if let Some(list) = self.list.as_ref().filter(|_| self.own.level >= Level::CALLERS) {
+            self.own.alarms.retain(|alarm| !list.is_former(alarm.member));
+        }
+        store.set_meta(META_CLUSTER, Some(self.own.to_bytes()));
+    }
+
+    fn store_list<K: Kv>(&mut self, store: &mut Store<K>, list: MemberList) {
+        store.set_meta(META_MEMBERSHIP, Some(list.to_bytes()));
+        self.list = Some(list);
+        self.members_changed += 1;
+    }
+
+    fn store_attributes<K: Kv>(&mut self, store: &mut Store<K>) {
+        store.set_meta(META_MEMBERS, Some(metadata::encode_members(&self.attributes)));
+        self.members_changed += 1;
+    }
+}

@@ -1,0 +1,168 @@
+//! The keys that this member's store has, and how far.
+//!
+//! - A *held* span has all versions up to the applied entry. Only such spans are read and applied,
+//!   and they consist of whole shards.
+//! - A *partial* span has the versions up to a cursor. A copy completes it.
+//! - A *dropped* span is hidden, and is cleared in idle steps. Then it can be copied again.
+//!
+//! This state is in the store, and changes in one batch with the keys. It is the member's own, so
+//! a snapshot from another member does not replace it.
+
+use std::sync::Arc;
+
+use synod_machine::NodeId;
+use synod_raft::Index;
+use synod_storage::kv::{CountCache, Kv, Span};
+use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, Store, StoreError, Sweep};
+
+use super::expect_engine;
+use crate::codec::{Codec, decode_stored};
+use crate::metadata::{META_HELD, META_UNHELD};
+use crate::shard_map::{ShardMap, SpanSet};
+
+#[derive(Default)]
+pub(in crate::replica) struct Holdings {
+    held: SpanSet,
+    /// Disjoint spans. A span may reach over several shards, and a shard may have several spans.
+    partial: Vec<(Span, CopyCursor)>,
+    dropped: SpanSet,
+    /// The dropped spans that are being cleared.
+    clearing: Option<(SpanSet, ClearCursor)>,
+    /// The last durable entry, and the keys that were held there.
+    pub persisted: (Index, SpanSet),
+    /// Counts for the pages of lists. They are valid for as long as the same keys are held.
+    pub counts: Arc<CountCache>,
+}
+
+impl Holdings {
+    /// Reads the holdings of a store that is durable up to this entry.
+    pub fn load<K: Kv>(&mut self, store: &Store<K>, index: Index) -> Result<(), StoreError> {
+        self.held = decode_stored(store.meta(META_HELD)?, "held keys")?.unwrap_or_else(SpanSet::all);
+        (self.partial, self.dropped) =
+            decode_stored(store.meta(META_UNHELD)?, "partial spans")?.unwrap_or_default();
+        self.persisted = (index, self.held.clone());
+        Ok(())
+    }
+
+    pub fn held(&self) -> &SpanSet {
+        &self.held
+    }
+
+    /// The partial spans within a span.
+    pub fn partial_in(&self, span: &Span) -> Vec<(Span, CopyCursor)> {
+        let overlapping = self.partial.iter().filter(|(part, _)| part.overlaps(span));
+        overlapping.map(|(part, cursor)| (part.intersection(span), cursor.clone())).collect()
+    }
+
+    /// Whether some keys of a span have yet to be cleared.
+    pub fn is_dropped(&self, span: &Span) -> bool {
+        self.dropped.overlaps(span)
+    }
+
+    /// Whether any keys have yet to be cleared.
+    pub fn is_clearing(&self) -> bool {
+        !self.dropped.spans().is_empty()
+    }
+
+    /// Gives up the shards that the map has taken from this member. A merged shard that it holds
+    /// only in part becomes partial.
+    pub fn follow_map<K: Kv>(&mut self, store: &mut Store<K>, map: &ShardMap, me: NodeId) {
+        let own = || map.iter().filter(|(_, shard)| shard.names(me)).map(|(span, _)| span);
+        let held: SpanSet = own().filter(|span| self.held.covers(span)).collect();
+        self.add_partial(&self.held.without(&held), store.revision());
+        self.set_held(store, held);
+        self.drop_partial(store, &SpanSet::all().without(&own().collect()));
+    }
+
+    /// Makes the held keys partial, because the store has skipped the entries after a revision.
+    pub fn fall_behind<K: Kv>(&mut self, store: &mut Store<K>, revision: Revision) {
+        self.add_partial(&self.held.clone(), revision);
+        self.set_held(store, SpanSet::default());
+        self.store_unheld(store);
+    }
+
+    /// Records how far a span has been copied.
+    pub fn set_partial<K: Kv>(&mut self, store: &mut Store<K>, span: Span, cursor: CopyCursor) {
+        self.take_partial(&SpanSet::from_iter([span.clone()]));
+        self.partial.push((span, cursor));
+        self.store_unheld(store);
+    }
+
+    /// Gives up the partial spans among these keys.
+    pub fn drop_partial<K: Kv>(&mut self, store: &mut Store<K>, keys: &SpanSet) {
+        self.dropped = self.take_partial(keys).with(&self.dropped);
+        self.store_unheld(store);
+    }
+
+    /// Holds a shard whose partial spans are complete up to the store's revision.
+    pub fn hold<K: Kv>(&mut self, store: &mut Store<K>, span: Span) {
+        let keys = SpanSet::from_iter([span]);
+        let copied = self.take_partial(&keys);
+        assert!(copied == keys, "expected a copy of {keys:?} to hold, found one of {copied:?}");
+        self.set_held(store, keys.with(&self.held));
+        self.store_unheld(store);
+        expect_engine(store.flush());
+    }
+
+    /// Removes some dropped keys.
+    pub fn clear_step<K: Kv>(&mut self, store: &mut Store<K>, changes: usize) -> Sweep {
+        let (keys, cursor) =
+            self.clearing.get_or_insert_with(|| (self.dropped.clone(), ClearCursor::default()));
+        let kept = keys.without(&self.dropped);
+        assert!(kept.spans().is_empty(), "expected to clear only dropped keys, found {kept:?} among them");
+        let sweep = expect_engine(store.clear_step(keys.spans(), cursor, changes));
+        if sweep == Sweep::Done {
+            self.dropped = self.dropped.without(keys);
+            self.clearing = None;
+            self.store_unheld(store);
+            expect_engine(store.flush());
+        }
+        sweep
+    }
+
+    pub fn set_held<K: Kv>(&mut self, store: &mut Store<K>, held: SpanSet) {
+        store.set_meta(META_HELD, Some(held.to_bytes()));
+        if held != self.held {
+            (self.held, self.counts) = (held, Arc::default());
+        }
+    }
+
+    /// Stores the partial and the dropped spans, after a check that no key is in two states.
+    fn store_unheld<K: Kv>(&self, store: &mut Store<K>) {
+        for (span, _) in &self.partial {
+            assert!(
+                !self.held.overlaps(span),
+                "expected the partial span {span:?} outside the held keys, found it within"
+            );
+            assert!(
+                !self.dropped.overlaps(span),
+                "expected the partial span {span:?} outside the dropped keys, found it within"
+            );
+        }
+        for span in self.dropped.spans() {
+            assert!(
+                !self.held.overlaps(span),
+                "expected the dropped span {span:?} outside the held keys, found it within"
+            );
+        }
+        store.set_meta(META_UNHELD, Some((self.partial.clone(), self.dropped.clone()).to_bytes()));
+    }
+
+    /// Takes keys out of the partial spans, and returns those that were there.
+    fn take_partial(&mut self, keys: &SpanSet) -> SpanSet {
+        let mut taken = Vec::new();
+        for (span, cursor) in self.partial.extract_if(.., |(span, _)| keys.overlaps(span)).collect::<Vec<_>>()
+        {
+            let all = SpanSet::from_iter([span]);
+            let left = all.without(keys);
+            taken.extend_from_slice(all.without(&left).spans());
+            self.partial.extend(left.spans().iter().map(|span| (span.clone(), cursor.clone())));
+        }
+        taken.into_iter().collect()
+    }
+
+    /// Records that these keys are complete up to a revision.
+    fn add_partial(&mut self, keys: &SpanSet, revision: Revision) {
+        self.partial.extend(keys.spans().iter().map(|span| (span.clone(), CopyCursor::after(revision))));
+    }
+}

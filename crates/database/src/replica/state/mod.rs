@@ -1,0 +1,190 @@
+//! The state of a replica that is in its store, and its configuration.
+//!
+//! The fields beside the store are decoded copies of its [metadata](crate::metadata). [`changes`]
+//! has what each entry does to them.
+
+mod changes;
+mod cluster;
+mod holdings;
+
+use std::time::Duration;
+
+use synod_machine::{NodeId, Output};
+use synod_raft::SnapshotMeta;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{LeaseId, Store, StoreError};
+
+use self::cluster::Cluster;
+use self::holdings::Holdings;
+use super::{ReplicaConfig, ShardingConfig, Tally};
+use crate::auth::{AuthState, META_STATE};
+use crate::codec::{decode_stored, unknown_version};
+use crate::flaws::{MaintenanceFlaw, ShardFlaw};
+use crate::lessor::LEASE_SECONDS_MAX;
+use crate::level::{exit_with, too_new};
+use crate::metadata::{self, META_POINT, META_SESSIONS};
+use crate::node::{Applied, Done, Node};
+use crate::quota::{Quota, Usage};
+use crate::session::Sessions;
+use crate::shard_map::{META_SHARDS, ShardMap};
+use crate::{Level, Query};
+
+pub(super) struct State<K: Kv> {
+    pub config: ReplicaConfig,
+    pub store: Store<K>,
+    /// The last applied entry.
+    pub point: SnapshotMeta,
+    pub sessions: Sessions,
+    pub auth: AuthState,
+    pub cluster: Cluster,
+    pub map: ShardMap,
+    pub holdings: Holdings,
+    /// Whether the store may have something to sweep.
+    pub compacting: bool,
+    pub tally: Tally,
+    /// The node's boot number. Clients wait for the proposals of this boot.
+    pub boot: u64,
+    /// The sum of the node's ticks. It stands still while the keyspace is whole.
+    pub now: Duration,
+    /// The leader that the node knew at the last tick.
+    pub leader: Option<NodeId>,
+}
+
+impl<K: Kv> State<K> {
+    pub fn open(config: ReplicaConfig, engine: K) -> Result<Self, StoreError> {
+        let mut store = Store::open(engine)?;
+        store.set_range_tombstone_keys_min(config.marked_keys_min);
+        let mut state = State {
+            point: SnapshotMeta { configuration: config.bootstrap.clone(), ..SnapshotMeta::default() },
+            config,
+            store,
+            sessions: Sessions::default(),
+            auth: AuthState::default(),
+            cluster: Cluster::default(),
+            map: ShardMap::default(),
+            holdings: Holdings::default(),
+            compacting: true,
+            tally: Tally::default(),
+            boot: 0,
+            now: Duration::ZERO,
+            leader: None,
+        };
+        state.load()?;
+        state.set_sharding(state.config.sharding.clone());
+        Ok(state)
+    }
+
+    pub fn set_sharding(&mut self, config: ShardingConfig) {
+        self.config.sharding = config;
+        if self.has(ShardFlaw::CopyTooNew) {
+            self.store.import_later_pages();
+        }
+    }
+
+    /// Reads the metadata. Everything that an installed snapshot lacks is reset: the state of two
+    /// replicas must not be mixed.
+    pub fn load(&mut self) -> Result<(), StoreError> {
+        if let Some(bytes) = self.store.meta(META_POINT)? {
+            let (point, level) = metadata::decode_point(bytes)
+                .ok_or_else(|| unknown_version("log position and membership"))?;
+            if level > Level::NEWEST {
+                return Err(StoreError::Engine(too_new("the store", level)));
+            }
+            (self.point, self.cluster.own.level) = (point, level);
+        }
+        self.cluster.load(&self.store)?;
+        self.sessions = decode_stored(self.store.meta(META_SESSIONS)?, "sessions")?.unwrap_or_default();
+        // The node has a boot number, unless it is just starting.
+        if !(self.config.flaws.snapshot_keeps_users && self.boot > 0) {
+            self.auth = AuthState::load(self.store.meta(META_STATE)?)?;
+        }
+        self.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
+        self.holdings.load(&self.store, self.point.index)
+    }
+
+    /// Writes the changes so far to the engine, in one batch with the position and the sessions.
+    pub fn flush(&mut self) {
+        if self.store.applied_index() < self.point.index.0 {
+            self.store.skip(self.point.index.0);
+        }
+        self.store.set_meta(META_POINT, Some(metadata::encode_point(&self.point, self.cluster.own.level)));
+        self.store.set_meta(META_SESSIONS, Some(self.sessions.encode()));
+        expect_engine(self.store.flush());
+    }
+
+    /// Gives up the shards that the map has taken from this member.
+    pub fn follow_map(&mut self) {
+        if self.map.is_divided() {
+            self.holdings.follow_map(&mut self.store, &self.map, self.config.me);
+        }
+    }
+
+    /// Whether this member can answer a query from its own store.
+    pub fn can_answer(&self, query: &Query) -> bool {
+        !self.map.is_divided() || query.is_within(self.holdings.held())
+    }
+
+    /// Whether this member's keys are corrupt, so that they must not spread.
+    pub fn is_corrupt(&self) -> bool {
+        self.cluster.is_corrupt(self.config.me)
+    }
+
+    pub fn has(&self, flaw: ShardFlaw) -> bool {
+        self.config.sharding.flaw == Some(flaw)
+    }
+
+    /// When a request fails that makes no progress from now on.
+    pub fn patience_ends(&self) -> Duration {
+        self.now + self.config.sharding.patience
+    }
+
+    /// All leases, with their times to live.
+    pub fn leases(&self) -> Result<Vec<(LeaseId, Duration)>, StoreError> {
+        let leases = self.store.view().leases()?;
+        Ok(leases.into_iter().map(|(id, ttl)| (id, seconds(ttl))).collect())
+    }
+
+    /// The checkpoints that the store has, for a node that knows none.
+    pub fn recorded_leases(&self) -> Applied {
+        let recorded = expect_engine(self.store.view().lease_checkpoints()).into_iter();
+        let checkpoints = recorded.map(|(id, remaining)| (id, Some(seconds(remaining)))).collect();
+        Applied { index: self.point.index, checkpoints, ..Applied::default() }
+    }
+
+    /// Reports to the node which configuration the list of members requires.
+    pub fn report_list(&self, out: &mut Output<Node>) {
+        let Some(list) = self.cluster.list() else { return };
+        if self.cluster.own.level >= Level::OBSERVERS {
+            out.done(Done::Observers { version: list.version, observers: list.observers.clone() });
+        }
+        let mut configuration = list.configuration();
+        if self.config.flaws.removed_voter_counts {
+            configuration.voters.extend(&list.removed);
+        }
+        out.done(Done::Listed(configuration));
+    }
+
+    pub fn quota(&self) -> Quota {
+        Quota { limit_bytes: self.config.quota_bytes_max, flaw: self.config.maintenance_flaw }
+    }
+
+    pub fn usage(&self) -> Usage {
+        let counts_dead_data = self.config.maintenance_flaw == Some(MaintenanceFlaw::DeadDataCounts);
+        let bytes = if counts_dead_data { self.store.size_bytes() } else { self.store.quota_bytes() };
+        Usage::new(bytes, self.store.revision(), self.store.compacted())
+    }
+
+    pub fn lacks_room_for_copies(&self) -> bool {
+        self.quota().stops_copies(self.usage().bytes)
+    }
+}
+
+/// Unwinds with the reason, which the driver reports. There is no panic message or backtrace: a
+/// full disk is not a bug.
+pub(super) fn expect_engine<T>(result: Result<T, StoreError>) -> T {
+    result.unwrap_or_else(|error| exit_with(format!("the store cannot go on: {error}")))
+}
+
+fn seconds(ttl: i64) -> Duration {
+    Duration::from_secs(ttl.clamp(0, LEASE_SECONDS_MAX).unsigned_abs())
+}

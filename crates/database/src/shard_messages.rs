@@ -1,0 +1,253 @@
+//! The messages between the replicas of a divided keyspace.
+
+use std::fmt;
+
+use bytes::Bytes;
+use synod_raft::Index;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{
+    CopyCursor, Event, EventCursor, EventKind, EventPage, KEY_BYTES_MAX, KeyRange, KeyValue, LeaseId,
+    RangeResponse, Revision,
+};
+
+use crate::codec::{Codec, record, variants};
+use crate::shard_map::{Report, SpanSet};
+
+/// The most bytes of messages that [are quick](ShardMessages::are_quick).
+const QUICK_BYTES_MAX: usize = 16 << 10;
+
+/// Messages from one replica to another, encoded one after the other. The replicas encode and
+/// decode them, so a large page costs their nodes no time.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct ShardMessages(pub(crate) Bytes);
+
+/// Names a call: the caller's boot number, and a number within that boot.
+pub(crate) type CallName = (u64, u64);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ShardMessage {
+    /// To be answered once the receiver has applied the entry at `index`.
+    Request {
+        call: CallName,
+        index: Index,
+        /// The approximate size of the response, if it is a page.
+        page_bytes: u64,
+        request: Request,
+    },
+    Response {
+        call: CallName,
+        response: Response,
+    },
+    Report(Report),
+    /// Keep the history from this revision on for a while: a snapshot is being taken.
+    Pin(Revision),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Request {
+    /// Answered by [`Response::Page`] or [`Response::Compacted`].
+    Page(PageRequest),
+    /// The first keys of a lease in a span. Answered by [`Response::Page`].
+    LeaseKeys { lease: LeaseId, span: Span },
+    /// The encoded result of an entry in the shard that began at `start`, from `offset` on.
+    Result { entry: Index, start: Bytes, offset: u64 },
+    /// The next changes of a span, up to a revision. Answered by [`Response::Copy`] or
+    /// [`Response::Compacted`].
+    Copy { span: Span, cursor: CopyCursor, until: Revision },
+    /// Answered by [`Response::CopySize`].
+    CopySize { span: Span },
+    /// Answered by [`Response::Events`] or [`Response::Compacted`].
+    Events(EventsRequest),
+}
+
+/// Asks for the first keys of a span, or for the last ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PageRequest {
+    pub span: Span,
+    pub revision: Revision,
+    /// The most keys. With 0 the keys are only counted.
+    pub limit: u64,
+    pub keys_only: bool,
+    pub backward: bool,
+    /// Whether to count all keys of the span.
+    pub counts: bool,
+}
+
+/// Asks for a page of the history of some keys of a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EventsRequest {
+    pub spans: SpanSet,
+    pub from: EventCursor,
+    /// The last revision.
+    pub to: Revision,
+    pub prev_kv: bool,
+    pub bytes_max: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Response {
+    /// The receiver lacks what was asked for. The call goes to the next replica.
+    Lacking,
+    /// The receiver's history begins at this later revision.
+    Compacted(Revision),
+    Page(RangeResponse),
+    Result {
+        bytes: Bytes,
+        is_last: bool,
+    },
+    Copy(Bytes),
+    /// An estimate of the bytes of a span.
+    CopySize(u64),
+    Events(EventPage),
+    /// A piece of an encoded response that is too large for one message.
+    Piece {
+        /// Tells the responses of one member apart.
+        response: u64,
+        offset: u64,
+        bytes: Bytes,
+        is_last: bool,
+    },
+}
+
+variants!(ShardMessage {
+    0 => Request { call, index, page_bytes, request },
+    1 => Response { call, response },
+    2 => Report(report),
+    15 => Pin(revision),
+});
+variants!(Request {
+    0 => Page(request),
+    1 => LeaseKeys { lease, span },
+    2 => Result { entry, start, offset },
+    10 => Copy { span, cursor, until },
+    11 => CopySize { span },
+    20 => Events(request),
+});
+variants!(Response {
+    0 => Lacking,
+    1 => Compacted(revision),
+    2 => Page(page),
+    3 => Result { bytes, is_last },
+    10 => Copy(page),
+    11 => CopySize(bytes),
+    20 => Events(page),
+    21 => Piece { response, offset, bytes, is_last },
+});
+record!(EventPage { events, next });
+record!(EventCursor { revision, within });
+variants!(EventKind { 0 => Put, 1 => Delete });
+record!(Event { kind, kv, prev_kv });
+record!(EventsRequest { spans, from, to, prev_kv, bytes_max });
+record!(PageRequest { span, revision, limit, keys_only, backward, counts });
+record!(RangeResponse { kvs, more, count });
+record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
+
+impl ShardMessages {
+    /// Their size in bytes.
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether they are only a few reports, and calls about single keys. These take little time to
+    /// handle, and may pass bulk. The pieces of a large response have to arrive in order.
+    pub fn are_quick(&self) -> bool {
+        let is_quick = |message| match message {
+            ShardMessage::Request { request: Request::Page(page), .. } => {
+                KeyRange::from(page.span).is_single()
+            }
+            ShardMessage::Request { request, .. } => matches!(request, Request::Result { .. }),
+            ShardMessage::Response { response, .. } => {
+                matches!(response, Response::Page(_) | Response::Result { .. })
+            }
+            message => matches!(message, ShardMessage::Report(_)),
+        };
+        self.0.len() <= QUICK_BYTES_MAX && self.decode().all(is_quick)
+    }
+
+    /// The messages, up to the first invalid one.
+    pub(crate) fn decode(&self) -> impl Iterator<Item = ShardMessage> + use<> {
+        let mut bytes = self.0.clone();
+        std::iter::from_fn(move || ShardMessage::decode(&mut bytes))
+    }
+
+    /// Whether they are sent even when no client asks for anything.
+    pub(crate) fn are_routine(&self) -> bool {
+        !self.decode().any(|it| matches!(it, ShardMessage::Request { .. } | ShardMessage::Response { .. }))
+    }
+}
+
+impl fmt::Debug for ShardMessages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut others = self.decode().filter(|message| !matches!(message, ShardMessage::Report(_)));
+        let text = match others.next() {
+            Some(ShardMessage::Request { request, .. }) => request.text(),
+            Some(ShardMessage::Response { response, .. }) => response.text(),
+            _ => return f.write_str("shard report"),
+        };
+        match others.count() {
+            0 => f.write_str(&text),
+            more => write!(f, "{text} and {more} more"),
+        }
+    }
+}
+
+impl Request {
+    /// The same request, with bounds that are at most one byte longer than a key can be. A client's
+    /// range may have bounds that no frame holds, but their further bytes decide about no key.
+    pub fn with_short_bounds(mut self) -> Request {
+        let short = |span: &Span| span.shortened(KEY_BYTES_MAX);
+        match &mut self {
+            Request::Page(page) => page.span = short(&page.span),
+            Request::Events(events) => events.spans = events.spans.spans().iter().map(short).collect(),
+            _ => {}
+        }
+        self
+    }
+
+    fn text(&self) -> String {
+        match self {
+            Request::Page(PageRequest { revision, .. }) => format!("keys at {revision}?"),
+            Request::LeaseKeys { lease, .. } => format!("keys of lease {lease:x}?"),
+            Request::Result { entry, .. } => format!("result of {entry:?}?"),
+            Request::Copy { until, .. } => format!("copy up to {until}?"),
+            Request::CopySize { .. } => "size of the copy?".to_owned(),
+            Request::Events(EventsRequest { from, .. }) => format!("events from {}?", from.revision),
+        }
+    }
+}
+
+impl Response {
+    /// The approximate size, in bytes.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Response::Page(page) => page.kvs.iter().map(bytes_of).sum(),
+            Response::Copy(bytes) | Response::Result { bytes, .. } => bytes.len(),
+            Response::Events(page) => page
+                .events
+                .iter()
+                .flat_map(|(_, event)| event.prev_kv.iter().chain([&event.kv]))
+                .map(bytes_of)
+                .sum(),
+            _ => 0,
+        }
+    }
+
+    fn text(&self) -> String {
+        match self {
+            Response::Lacking => "not held".to_owned(),
+            Response::Compacted(revision) => format!("compacted at {revision}"),
+            Response::Page(page) if page.kvs.len() == 1 => "1 key".to_owned(),
+            Response::Page(page) => format!("{} keys", page.kvs.len()),
+            Response::Result { .. } => "result".to_owned(),
+            Response::Copy(page) => format!("{} bytes of a copy", page.len()),
+            Response::CopySize(bytes) => format!("about {bytes} bytes"),
+            Response::Events(page) => format!("{} events", page.events.len()),
+            Response::Piece { bytes, .. } => format!("{} bytes of a response", bytes.len()),
+        }
+    }
+}
+
+/// The memory that a key takes in a page.
+pub(crate) fn bytes_of(kv: &KeyValue) -> usize {
+    kv.key.len() + kv.value.len() + size_of::<KeyValue>()
+}
